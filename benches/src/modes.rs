@@ -1,6 +1,7 @@
 //! Modes: what a scenario does not ask for. Each is a sub-command of its own that says what it found in the same way: a text or JSON,
 //! a verdict, and the same exit codes as `run`.
 
+mod channels;
 mod connect_storm;
 mod drain;
 mod fan_out;
@@ -51,6 +52,8 @@ pub(crate) enum Mode {
     SlowConsumers(slow_consumers::SlowConsumersArgs),
     /// What happens goes to many receivers, of which one becomes slow and one dies
     Webhooks(webhooks::WebhooksArgs),
+    /// A messaging service tells of what its customers write, twice and again, while the node that leads is killed
+    Channels(channels::ChannelsArgs),
     /// A generator of connect-storm
     #[command(hide = true)]
     ConnectStormShare,
@@ -66,6 +69,7 @@ pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
         Mode::Drain(args) => drain::run(args),
         Mode::SlowConsumers(args) => slow_consumers::run(args),
         Mode::Webhooks(args) => webhooks::run(args),
+        Mode::Channels(args) => channels::run(args),
         Mode::ConnectStormShare => connect_storm::share::run(),
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 
 use crate::oracle::Evidence;
+use crate::platform::Found;
 
 mod a_acknowledged;
 mod b_linearizable;
@@ -24,10 +25,11 @@ mod k_fail_stop;
 mod l_bounds;
 mod m_webhooks;
 mod n_files;
+mod o_channels;
 #[cfg(test)]
 mod tests;
 
-/// One of A–N.
+/// One of A–O.
 pub struct Invariant {
     /// Its letter.
     pub letter: char,
@@ -117,7 +119,23 @@ pub const ALL: &[Invariant] = &[
         name: "a file that was acknowledged can be had from every node",
         check: n_files::check,
     },
+    Invariant {
+        letter: 'O',
+        name: "by a channel, each message and each answer comes once and in order, or somebody is told",
+        check: o_channels::check,
+    },
 ];
+
+/// Of what was found by reading it in the end.
+fn none_wrong(found: Option<&Found>, of: &str) -> Result<Looked> {
+    match found {
+        None => Ok(Looked::Skipped(format!("the cluster began with a build without {of}"))),
+        Some(found) => match found.wrong.first() {
+            Some(first) => bail!("{first}"),
+            None => Ok(Looked::At(found.read)),
+        },
+    }
+}
 
 /// What came of each invariant.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@
 //!                            └──────► oracle ◄────────┘
 //!                                       │ evidence
 //!                                       ▼
-//!                                   invariants A–N ─► report
+//!                                   invariants A–O ─► report
 //! ```
 //!
 //! A run has people ([`people`]: customers and agents with real WebSocket connections, readers and posters by REST), who write
@@ -29,6 +29,7 @@ pub mod lab;
 pub mod linearizability;
 pub mod oracle;
 pub mod platform;
+pub mod provider;
 pub mod report;
 pub mod rest;
 pub mod run;

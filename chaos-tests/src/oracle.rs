@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 use crate::client_log::ClientLog;
 use crate::history::History;
 use crate::invariants::{self, Verdict};
-use crate::platform::Files;
+use crate::platform::Found;
 use crate::rest::Rest;
 use crate::watch::Watched;
 use crate::world::{TENANT, World};
@@ -187,7 +187,9 @@ pub struct Evidence {
     /// Numbers of the events that a webhook's receiver has taken, as they came; `None`: there was no webhook.
     pub received: Option<Vec<u64>>,
     /// What was found of files; `None`: there were none.
-    pub files: Option<Files>,
+    pub files: Option<Found>,
+    /// What was found of messages by channels; `None`: there were none.
+    pub channels: Option<Found>,
     /// Who owns what in the end, as the nodes say.
     pub owners: BTreeMap<ConversationId, String>,
     /// The longest that deadlines could not fire.
@@ -238,6 +240,7 @@ impl Evidence {
             feeds,
             received: None,
             files: None,
+            channels: None,
             owners,
             outage,
             watched: None,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -36,10 +36,10 @@ struct Sent {
     bytes: usize,
 }
 
-/// What is found of files in the end (invariant N).
+/// What is found in the end, of files (invariant N) or of what went by channels (O).
 #[derive(Clone, Debug, Default)]
-pub struct Files {
-    /// Times that one was read.
+pub struct Found {
+    /// How much there was to look at.
     pub read: u64,
     /// What was not as it was sent.
     pub wrong: Vec<String>,
@@ -57,10 +57,16 @@ pub struct Platform {
 struct Received {
     taken: Mutex<Vec<u64>>,
     requests: AtomicU64,
+    is_well: AtomicBool,
 }
 
 async fn receive(State(received): State<Arc<Received>>, body: String) -> StatusCode {
-    match received.requests.fetch_add(1, Ordering::Relaxed) % 50 {
+    // In the end it is well: what has failed several times is tried again only after minutes.
+    let request = match received.is_well.load(Ordering::Relaxed) {
+        true => 0,
+        false => received.requests.fetch_add(1, Ordering::Relaxed) % 50,
+    };
+    match request {
         7 => return StatusCode::INTERNAL_SERVER_ERROR,
         23 => return StatusCode::SERVICE_UNAVAILABLE,
         31..36 => tokio::time::sleep(Duration::from_millis(300)).await,
@@ -70,7 +76,7 @@ async fn receive(State(received): State<Arc<Received>>, body: String) -> StatusC
     let number: Option<u64> = event["id"].as_str().and_then(|id| id.rsplit('-').next()?.parse().ok());
     received.taken.lock().extend(number);
     // Some answers get lost, though what they answer was taken.
-    match received.requests.load(Ordering::Relaxed) % 50 {
+    match request {
         41 => StatusCode::GATEWAY_TIMEOUT,
         _ => StatusCode::NO_CONTENT,
     }
@@ -117,6 +123,7 @@ impl Platform {
     /// No more files. What is on its way is forgotten: nobody was told that it is there.
     pub fn fall_silent(&self) {
         self.tasks.iter().skip(1).for_each(JoinHandle::abort);
+        self.received.is_well.store(true, Ordering::Relaxed);
     }
 
     /// What the receiver has taken, once it has everything that this feed says, or after a while.
@@ -146,9 +153,9 @@ impl Platform {
     }
 
     /// Reads every file that was acknowledged from every node.
-    pub async fn read_files(&self, world: &mut World) -> Result<Files> {
+    pub async fn read_files(&self, world: &mut World) -> Result<Found> {
         let (sent, token) = (self.sent.lock().clone(), world.token(Role::Supervisor, SUPERVISOR));
-        let (http, mut found) = (reqwest::Client::new(), Files::default());
+        let (http, mut found) = (reqwest::Client::new(), Found::default());
         for node in world.cluster.running() {
             let url = world.cluster.api_url(node)?;
             for file in &sent {

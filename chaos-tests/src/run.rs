@@ -318,6 +318,9 @@ impl Play {
         if let Some(platform) = &testbed.platform {
             platform.fall_silent();
         }
+        if let Some(provider) = &testbed.provider {
+            provider.fall_silent();
+        }
         testbed.world.wait_quiet(PATIENCE).await?;
         testbed.clients.wait_until_offers_ended().await?;
         testbed.world.wait_equal(PATIENCE).await?;
@@ -325,6 +328,9 @@ impl Play {
         let mut evidence = Evidence::gather(&mut testbed.world, &client_log, self.longest_pause).await?;
         if let (Some(platform), Some(feed)) = (&testbed.platform, evidence.feeds.values().next()) {
             evidence.received = Some(platform.received(&mut testbed.world, feed).await);
+        }
+        if let Some(provider) = &testbed.provider {
+            evidence.channels = Some(provider.found(&mut testbed.world).await?);
         }
         let is_lost = self.weights.iter().any(|(kind, _)| kind.name == faults::BACKUP);
         if is_lost {

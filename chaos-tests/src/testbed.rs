@@ -25,6 +25,7 @@ use crate::lab::disk::loop_disk::{FileSystem, LoopDisk};
 use crate::lab::net::{Host, Net, Router};
 use crate::oracle::Distrust;
 use crate::platform::Platform;
+use crate::provider::Provider;
 use crate::watch::{Target, Watch};
 use crate::world::{self, World};
 
@@ -106,6 +107,8 @@ pub struct Testbed {
     pub clients: Clients,
     /// A webhook's receiver, and somebody who sends files; none with an older build.
     pub platform: Option<Platform>,
+    /// A messaging service with customers of its own; none with an older build.
+    pub provider: Option<Provider>,
     /// What is seen of the nodes.
     pub watch: Watch,
     /// What it was made with.
@@ -157,6 +160,7 @@ impl Testbed {
             .collect();
         let watch = Watch::start(world.cluster.admin_key());
         let platform = Platform::start(&world).await?;
+        let provider = Provider::start(&world).await?;
         let clients = Clients::start_at(&world, options.customers, Pace::default());
         let lives = (1..=u64::from(nodes)).map(|id| (id, 1)).collect();
         let mut testbed = Self {
@@ -165,6 +169,7 @@ impl Testbed {
             router,
             clients,
             platform,
+            provider,
             watch,
             options,
             disks,

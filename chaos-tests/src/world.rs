@@ -22,7 +22,8 @@ pub const READS_ALL: &str = "
 rate_per_principal = 100000
 burst_per_principal = 100000
 ";
-const SECRET: &str = "a secret for tests only, of more than 32 bytes";
+/// Of the keys that tokens are signed with.
+pub const SECRET: &str = "a secret for tests only, of more than 32 bytes";
 const KID: &str = "chaos-1";
 
 static BINARY: OnceLock<PathBuf> = OnceLock::new();
@@ -65,6 +66,22 @@ pub fn kaiwa() -> &'static PathBuf {
         }
         path.join("kaiwa")
     })
+}
+
+/// A token of a tenant, by a key with the secret of all tests.
+pub fn token_of(tenant: TenantId, kid: &str, role: Role, subject: &str) -> String {
+    let grant = Grant {
+        tenant,
+        role,
+        subject: subject.to_owned(),
+        audience: "kaiwa".to_owned(),
+        issuer: None,
+        origin: None,
+        attributes: Default::default(),
+        not_before_s: unix_now_s() - 60,
+        expires_at_s: unix_now_s() + 3_600,
+    };
+    issue_token(kid, &SigningKey::Hs256(SECRET.to_owned()), &grant).expect("a token can be signed")
 }
 
 /// A running cluster with the tenant loaded; ended when dropped.
@@ -191,18 +208,7 @@ impl World {
 
     /// A token of the tenant.
     pub fn token(&self, role: Role, subject: &str) -> String {
-        let grant = Grant {
-            tenant: TENANT,
-            role,
-            subject: subject.to_owned(),
-            audience: "kaiwa".to_owned(),
-            issuer: None,
-            origin: None,
-            attributes: Default::default(),
-            not_before_s: unix_now_s() - 60,
-            expires_at_s: unix_now_s() + 3_600,
-        };
-        issue_token(KID, &SigningKey::Hs256(SECRET.to_owned()), &grant).expect("a token can be signed")
+        token_of(TENANT, KID, role, subject)
     }
 
     /// The shard of the tenant, and the node that leads it, as a running node knows.

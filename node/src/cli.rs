@@ -4,9 +4,11 @@
 mod admin;
 mod audit;
 mod backup;
+mod campaign;
 mod cluster;
 mod feed;
 mod policy;
+mod practice;
 mod replay;
 mod report;
 mod status;
@@ -67,6 +69,8 @@ enum Command {
     /// Writes who has changed settings and read the conversations of others, and verifies what was written
     #[command(subcommand)]
     Audit(audit::AuditCommand),
+    /// Writes to a list of customers who have not written first, each when it suits them and those who answer
+    Campaign(campaign::CampaignArgs),
     /// Prints what has happened in a tenant, in order, and goes on with it
     Feed(feed::FeedArgs),
     /// Runs what has happened again, under another policy
@@ -74,6 +78,8 @@ enum Command {
     Replay(replay::ReplayCommand),
     /// KPIs of a period or of this moment: service levels, waits, handling, occupancy, …
     Report(report::ReportArgs),
+    /// Lets a new agent practise: at the real desk, with simulated customers, on a tenant of their own
+    Practice(practice::PracticeArgs),
     /// Signs tokens for customers and agents
     #[command(subcommand)]
     Token(token::TokenCommand),
@@ -220,9 +226,11 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Tenant(command) => tenant::run(command),
         Command::Replay(command) => replay::run(command),
         Command::Audit(command) => audit::run(command),
+        Command::Campaign(args) => campaign::run(&args),
         Command::Feed(args) => feed::run(&args),
         Command::Report(args) => report::run(&args),
         Command::Token(command) => token::run(command),
+        Command::Practice(args) => practice::run(args),
         Command::Why(args) => block_on(why::run(&args))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -2,6 +2,8 @@
 
 mod cli;
 mod demo;
+mod mint;
+mod practice;
 
 fn main() -> std::process::ExitCode {
     cli::main()

@@ -93,6 +93,51 @@ impl Chat {
         }
     }
 
+    /// In a conversation beside this one, whose customer writes by a service that takes nothing.
+    async fn loses_an_answer(&mut self) {
+        let key = json!({"value": "ours"});
+        self.nodes.admin(Method::PUT, "documents/secret/key", Some(key)).await;
+        let service = json!({"channel": "web_chat", "http": {
+            "secrets": {"key": "key"},
+            "signature": {"header": "?key", "by": "secret", "secret": "key"},
+            "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
+            "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to.nowhere}"},
+        }});
+        self.nodes
+            .admin(Method::PUT, "documents/channel/pigeon", Some(service))
+            .await;
+        let api = self.nodes.cluster.api_url(1).unwrap();
+        let path = format!("/v1/channels/{}/pigeon", super::real_nodes::TENANT);
+        let told = reqwest::get(format!("{api}{path}?key=ours&id=1&from=P1&text=hello")).await;
+        assert_eq!(told.unwrap().status(), 200);
+        let until = Instant::now() + PATIENCE;
+        let other = loop {
+            let (_, me) = self.nodes.call(Method::GET, "me", &of("aiko"), None).await;
+            if let Some(id) = me["conversations"][0]["conversation"].as_str() {
+                break id.to_owned();
+            }
+            assert!(Instant::now() < until, "nothing came: {me}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        };
+        let this = std::mem::replace(&mut self.conversation, other);
+        self.accepted("aiko").await;
+        self.does("aiko", "messages", json!({"body": {"text": "good day"}}))
+            .await;
+        let is_told = |(_, entries): &(Value, BTreeMap<u64, Value>)| {
+            let mut kinds = entries.values().map(|entry| &entry["content"]["kind"]);
+            kinds.any(|kind| kind == "undelivered")
+        };
+        while !self.over_rest("aiko").await.as_ref().is_ok_and(is_told) {
+            assert!(Instant::now() < until, "nobody says that it was not delivered");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        let carrier = json!({"name": "carrier", "at": {"account": "pigeon", "address": "P2"}});
+        self.does("aiko", "outsiders", carrier).await;
+        self.compare("an answer did not arrive, and a carrier is asked").await;
+        self.does("aiko", "close", json!({})).await;
+        self.conversation = this;
+    }
+
     async fn over_rest(&self, who: &str) -> Shown {
         let path = format!("conversations/{}", self.conversation);
         let (status, mut shown) = self.nodes.call(Method::GET, &path, &of(who), None).await;
@@ -122,6 +167,7 @@ impl Chat {
                 "entry" if about_it => _ = entries.insert(frame["seq"].as_u64().unwrap(), frame),
                 "conversation" if about_it => shown = Some(frame),
                 "error" => return Err(frame["code"].to_string()),
+                "following_ended" => return Err("following ended".to_owned()),
                 _ => {}
             }
             if let Some(shown) = shown.take_if(|shown| entries.contains_key(&shown["last_seq"].as_u64().unwrap())) {
@@ -230,6 +276,7 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.does("ann", "rating", json!({"rating": 4, "comment": "quick"}))
         .await;
     chat.compare("closed").await;
+    chat.loses_an_answer().await;
     chat.does("ann", "reopen", json!({})).await;
     chat.compare("reopened").await;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::channels::{Fate, ProviderId, Reach, Sent};
 use crate::customers::Known;
 use crate::decimal::{Decimal, Number};
 use crate::documents::{DocumentChange, DocumentId};
@@ -18,6 +19,10 @@ use crate::keys::{RuleNumber, Seed};
 use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
 };
+
+pub use self::timer::{Due, Timer};
+
+mod timer;
 
 /// Schema of the binary form of [`Envelope`].
 pub const COMMAND_SCHEMA: u16 = 2;
@@ -35,6 +40,14 @@ pub const VERSION: u16 = 3;
 
 /// So begin the names of attributes that a customer's signed token says, and not whoever sends the command.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
+
+/// So begin the names of attributes that tell which agents are mentioned in a conversation; the rest is their id.
+pub const MENTION_ATTRIBUTES: &str = "staff.mentioned.";
+
+/// The attribute of a conversation in which an agent is mentioned: in which entry for the last time.
+pub fn mentioned(agent: AgentId) -> String {
+    format!("{MENTION_ATTRIBUTES}{agent}")
+}
 
 /// What the log carries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -590,6 +603,54 @@ pub enum Command {
     },
     /// An administrator is about to change what is the tenant's and not in its log, a key of tokens say. Since version 3.
     NoteChange { did: String, to: String, by: Principal },
+
+    // ---- colleagues
+    /// A note that asks colleagues to look at the conversation, which they may from then on. Since version 3.
+    Mention {
+        conversation: ConversationId,
+        agent: AgentId,
+        body: Body,
+        whom: Vec<AgentId>,
+    },
+    /// An agent has seen where they are mentioned, up to this item of their stream. Since version 3.
+    SeeMentions { agent: AgentId, until: u64 },
+
+    // ---- people and programs
+    /// The customer wants to talk to no bot any more. Since version 3.
+    WantPerson { conversation: ConversationId },
+
+    // ---- channels
+    /// A customer who is not connected says something: in the conversation that they have, or in a new one. Since version 3.
+    Receive {
+        from: Reach,
+        provider: ProviderId,
+        thread: Option<ConversationId>,
+        goes_on: bool,
+        /// Nobody has to read it, if it answers a campaign: STOP.
+        stops: bool,
+        conversation: ConversationId,
+        channel: Channel,
+        customer: CustomerId,
+        attributes: BTreeMap<String, Value>,
+        classification: Classification,
+        body: Body,
+    },
+    /// What became of something that was sent to them. Since version 3.
+    Fate { sent: Sent, fate: Fate },
+    /// Writes to a customer who has not written first. Refused with `not_due` when the queue that has the answers is to be spared. Since version 3.
+    BeginOutbound {
+        to: Reach,
+        conversation: ConversationId,
+        channel: Channel,
+        customer: CustomerId,
+        attributes: BTreeMap<String, Value>,
+        queue: QueueId,
+        body: Body,
+        /// For so long an answer belongs to it.
+        answers_ms: u64,
+        /// So long after it the next may leave for the same queue.
+        pace_ms: u64,
+    },
 }
 
 impl Command {
@@ -633,7 +694,13 @@ impl Command {
             | Self::Forget { .. }
             | Self::ForgetBefore { .. }
             | Self::Look { .. }
-            | Self::NoteChange { .. } => 3,
+            | Self::NoteChange { .. }
+            | Self::Mention { .. }
+            | Self::SeeMentions { .. }
+            | Self::WantPerson { .. }
+            | Self::Receive { .. }
+            | Self::Fate { .. }
+            | Self::BeginOutbound { .. } => 3,
             _ => 1,
         }
     }
@@ -700,6 +767,11 @@ pub enum Author {
         /// Who.
         agent: AgentId,
     },
+    /// Somebody who is neither the customer nor staff, and takes part by a channel. Since version 3.
+    Outsider {
+        /// What they are called in the conversation.
+        name: String,
+    },
 }
 
 /// Whose read cursor.
@@ -710,60 +782,8 @@ pub enum Reader {
     Customer,
     /// An agent.
     Agent(AgentId),
-}
-
-/// A deadline in the state. At most one of each is set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
-pub enum Timer {
-    /// The offer expires.
-    OfferDeadline { conversation: ConversationId, epoch: Epoch },
-    /// Wrap-up ends.
-    WrapUpEnd { conversation: ConversationId, epoch: Epoch },
-    /// Step `step` of its queue's escalations.
-    Escalation { conversation: ConversationId, step: u8 },
-    /// No agent's reply.
-    NoReply { conversation: ConversationId, epoch: Epoch },
-    /// The hold of a customer who left ends.
-    AbandonHold { conversation: ConversationId },
-    /// The preferred agent's time is over.
-    PreferenceEnd { conversation: ConversationId },
-    /// An exclusion after a decline or a timeout ends (the earliest of the conversation's).
-    ExclusionEnd { conversation: ConversationId },
-    /// The reopening window ended: the conversation leaves the state.
-    Archive { conversation: ConversationId },
-    /// The presence lease of a suspect agent ends.
-    LeaseEnd { agent: AgentId },
-    /// Idempotency windows not used for a day are forgotten.
-    ForgetWindows,
-    /// Step `step` of its queue's relaxations.
-    Relaxation { conversation: ConversationId, step: u8 },
-    /// Ring `ring` opens for it.
-    RingOpens { conversation: ConversationId, ring: u8 },
-    /// Nobody has said anything for long.
-    IdlePause { conversation: ConversationId, epoch: Epoch },
-    /// The customer has said nothing since it was assigned.
-    SilentAbandon { conversation: ConversationId, epoch: Epoch },
-    /// It begins to wait.
-    Scheduled { conversation: ConversationId },
-    /// An invitation expires.
-    InvitationEnd {
-        conversation: ConversationId,
-        agent: AgentId,
-    },
-    /// A calendar opens or closes.
-    CalendarEdge { calendar: CalendarId },
-    /// A quarter hour of the KPIs ends.
-    QuarterHour,
-    /// A queue has room for those who want in. Since version 3.
-    LetIn { queue: QueueId },
-}
-
-/// When a timer is due.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Due {
-    /// When.
-    pub at_ms: Millis,
-    /// What.
-    pub timer: Timer,
+    /// The provider of the customer's channel, up to where it has taken what was said. Since version 3.
+    Provider,
+    /// The customer's device. Since version 3.
+    Device,
 }

@@ -264,6 +264,10 @@ pub enum EntryKind {
         media_type: String,
         bytes: u64,
     },
+    /// A message did not reach the customer. Not for customers. Since version 3.
+    Undelivered { of: Seq, why: String },
+    /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer. Since version 3.
+    Outsider { name: String, joined: bool },
 }
 
 impl Role {
@@ -307,7 +311,8 @@ impl EntryKind {
             | Self::Moved { .. }
             | Self::Whisper { .. }
             | Self::Rated { .. }
-            | Self::Identified { .. } => false,
+            | Self::Identified { .. }
+            | Self::Undelivered { .. } => false,
             Self::ParticipantJoined { role, .. } | Self::ParticipantLeft { role, .. } => role.for_customer(),
             _ => true,
         }
@@ -536,6 +541,12 @@ pub enum AgentItemKind {
         conversation: ConversationId,
         role: Role,
         why: String,
+    },
+    /// A colleague asks them to look at it. Since version 3.
+    Mentioned {
+        conversation: ConversationId,
+        seq: Seq,
+        by: AgentId,
     },
 }
 

@@ -29,6 +29,7 @@
 //! Equal logs give equal states, byte for byte.
 
 pub mod audit;
+pub mod channels;
 pub mod command;
 pub mod customers;
 pub mod decimal;

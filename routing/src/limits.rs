@@ -152,6 +152,14 @@ pub const AGENT_STREAM_WINDOW: usize = 256;
 pub const EXPLAINED_CANDIDATES: usize = 5;
 /// Agents that declined one conversation and are remembered.
 pub const DECLINES_MAX: usize = 32;
+/// Who may take part in one conversation by channels beside its customer: each is sent all that is said.
+pub const OUTSIDERS_MAX: usize = 8;
+/// Colleagues whom one note may mention.
+pub const MENTIONED_MAX: usize = 16;
+/// Mentions that an agent has not seen yet; the oldest go first.
+pub const MENTIONS_KEPT: usize = 100;
+/// Messages of a conversation that are known by what their provider calls them, each way: so late may it repeat one.
+pub const RECEIVED_KNOWN: usize = 64;
 /// Who may have a read cursor in one conversation.
 pub const READERS_MAX: usize = 64;
 /// How long a reopened or resumed conversation waits for its last agent alone, in milliseconds.

@@ -5,7 +5,7 @@ mod classification;
 mod policy;
 mod queue;
 
-pub use agent::{AgentSettings, AssignmentRate, Capacity, ChannelCapacity, Membership};
+pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
 pub use classification::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
 pub(crate) use policy::Replaced;
 pub use policy::{

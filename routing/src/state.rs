@@ -35,14 +35,18 @@ mod hand_over;
 mod hours;
 mod index;
 mod let_in;
+mod mentions;
 mod offers;
+mod outbound;
 mod participants;
+mod person;
 mod policy;
 mod presence;
 mod prospect;
 mod put;
 mod queue;
 mod queue_settings;
+mod receive;
 mod relax;
 mod report;
 mod returns;
@@ -78,6 +82,7 @@ use crate::ids::{Millis, TenantId};
 use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::settings::Classification;
 use draft::{Changes, Draft, Moment};
 use window::Planned;
 
@@ -608,6 +613,82 @@ fn decide(
         Command::ForgetBefore { rule, before_ms } => forget::before(d, *rule, *before_ms),
         Command::Look { conversation, by } => participants::look(d, *conversation, by),
         Command::NoteChange { did, to, by } => put::note_change(d, did, to, by),
+        Command::Mention {
+            conversation,
+            agent,
+            body,
+            whom,
+        } => mentions::mention(d, *conversation, *agent, (body, whom)),
+        Command::SeeMentions { agent, until } => mentions::seen(d, *agent, *until),
+        Command::WantPerson { conversation } => person::want(d, *conversation),
+        Command::Receive {
+            from,
+            provider,
+            thread,
+            goes_on,
+            stops,
+            conversation,
+            channel,
+            customer,
+            attributes,
+            classification,
+            body,
+        } => {
+            let newcomer = arrive::Newcomer {
+                id: *conversation,
+                channel,
+                customer,
+                attributes,
+                classification,
+                schedule: None,
+                callback: None,
+            };
+            let (provider, thread, goes_on) = (*provider, *thread, *goes_on);
+            let came = receive::Received {
+                from,
+                provider,
+                thread,
+                goes_on,
+                stops: *stops,
+                body,
+            };
+            receive::receive(d, newcomer, &came)
+        }
+        Command::Fate { sent, fate } => receive::fate(d, sent, fate),
+        Command::BeginOutbound {
+            to,
+            conversation,
+            channel,
+            customer,
+            attributes,
+            queue,
+            body,
+            answers_ms,
+            pace_ms,
+        } => {
+            let newcomer = arrive::Newcomer {
+                id: *conversation,
+                channel,
+                customer,
+                attributes,
+                classification: &Classification {
+                    queues: vec![*queue],
+                    priority: limits::PRIORITY_DEFAULT,
+                    ..Classification::default()
+                },
+                schedule: None,
+                callback: None,
+            };
+            let (queue, answers_ms, pace_ms) = (*queue, *answers_ms, *pace_ms);
+            let said = outbound::Outbound {
+                to,
+                queue,
+                body,
+                answers_ms,
+                pace_ms,
+            };
+            outbound::begin(d, newcomer, &said)
+        }
     }?;
     Ok((receipt, consequences::follow(draft)?))
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::command::Due;
-use crate::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
+use crate::ids::{AgentId, Channel, ConversationId, Millis, QueueId, Seq};
 use crate::settings::{AgentSettings, QueueSettings, Requirement, RoutingSettings, Selector};
 
 /// A conversation that waits: all that matching needs to know.
@@ -308,6 +308,21 @@ pub struct Views {
     pub policy_version: u64,
     /// What earlier choices left behind.
     pub turns: Turns,
+}
+
+/// Where an agent is asked to look.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mention {
+    /// Position in the agent's own stream.
+    pub agent_seq: u64,
+    /// When.
+    pub at_ms: Millis,
+    /// At which conversation.
+    pub conversation: ConversationId,
+    /// The note.
+    pub seq: Seq,
+    /// Whose it is.
+    pub by: AgentId,
 }
 
 /// What a choice remembers of those before it. Only that is kept which the settings ask for, so most tenants have nothing here.

@@ -88,9 +88,15 @@ fn place(command: &Command) -> usize {
         Command::ForgetBefore { .. } => 63,
         Command::Look { .. } => 64,
         Command::NoteChange { .. } => 65,
+        Command::Mention { .. } => 66,
+        Command::SeeMentions { .. } => 67,
+        Command::WantPerson { .. } => 68,
+        Command::Receive { .. } => 69,
+        Command::Fate { .. } => 70,
+        Command::BeginOutbound { .. } => 71,
     }
 }
-const VARIANTS: usize = 66;
+const VARIANTS: usize = 72;
 
 const C: ConversationId = ConversationId(0x0190_aaaa_bbbb_7ccc_8ddd_eeee_ffff_0001);
 const A: AgentId = AgentId(0x0190_aaaa_bbbb_7ccc_8ddd_eeee_ffff_0002);

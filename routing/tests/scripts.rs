@@ -3,6 +3,8 @@
 //!
 //! `UPDATE_GOLDENFILES=1 cargo test -p kaiwa-routing --test routing scripts` regenerates the traces; read them before they are committed.
 
+#[path = "script/customers.rs"]
+mod customers;
 #[path = "script/parse.rs"]
 mod parse;
 #[path = "script/participants.rs"]

@@ -183,7 +183,8 @@ fn tests_turn_on_no_feature_that_cargo_run_lacks() {
 }
 
 /// Licences that let anybody use and pass on the binary, if their texts go with it.
-const LICENCES: [&str; 9] = [
+const LICENCES: [&str; 10] = [
+    "0BSD",
     "MIT",
     "Apache-2.0",
     "BSD-2-Clause",

@@ -216,7 +216,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     Ok(finding)
 }
 
-async fn shard_of(local: &LocalCluster, tenant: &str) -> Result<u32> {
+pub(super) async fn shard_of(local: &LocalCluster, tenant: &str) -> Result<u32> {
     let place = local
         .admin(1, Method::GET, &format!("/v1/admin/tenants/{tenant}"), None)
         .await?;
@@ -227,7 +227,7 @@ async fn shard_of(local: &LocalCluster, tenant: &str) -> Result<u32> {
 }
 
 /// The shards of tenants with their leaders, as a node sees them.
-async fn leaders(local: &LocalCluster, asked: u64) -> Result<BTreeMap<u32, Option<u64>>> {
+pub(super) async fn leaders(local: &LocalCluster, asked: u64) -> Result<BTreeMap<u32, Option<u64>>> {
     let shards = local.status(asked).await?.shards.into_iter();
     Ok(shards
         .filter(|shard| shard.shard > 0)

@@ -1,11 +1,12 @@
 //! The cluster of a run, its own or somebody else's, and the tenants in it.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use client::local::{LocalCluster, LocalOptions};
+use client::local::{self, LocalCluster, LocalOptions};
 use futures::{StreamExt, TryStreamExt};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, TenantFile};
@@ -106,6 +107,8 @@ pub(crate) struct Stage {
     pub durability: String,
     /// Where the data is, if that is known.
     pub data: Option<PathBuf>,
+    /// Where nodes take mail (LMTP); none of a target, which does not say.
+    pub(crate) mail: Vec<SocketAddr>,
 }
 
 impl Stage {
@@ -122,6 +125,7 @@ impl Stage {
                 tenants: Vec::new(),
                 durability: "that of the target, which the harness does not know".to_owned(),
                 data: None,
+                mail: Vec::new(),
             },
         };
         let prefix = match place {
@@ -146,10 +150,23 @@ impl Stage {
     }
 
     async fn own(binary: &Path, dir: &Path, nodes: u64) -> Result<Self> {
+        // Held until all are known, so that none comes twice.
+        let held = (0..nodes).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
+        let held: Vec<TcpListener> = held.collect::<std::io::Result<_>>()?;
+        let mail: Vec<SocketAddr> = held
+            .iter()
+            .map(TcpListener::local_addr)
+            .collect::<std::io::Result<_>>()?;
+        drop(held);
+        let takes_mail = |address: &SocketAddr| local::Place {
+            environment: [("KAIWA_NODE__LMTP_LISTEN".to_owned(), address.to_string().into())].into(),
+            ..local::Place::default()
+        };
         let options = LocalOptions {
             shards: SHARDS,
             log: "warn".to_owned(),
             more: MORE.to_owned(),
+            places: (1..).zip(mail.iter().map(takes_mail)).collect(),
             ..LocalOptions::new(binary, dir, nodes)
         };
         let cluster = LocalCluster::start(options)
@@ -168,6 +185,7 @@ impl Stage {
             tenants: Vec::new(),
             durability: durability(nodes),
             data: Some(dir.to_owned()),
+            mail,
             local: Some(cluster),
         })
     }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{ALL, Looked};
 use crate::client_log::{ClientLog, OfferNote};
 use crate::oracle::{Distrust, Evidence, FeedLine, Line, Transcript};
-use crate::platform::Files;
+use crate::platform::Found;
 use crate::watch::Watched;
 
 const ONE: ConversationId = ConversationId(1);
@@ -76,7 +76,11 @@ fn well() -> Evidence {
     Evidence {
         feeds: BTreeMap::from([(1, feed.clone()), (2, feed)]),
         received: Some(vec![3, 1, 3, 2, 4]),
-        files: Some(Files {
+        files: Some(Found {
+            read: 2,
+            wrong: Vec::new(),
+        }),
+        channels: Some(Found {
             read: 2,
             wrong: Vec::new(),
         }),
@@ -107,7 +111,7 @@ fn all_hold_of_a_run_that_went_well() {
     assert!(matches!(verdict.held[&'K'], Looked::Skipped(_)), "no disk failed");
     assert!(matches!(verdict.held[&'B'], Looked::Skipped(_)), "the history is empty");
     let letters: BTreeSet<char> = ALL.iter().map(|invariant| invariant.letter).collect();
-    assert_eq!(letters, ('A'..='N').collect());
+    assert_eq!(letters, ('A'..='O').collect());
 }
 
 #[test]

@@ -298,6 +298,7 @@ impl Client {
             number: 0,
             conversation,
             body: Text::plain(text),
+            mentions: Vec::new(),
         })
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use protocol::limits::JSON_WHOLE_MAX;
+use regex::Regex;
 use routing::ids::{AgentId, CalendarId, IdError, QueueId};
 use routing::limits::{DURATION_MAX_MS, PRIORITY_MAX};
 use serde::de::DeserializeOwned;
@@ -320,6 +321,17 @@ impl<'a> Reader<'a> {
             && !words.iter().any(|word| word == text)
         {
             return self.unknown_word(item, text, words.iter().filter_map(Value::as_str));
+        }
+        let pattern = schema["pattern"].as_str().and_then(|pattern| Regex::new(pattern).ok());
+        if pattern.is_some_and(|pattern| !pattern.is_match(text)) {
+            let example = schema["example"].as_str().or_else(|| schema["examples"][0].as_str());
+            let right = example.map_or_else(String::new, |example| format!("it is written like \"{example}\""));
+            return self.fault(
+                item,
+                "invalid_value",
+                format!("\"{text}\" is not written as this is"),
+                right,
+            );
         }
         let length = text.chars().count() as u64;
         if schema["minLength"].as_u64().is_some_and(|least| length < least) {

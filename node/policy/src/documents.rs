@@ -6,34 +6,44 @@ use std::borrow::Cow;
 use routing::documents::{DocumentContent, DocumentId, Needed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
 use crate::document::{self, Fault, Names};
 use crate::toml_input::Item;
 
+mod campaign;
 mod canned_answer;
+mod channel;
 mod customer_field;
 mod disposition;
 mod mask;
 mod retention_rule;
 mod secret;
+mod system;
 mod tag;
 mod webhook;
 mod widget;
 
+pub use campaign::Campaign;
 pub use canned_answer::Macro;
+pub use channel::{
+    ChannelAccount, Dkim, HttpService, MailBox, PushService, Receipts, Receives, Sends, SentAs, Signature, SignedBy,
+    Written, variables,
+};
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use mask::{Mask, Masks};
 pub use retention_rule::RetentionRule;
 pub use secret::Secret;
+pub use system::{Notes, Shows, System, over};
 pub use tag::Tag;
 pub use webhook::Webhook;
 pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
 
 /// Every kind; what names others stands behind them.
-pub const KINDS: [Kind; 9] = [
+pub const KINDS: [Kind; 12] = [
     Kind::of::<Macro>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
@@ -42,6 +52,9 @@ pub const KINDS: [Kind; 9] = [
     Kind::of::<RetentionRule>(),
     Kind::of::<Secret>(),
     Kind::of::<Webhook>(),
+    Kind::of::<ChannelAccount>(),
+    Kind::of::<System>(),
+    Kind::of::<Campaign>(),
     Kind::of::<Widget>(),
 ];
 
@@ -88,6 +101,8 @@ pub struct Kind {
     pub for_staff: bool,
     /// Fields that go in and never come out.
     pub hidden: &'static [&'static str],
+    /// What a document names: that must be there.
+    pub needs: fn(&Value) -> Vec<Needed>,
     read: fn(&Item, &dyn Names, &mut Vec<Fault>) -> Option<DocumentContent>,
 }
 
@@ -102,6 +117,7 @@ impl Kind {
             },
             for_staff: T::FOR_STAFF,
             hidden: T::HIDDEN,
+            needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
             read: |item, names, faults| {
                 let said: T = document::read(item, names, faults)?;
                 if let Some((field, wrong)) = said.mistake() {

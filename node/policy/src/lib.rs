@@ -7,6 +7,7 @@ pub mod document;
 pub mod documents;
 pub mod limits;
 pub mod lint;
+pub mod mapping;
 pub mod replay;
 pub mod rules;
 pub mod settings;

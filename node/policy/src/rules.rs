@@ -24,8 +24,8 @@ use routing::settings::{Classification, Policy, Preference, Requirement, Rule};
 use protocol::attribute::float;
 use protocol::attribute::origin::for_rules;
 
-pub(crate) use check::check_expression;
 pub use check::{Position, RuleError, check, check_all, constant};
+pub(crate) use check::{check_expression, compile_over, without_values};
 
 /// Compiled programs that are kept; past it the cache begins anew.
 const PROGRAMS_KEPT: usize = 4_096;

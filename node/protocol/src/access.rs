@@ -20,8 +20,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use routing::command::{Author, IdempotencyKey, Principal, Reader, Role, Schedule, ScheduleUntil, Value};
-use routing::event::{ConversationView, Phase};
+use routing::command::{Author, IdempotencyKey, Principal, Reader, Role, Schedule, ScheduleUntil, Value, mentioned};
+use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::settings::AgentSettings;
 
@@ -78,6 +78,8 @@ pub enum Action {
     SetAttributes,
     /// Put tags on it, and take them off.
     Tag,
+    /// Have somebody take part by a channel who is neither the customer nor staff, or not any more.
+    BringIn,
     Close,
     Reopen,
     Pause,
@@ -101,12 +103,13 @@ pub enum Action {
     Schedule,
     CancelSchedule,
     RequestCallback,
+    WantPerson,
     Rate,
 }
 
 impl Action {
     /// Every action.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 33] = [
         Self::Read,
         Self::PostMessage,
         Self::PostNote,
@@ -114,6 +117,7 @@ impl Action {
         Self::Typing,
         Self::SetAttributes,
         Self::Tag,
+        Self::BringIn,
         Self::Close,
         Self::Reopen,
         Self::Pause,
@@ -137,6 +141,7 @@ impl Action {
         Self::Schedule,
         Self::CancelSchedule,
         Self::RequestCallback,
+        Self::WantPerson,
         Self::Rate,
     ];
 }
@@ -253,6 +258,7 @@ impl Identity {
                     || role_in(*agent, view).is_some()
                     || view.invited.iter().any(|(invited, _, _)| invited == agent)
                     || view.schedule.is_some_and(|schedule| waits_for(*agent, &schedule))
+                    || is_mentioned(*agent, view)
             }
             Who::Admin(_) => false,
         }
@@ -275,6 +281,20 @@ impl Identity {
 /// Offered, assigned, paused with, or wrapped up by.
 fn owns(agent: AgentId, view: &ConversationView) -> bool {
     view.agent == Some(agent)
+}
+
+/// A colleague has asked them to look.
+fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
+    view.attributes.contains_key(&mentioned(agent))
+}
+
+/// Who had a conversation at the end of these entries (`Some(None)`: nobody any more); `None`: they do not tell.
+pub fn had_last(entries: &[Entry]) -> Option<Option<AgentId>> {
+    entries.iter().rev().find_map(|entry| match entry.kind {
+        EntryKind::Joined { agent } => Some(Some(agent)),
+        EntryKind::Left { .. } => Some(None),
+        _ => None,
+    })
 }
 
 fn waits_for(agent: AgentId, schedule: &Schedule) -> bool {
@@ -303,8 +323,9 @@ pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
     match (&identity.who, action) {
         (_, Read) => Ok(()),
         (Who::Customer(_), PostMessage | MarkRead | Typing | SetAttributes | Close | Reopen | Resume) => Ok(()),
-        (Who::Customer(_), Schedule | CancelSchedule | RequestCallback | Rate) => Ok(()),
+        (Who::Customer(_), Schedule | CancelSchedule | RequestCallback | WantPerson | Rate) => Ok(()),
         (Who::Customer(_), _) => Err(Denied::Forbidden("customers cannot do this")),
+        (_, WantPerson) => Err(Denied::Forbidden("this is for customers to say")),
         (_, Rate) => Err(Denied::Forbidden("customers rate their own conversations")),
         (Who::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
             Err(Denied::Forbidden("this needs a supervisor"))
@@ -343,6 +364,8 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
         {
             Ok(())
         }
+        // Who was asked answers.
+        Who::Agent { agent, .. } if action == Action::PostNote && is_mentioned(*agent, view) => Ok(()),
         Who::Agent { agent, .. } => match role_in(*agent, view) {
             Some(role) if role_permits(role, action) => Ok(()),
             Some(_) => Err(Denied::Forbidden("their role in the conversation does not allow it")),

@@ -1,13 +1,17 @@
 //! A conversation and its entries as people of each role are shown them: the same JSON over REST and WebSocket.
 
+use std::sync::Arc;
+
+use routing::channels::{PUSH, outsiders};
 use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
+use routing::settings::AgentSettings;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::{Eyes, Writer};
-use crate::attribute::origin::tag_of;
+use crate::attribute::origin::{is_shown_otherwise, mentioned_in, tag_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 use crate::frames::Text;
 
@@ -33,6 +37,15 @@ pub enum Party {
     },
     /// The system itself.
     System,
+    /// Somebody who is neither the customer nor staff, and takes part by a channel: a courier, a seller.
+    Outsider {
+        /// What they are called here.
+        name: String,
+    },
+    /// Of read cursors, for staff: the provider of the customer's channel has taken what was said up to here.
+    Provider,
+    /// The same: the customer's device has it.
+    Device,
 }
 
 impl From<Writer> for Party {
@@ -49,6 +62,7 @@ impl From<Writer> for Party {
                 Self::Supervisor { agent, api_key }
             }
             Writer::System => Self::System,
+            Writer::Outsider(name) => Self::Outsider { name },
         }
     }
 }
@@ -58,6 +72,8 @@ impl From<Reader> for Party {
         match reader {
             Reader::Customer => Self::Customer,
             Reader::Agent(agent) => Self::Agent { agent },
+            Reader::Provider => Self::Provider,
+            Reader::Device => Self::Device,
         }
     }
 }
@@ -193,6 +209,20 @@ pub enum EntryContent {
         /// Their id until then.
         was: String,
     },
+    /// A message did not reach the customer; for staff only.
+    Undelivered {
+        /// Its place.
+        of: Seq,
+        /// What their provider says.
+        why: String,
+    },
+    /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer.
+    Outsider {
+        /// What they are called here.
+        name: String,
+        /// Whether they take part now.
+        joined: bool,
+    },
     /// Of a later version.
     #[serde(other)]
     Unknown,
@@ -264,6 +294,14 @@ impl TranscriptEntry {
                 bytes: *bytes,
             },
             EntryKind::Identified { was } => EntryContent::Identified { was: was.0.clone() },
+            EntryKind::Undelivered { of, why } => EntryContent::Undelivered {
+                of: *of,
+                why: why.clone(),
+            },
+            EntryKind::Outsider { name, joined } => EntryContent::Outsider {
+                name: name.clone(),
+                joined: *joined,
+            },
         };
         Some(Self {
             conversation: entry.conversation,
@@ -312,6 +350,9 @@ pub struct Conversation {
     /// How that agent is called.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_name: Option<String>,
+    /// That agent is a program: the customer may ask for a person.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_bot: bool,
     /// Last entry that this reader may see.
     pub last_seq: Seq,
     /// Began.
@@ -325,6 +366,12 @@ pub struct Conversation {
     /// Its tags; for staff only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
+    /// Who takes part by channels beside the customer; for staff only.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outsiders: Vec<Outsider>,
+    /// Agents whom notes have asked to look; for staff only.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mentioned: Vec<AgentId>,
     /// Read cursors: for customers, theirs and those of who speaks to them.
     pub read: Vec<ReadCursor>,
     /// Who takes part beside customer and owner; customers are told of those who speak to them.
@@ -373,6 +420,17 @@ pub struct Conversation {
     /// How many steps of relaxation were taken in this queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relaxed: Option<u8>,
+}
+
+/// Somebody who is neither the customer nor staff, and takes part by a channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Outsider {
+    /// What they are called here.
+    pub name: String,
+    /// The account that tells them what is said: a document of the kind `channel`.
+    pub account: String,
+    /// Theirs there.
+    pub address: String,
 }
 
 /// Somebody beside customer and owner.
@@ -441,7 +499,13 @@ impl Conversation {
             .filter_map(|name| tag_of(name))
             .map(str::to_owned)
             .collect();
-        attributes.retain(|name, _| tag_of(name).is_none());
+        let mentioned = attributes.keys().filter_map(|name| mentioned_in(name)).collect();
+        attributes.retain(|name, _| !is_shown_otherwise(name) && name != PUSH);
+        let outsider = |outsider: routing::channels::Outsider<'_>| Outsider {
+            name: outsider.name.to_owned(),
+            account: outsider.reach.account.to_string(),
+            address: outsider.reach.address.to_string(),
+        };
         Self {
             conversation: view.conversation,
             channel: view.channel.clone(),
@@ -449,11 +513,14 @@ impl Conversation {
             phase: view.phase,
             agent: view.agent,
             agent_name: None,
+            with_bot: false,
             last_seq: view.last_seq,
             started_at_ms: view.started_at_ms,
             customer_present: view.customer_present,
             attributes,
             tags,
+            outsiders: outsiders(&view.attributes).map(outsider).collect(),
+            mentioned,
             read: (view.read.iter())
                 .map(|&(reader, seq)| ReadCursor {
                     reader: reader.into(),
@@ -487,9 +554,12 @@ impl Conversation {
         }
     }
 
-    /// With the name of its agent.
-    pub fn named(mut self, name_of: impl Fn(AgentId) -> Option<String>) -> Self {
-        self.agent_name = self.agent.and_then(name_of);
+    /// With the name of its agent, and what they are.
+    pub fn with_agent(mut self, settings_of: impl Fn(AgentId) -> Option<Arc<AgentSettings>>) -> Self {
+        if let Some(settings) = self.agent.and_then(settings_of) {
+            self.agent_name = Some(settings.name.clone());
+            self.with_bot = settings.is_bot();
+        }
         self
     }
 }

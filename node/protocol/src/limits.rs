@@ -22,5 +22,11 @@ pub const FRAME_MAX_BYTES: usize = 1 << 20;
 pub const JSON_WHOLE_MAX: u64 = 1 << 53;
 /// Rows of one page of a listing.
 pub const PAGE_MAX: usize = 500;
+/// Conversations of one page of what a search finds.
+pub const SEARCH_PAGE_MAX: usize = 50;
+/// Excerpts that it shows of one conversation.
+pub const SEARCH_EXCERPTS_MAX: usize = 3;
+/// The words that are looked for, in bytes.
+pub const SEARCH_TEXT_MAX_BYTES: usize = 200;
 
 const _: () = assert!(FRAME_TEXT_MAX_BYTES * JSON_TIMES_MAX + FRAME_REST_MAX_BYTES <= FRAME_MAX_BYTES);

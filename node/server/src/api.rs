@@ -23,6 +23,7 @@ use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::limits::REMARK_MAX_BYTES;
 use routing::settings::Classification;
 
+use crate::channels::Channels;
 use crate::classified::classify;
 use crate::directory::DirectoryCommand;
 use crate::files::Files;
@@ -32,6 +33,8 @@ use crate::metrics;
 use crate::query::{Answer, Query};
 use crate::rates::Rates;
 use crate::requests::{self, Asked, Start};
+use crate::systems::Systems;
+use policy::documents::{Document, id_of};
 use policy::rules::{Classifier, Wishes};
 use protocol::access::{Action, Identity};
 use protocol::frames::{ClientFrame, Conversation};
@@ -39,7 +42,10 @@ use protocol::token::TenantKey;
 
 pub mod act;
 pub mod admin;
+pub mod beside;
 pub mod caller;
+pub mod campaigns;
+pub mod channels;
 pub mod conversations;
 pub mod customers;
 pub mod documents;
@@ -52,6 +58,7 @@ pub mod input;
 pub mod later;
 pub mod login;
 pub mod me;
+pub mod mentions;
 pub mod messages;
 pub mod model;
 pub mod openapi;
@@ -59,6 +66,7 @@ pub mod participants;
 pub mod problem;
 pub mod reports;
 pub mod seams;
+pub mod search;
 pub mod tags;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -87,6 +95,10 @@ pub struct ApiState {
     pub classifier: Arc<Classifier>,
     /// What pages of others show.
     pub widgets: Widgets,
+    /// Accounts that messaging services call.
+    pub channels: Channels,
+    /// Other systems that know customers.
+    pub systems: Systems,
     /// For `/readyz`.
     pub readiness: ReadinessProbe,
     /// For `/metrics`.
@@ -185,14 +197,28 @@ impl ApiState {
         requests::to_read(&*self.backend, identity, conversation).await
     }
 
+    /// What a document of a tenant says now.
+    pub(crate) async fn document<T: Document>(&self, tenant: TenantId, name: &str) -> Result<Option<T>, Problem> {
+        let question = Query::Document {
+            document: id_of::<T>(name),
+            version: None,
+        };
+        let Answer::Documents(found) = self.ask(tenant, question).await? else {
+            return Err(Problem::internal());
+        };
+        let said = found.into_iter().next().and_then(|version| version.body);
+        said.map(|said| serde_json::from_str(&said).map_err(|_| Problem::internal()))
+            .transpose()
+    }
+
     /// The conversation as the caller may see it.
     pub(crate) fn shown(&self, identity: &Identity, view: &ConversationView) -> Conversation {
-        let name_of = |agent| self.backend.agent_name(identity.tenant, agent);
-        Conversation::of(view, identity.eyes()).named(name_of)
+        let settings_of = |agent| self.backend.settings_of(identity.tenant, agent);
+        Conversation::of(view, identity.eyes()).with_agent(settings_of)
     }
 
     /// What the tenant's rules make of a new conversation.
-    async fn classify(
+    pub(crate) async fn classify(
         &self,
         identity: &Identity,
         start: &mut Start,

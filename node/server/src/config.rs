@@ -71,6 +71,8 @@ pub struct NodeSettings {
     pub cluster_peers: BTreeMap<NodeId, PeerAddress>,
     /// Where clients are accepted: REST, WebSocket, pages.
     pub api_listen: SocketAddr,
+    /// Where a mail server brings mail, by LMTP.
+    pub lmtp_listen: Option<SocketAddr>,
     /// Public URL of the API, without a slash at the end; told to clients and to other nodes.
     pub api_advertise: String,
     /// `None`: clients are spoken to without TLS, or a proxy in front has it.

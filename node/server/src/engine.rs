@@ -18,9 +18,10 @@ use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::state::Tenant;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use self::masks::KnownMasks;
+pub(crate) use self::search::has_words;
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor::SupervisorMessage;
 use crate::calls::{
@@ -35,7 +36,7 @@ use crate::limits::{COMMAND_DEADLINE, DOCUMENT_MAX_BYTES, QUERY_DEADLINE, REPLY_
 use crate::log_format;
 use crate::looks::Looks;
 use crate::metrics;
-use crate::query::{Answer, Newcomer, Query, is_full};
+use crate::query::{Answer, Newcomer, Query, Room, is_full};
 use crate::replicas::{DIRECTORY, Replicas};
 use crate::rosters::{Agents, Rosters};
 use crate::stored::{AUDIT, FEED, feed_key};
@@ -45,6 +46,7 @@ use protocol::token::TenantKey;
 
 pub(crate) mod answer;
 mod masks;
+mod search;
 mod why;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
@@ -100,6 +102,8 @@ struct Inner {
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
     looks: Looks,
+    /// One search at a time.
+    searches: Semaphore,
 }
 
 impl Engine {
@@ -115,6 +119,7 @@ impl Engine {
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
                 looks: Looks::default(),
+                searches: Semaphore::new(1),
             }),
         }
     }
@@ -223,6 +228,15 @@ impl Engine {
         Ok(())
     }
 
+    /// Whether a tenant has any document of this kind, as far as this node knows.
+    pub fn has_documents(&self, kind: &str) -> bool {
+        self.inner.replicas.states().iter().any(|(_, state)| {
+            let state = state.read();
+            let mut tenants = state.tenants();
+            tenants.any(|(_, rows)| rows.documents(kind, "").next().is_some())
+        })
+    }
+
     /// Files of which everything is here, as far as this node knows, and which nobody has finished yet.
     pub fn unfinished_files(&self) -> Vec<Whose> {
         let mut found = Vec::new();
@@ -245,7 +259,7 @@ impl Engine {
         let until = Instant::now() + QUERY_DEADLINE;
         let for_leader = matches!(
             query,
-            Query::Why { .. } | Query::Waiting { .. } | Query::Newcomer { .. }
+            Query::Why { .. } | Query::Waiting { .. } | Query::Newcomer { .. } | Query::Room(_)
         );
         loop {
             // Who leads is known without a replica, too.
@@ -303,9 +317,34 @@ impl Engine {
                     estimate,
                 }));
             }
+            Query::Room(queue) => {
+                let room = {
+                    let state = state.read();
+                    let tenant = state.tenant(tenant).ok_or(EngineError::UnknownTenant)?;
+                    tenant.queue(queue).map(|view| Room {
+                        open: view.open,
+                        waiting: tenant.queue_counts(queue).in_queue(),
+                        free: 0,
+                        handle_ms: tenant.handle_ms(queue),
+                    })
+                };
+                let Some(room) = room else {
+                    return Ok(Answer::Room(None));
+                };
+                let ask = |reply| QueueManagerMessage::Room(queue, reply);
+                let free = self.ask_manager(tenant, shard, ask).await?;
+                return Ok(Answer::Room(Some(Room { free, ..room })));
+            }
             _ => {}
         }
         let rows = self.inner.shards.rows();
+        if matches!(query, Query::Search(_)) {
+            // Long work, and nobody's conversation waits for it: one at a time, beside the others.
+            let _turn = self.inner.searches.acquire().await;
+            let search = move || answer::answer(&state, rows.as_ref(), shard, tenant, query, None);
+            let found = tokio::task::spawn_blocking(search).await;
+            return found.map_err(|error| EngineError::Internal(error.to_string()))?;
+        }
         // sled reads may touch the disk; they are short, and cached.
         answer::answer(&state, rows.as_ref(), shard, tenant, query, waiting)
     }
@@ -444,11 +483,6 @@ impl Engine {
         let state = self.inner.replicas.state(shard)?;
         let view = state.read().tenant(tenant)?.agent(agent)?;
         Some(view.settings)
-    }
-
-    /// How an agent is called, as far as this node knows.
-    pub fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        Some(self.settings_here(tenant, agent)?.name.clone())
     }
 
     /// The key with this id, and whose it is (from the local copy of the directory).

@@ -98,8 +98,20 @@ pub const WEBHOOK_GIVEN_UP_AFTER_MS: u64 = 3 * 24 * 3_600_000;
 pub const WEBHOOK_ANSWER_MAX: Duration = Duration::from_secs(15);
 /// Files that a node has in its memory as a whole, to have them scanned or brought to a store; others wait.
 pub const FILES_AT_ONCE: usize = 8;
-/// Widgets that a node has at hand for the pages that show them.
-pub const WIDGETS_KEPT_MAX: usize = 10_000;
+/// How long a node looks through what was said before it tells what it has found.
+pub const SEARCH_TIME: Duration = Duration::from_millis(150);
+/// How long a search goes on in this way before somebody is answered.
+pub const SEARCH_ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// Closed conversations that a search reads at a time, before it opens what was said in them.
+pub const SEARCH_SPAN_CONVERSATIONS: usize = 500;
+/// For so long a widget, an account of a channel or another system is taken to be as it was.
+pub const MADE_KEPT_FOR: Duration = Duration::from_secs(5);
+/// How many of each a node has at hand.
+pub const MADE_KEPT_MAX: usize = 10_000;
+/// One mail, in bytes: a file of ten MiB in Base64, and some words.
+pub const MAIL_MAX_BYTES: usize = 16 << 20;
+/// Mailboxes to which one mail may come at once.
+pub const MAIL_RECIPIENTS_MAX: usize = 100;
 /// Between looks at how far calendars reach, and by which rules they were made.
 pub const CALENDAR_LOOK: Duration = Duration::from_secs(600);
 

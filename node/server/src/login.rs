@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Any node may finish what another has begun: the browser keeps it. The token is like every other of the tenant, and signed with a key
-//! of its own ([`kid`]); whoever removes the login removes the key, and everybody who came by it is gone.
+//! of its own ([`kid`]); whoever removes the login removes the key, and everybody who came by it is gone. Where the provider lets it be renewed, it is
+//! short ([`Session`]).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,6 +27,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
+
+pub use self::session::Session;
+
+mod session;
 
 /// Each question to a provider.
 const PROVIDER_DEADLINE: Duration = Duration::from_secs(10);
@@ -127,12 +132,24 @@ struct Provider {
     jwks_uri: String,
     #[serde(default)]
     token_endpoint_auth_methods_supported: Vec<String>,
+    #[serde(default)]
+    scopes_supported: Vec<String>,
 }
 
 #[derive(Deserialize)]
 struct Tokens {
-    id_token: String,
+    /// Not always with a renewal.
+    id_token: Option<String>,
     access_token: String,
+    refresh_token: Option<String>,
+}
+
+/// Somebody is signed in.
+pub struct SignedIn {
+    /// For the desk.
+    pub token: String,
+    /// To get another one; without it the token lasts as long as the sign-in.
+    pub session: Option<Session>,
 }
 
 type Claims = Map<String, Value>;
@@ -206,12 +223,19 @@ impl Logins {
             nonce: secret(),
             verifier: secret(),
         };
+        // Without it many providers renew nothing.
+        let offline = provider.scopes_supported.iter().any(|scope| scope == "offline_access");
+        let scope = if offline {
+            "openid email profile offline_access"
+        } else {
+            "openid email profile"
+        };
         let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&attempt.verifier));
         let wanted = [
             ("response_type", "code"),
             ("client_id", &login.client_id),
             ("redirect_uri", &attempt.back),
-            ("scope", "openid email profile"),
+            ("scope", scope),
             ("state", &attempt.state),
             ("nonce", &attempt.nonce),
             ("code_challenge", &challenge),
@@ -222,7 +246,7 @@ impl Logins {
         Ok((to.into(), attempt))
     }
 
-    /// A token for whom the provider has sent back with `code`.
+    /// For whom the provider has sent back with `code`.
     ///
     /// # Errors
     /// What was begun is not this, the provider's answer proves nobody, or who it is may not work here.
@@ -232,14 +256,82 @@ impl Logins {
         (state, code): (&str, &str),
         login: &Login,
         key: &TenantKey,
-    ) -> Result<String, LoginError> {
+    ) -> Result<SignedIn, LoginError> {
         if attempt.state != state {
             return Err(LoginError::NotBegun);
         }
         let provider = self.provider(login).await?;
-        let tokens = self.exchange(&provider, login, attempt, code).await?;
-        let keys: JwkSet = self.ask(self.http().await?.get(&provider.jwks_uri)).await?;
-        let mut claims = verified(&tokens.id_token, &keys, login, &attempt.nonce)?;
+        let form = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &attempt.back),
+            ("code_verifier", &attempt.verifier),
+        ];
+        let tokens = self.exchange(&provider, login, form).await?;
+        if tokens.id_token.is_none() {
+            return Err(LoginError::Provider("it sent no ID token".to_owned()));
+        }
+        let until_s = unix_now_s() + u64::from(login.hours) * 3_600;
+        let (subject, role) = self.who(&provider, login, &tokens, Some(&attempt.nonce)).await?;
+        let session = tokens.refresh_token.map(|refresh_token| Session {
+            refresh_token,
+            subject: subject.clone(),
+            until_s,
+        });
+        // What no browser would keep cannot be asked with again.
+        let session = session.filter(|session| session.seal(attempt.tenant, key).is_some());
+        let token = self.token((attempt.tenant, key), (subject, role), session.is_some(), until_s)?;
+        Ok(SignedIn { token, session })
+    }
+
+    /// Another token, if the provider still vouches for them.
+    ///
+    /// # Errors
+    /// It does not, or they may not work here any more.
+    pub async fn renew(
+        &self,
+        (tenant, key): (TenantId, &TenantKey),
+        session: Session,
+        login: &Login,
+    ) -> Result<SignedIn, LoginError> {
+        let provider = self.provider(login).await?;
+        let form = vec![
+            ("grant_type", "refresh_token"),
+            ("refresh_token", &session.refresh_token),
+        ];
+        let tokens = self.exchange(&provider, login, form).await?;
+        let (subject, role) = self.who(&provider, login, &tokens, None).await?;
+        if subject != session.subject {
+            return Err(LoginError::Nobody(format!(
+                "this was the sign-in of {}",
+                session.subject
+            )));
+        }
+        let token = self.token((tenant, key), (subject, role), true, session.until_s)?;
+        // Many providers give another one each time, and take the old one no more.
+        let refresh_token = tokens.refresh_token.unwrap_or(session.refresh_token);
+        let session = Some(Session {
+            refresh_token,
+            ..session
+        });
+        Ok(SignedIn { token, session })
+    }
+
+    /// Whom the provider vouches for.
+    async fn who(
+        &self,
+        provider: &Provider,
+        login: &Login,
+        tokens: &Tokens,
+        nonce: Option<&str>,
+    ) -> Result<(String, Role), LoginError> {
+        let mut claims = match &tokens.id_token {
+            Some(token) => {
+                let keys: JwkSet = self.ask(self.http().await?.get(&provider.jwks_uri)).await?;
+                verified(token, &keys, login, nonce)?
+            }
+            None => Claims::new(),
+        };
         let wanted = [&login.agent_claim, &login.groups_claim];
         // Some providers tell only whom they signed in, and the rest when they are asked for it.
         if let Some(endpoint) = &provider.userinfo_endpoint
@@ -248,16 +340,26 @@ impl Logins {
             let more: Claims = self
                 .ask(self.http().await?.get(endpoint).bearer_auth(&tokens.access_token))
                 .await?;
-            if more.get("sub") != claims.get("sub") {
+            if tokens.id_token.is_some() && more.get("sub") != claims.get("sub") {
                 return Err(LoginError::Provider("it told of somebody else".to_owned()));
             }
             more.into_iter()
                 .for_each(|(name, value)| _ = claims.entry(name).or_insert(value));
         }
-        let (subject, role) = who(&claims, login)?;
+        who(&claims, login)
+    }
+
+    fn token(
+        &self,
+        (tenant, key): (TenantId, &TenantKey),
+        (subject, role): (String, Role),
+        is_renewed: bool,
+        until_s: u64,
+    ) -> Result<String, LoginError> {
         let now_s = unix_now_s();
+        let life_s = if is_renewed { session::TOKEN_S } else { u64::MAX };
         let grant = Grant {
-            tenant: attempt.tenant,
+            tenant,
             role,
             subject,
             audience: self.audience.clone(),
@@ -265,7 +367,7 @@ impl Logins {
             issuer: self.issuer.clone(),
             origin: None,
             not_before_s: now_s,
-            expires_at_s: now_s + u64::from(login.hours) * 3_600,
+            expires_at_s: until_s.min(now_s.saturating_add(life_s)),
         };
         let token = issue_token(&key.kid, &SigningKey::Hs256(key.material.clone()), &grant);
         token.map_err(|error| LoginError::Provider(error.to_string()))
@@ -291,19 +393,12 @@ impl Logins {
         Ok(provider)
     }
 
-    async fn exchange(
+    async fn exchange<'a>(
         &self,
         provider: &Provider,
-        login: &Login,
-        attempt: &Attempt,
-        code: &str,
+        login: &'a Login,
+        mut form: Vec<(&str, &'a str)>,
     ) -> Result<Tokens, LoginError> {
-        let mut form = vec![
-            ("grant_type", "authorization_code"),
-            ("code", code),
-            ("redirect_uri", &attempt.back),
-            ("code_verifier", &attempt.verifier),
-        ];
         let methods = &provider.token_endpoint_auth_methods_supported;
         let knows = |method: &str| methods.iter().any(|known| known == method);
         let mut request = self.http().await?.post(&provider.token_endpoint);
@@ -355,8 +450,8 @@ pub(crate) fn as_in_a_form(text: &str) -> String {
         .unwrap_or_default()
 }
 
-/// The claims of an ID token that the provider has signed, for us, for this attempt (OpenID Connect Core 1.0, 3.1.3.7).
-fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: &str) -> Result<Claims, LoginError> {
+/// The claims of an ID token that the provider has signed, for us, for this attempt if it is the first (OpenID Connect Core 1.0, 3.1.3.7).
+fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: Option<&str>) -> Result<Claims, LoginError> {
     let wrong = |why: String| LoginError::Provider(format!("its ID token is not accepted: {why}"));
     let header = decode_header(token).map_err(|error| wrong(error.to_string()))?;
     let fits = |kid: &Option<String>| header.kid.is_none() || *kid == header.kid;
@@ -378,7 +473,7 @@ fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: &str) -> Result<Cl
     });
     let claims = claims.ok_or_else(|| wrong(why))?.claims;
     let text = |name| claims.get(name).and_then(Value::as_str);
-    if text("nonce") != Some(nonce) {
+    if nonce.is_some() && text("nonce") != nonce {
         return Err(wrong("it is of another sign-in".to_owned()));
     }
     if text("azp").is_some_and(|party| party != login.client_id) {

@@ -24,6 +24,7 @@ use counted::{Counted, CountedTotal};
 use table::{Kind, METRICS};
 use told::{ENDS_AFTER, Recorders, Told};
 
+use crate::channels::out::Took;
 use crate::error::EngineError;
 use crate::files::scanner::Verdict;
 use crate::webhooks::Outcome;
@@ -263,6 +264,23 @@ pub fn webhook_attempt(outcome: &Outcome) {
 /// For how long the oldest event has waited that a webhook of the tenant has not delivered.
 pub fn webhook_behind_seconds(tenant: &str, behind: Duration) {
     gauge!("kaiwa_webhook_behind_seconds", "tenant" => tenant.to_owned()).set(behind.as_secs_f64());
+}
+
+/// What a customer said by way of a channel was taken, or has to come again.
+pub fn channel_received(taken: bool) {
+    let outcome = if taken { "taken" } else { "refused" };
+    counter!("kaiwa_channel_received_total", "outcome" => outcome).increment(1);
+}
+
+/// What came of sending a message by a channel.
+pub fn channel_sent(took: &Took) {
+    let outcome = match took {
+        Took::Taken(_) => "taken",
+        Took::Refused(_) | Took::Gone(_) => "refused",
+        Took::Later(..) => "later",
+        Took::Unknown(_) => "unknown",
+    };
+    counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }
 
 /// What came of scanning a file.

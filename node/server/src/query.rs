@@ -1,6 +1,6 @@
 //! Questions to a tenant's state, as they travel between nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use routing::ids::{AgentId, Channel, ConversationId, CustomerId, FileId, Millis,
 use routing::keys::Seed;
 use routing::settings::{AgentSettings, Classification, Policy, QueueSettings, Rule};
 use routing::state::Prospect;
-use routing::view::Presence;
+use routing::view::{Mention, Presence};
 use serde::{Deserialize, Serialize};
 
 use crate::customers::Profile;
@@ -127,6 +127,76 @@ pub enum Query {
     Newcomer { queues: Vec<QueueId> },
     /// → [`Answer::Audit`]: the records after a number.
     Audit { after: u64, limit: usize },
+    /// → [`Answer::Mentions`]: where an agent is asked to look.
+    Mentions(AgentId),
+    /// → [`Answer::Search`].
+    Search(SearchQuestion),
+    /// → [`Answer::Room`]; asked of the leader: how much more a queue's agents could take.
+    Room(QueueId),
+}
+
+/// Words that are looked for in everything that was said.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchQuestion {
+    /// All of them have to be in a conversation; none: every one is found, with what its customer said of it in the end.
+    pub text: String,
+    /// Only in what began before this one.
+    pub before: Option<ConversationId>,
+    /// Conversations.
+    pub limit: usize,
+    /// Only in what an agent may read; `None`: in all.
+    pub reach: Option<Reach>,
+}
+
+/// What an agent may read beside what waits in their queues, and what was theirs last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reach {
+    /// Who.
+    pub agent: AgentId,
+    /// What they have to do with now.
+    pub conversations: BTreeSet<ConversationId>,
+    /// Whom they serve now, by all of their ids.
+    pub customers: BTreeSet<CustomerId>,
+}
+
+impl Reach {
+    /// Nothing but what was this agent's when it ended.
+    pub fn last_of(agent: AgentId) -> Self {
+        Self {
+            agent,
+            conversations: BTreeSet::new(),
+            customers: BTreeSet::new(),
+        }
+    }
+}
+
+/// What a search has found in a short time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchResult {
+    /// The newest first.
+    pub found: Vec<Found>,
+    /// Where to go on; `None`: there is nothing older.
+    pub before: Option<ConversationId>,
+}
+
+/// A conversation with all words.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Found {
+    /// It.
+    pub view: ConversationView,
+    /// Where they are; those with the most of them first.
+    pub excerpts: Vec<Excerpt>,
+}
+
+/// A part of something that was said.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The entry.
+    pub seq: Seq,
+    /// Its time.
+    pub at_ms: Millis,
+    /// The words around what was found.
+    pub text: String,
 }
 
 /// Whether a search means this one: its id, or a part of its name, in capitals or not.
@@ -233,6 +303,12 @@ impl Paged for ConversationView {
     }
 }
 
+impl Paged for Found {
+    fn text_bytes(&self) -> usize {
+        self.view.text_bytes()
+    }
+}
+
 impl Paged for AgentRecord {
     fn text_bytes(&self) -> usize {
         text_of_attributes(&self.settings.attributes)
@@ -315,6 +391,11 @@ pub enum Answer {
     Key(Option<Seed>),
     /// Each as it is exported.
     Audit(Vec<String>),
+    /// Oldest first.
+    Mentions(Vec<Mention>),
+    Search(SearchResult),
+    /// `None`: there is no such queue.
+    Room(Option<Room>),
 }
 
 /// A file, as far as it is there.
@@ -358,6 +439,19 @@ pub struct Newcomer {
     pub staffed: bool,
     /// How long they would wait; `None`: nobody is there, or too little is known of the queue.
     pub estimate: Option<WaitEstimate>,
+}
+
+/// How much more a queue's agents could take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Room {
+    /// It is open.
+    pub open: bool,
+    /// Conversations that wait in it.
+    pub waiting: u32,
+    /// Conversations that those who are available could still take.
+    pub free: u32,
+    /// How long they have one, in the mean; 0: not observed.
+    pub handle_ms: u64,
 }
 
 /// Where a waiting conversation stands.

@@ -72,7 +72,8 @@ fn about(kind: &AgentItemKind) -> Option<ConversationId> {
         | AgentItemKind::Invited { conversation, .. }
         | AgentItemKind::InvitationEnded { conversation, .. }
         | AgentItemKind::Joined { conversation, .. }
-        | AgentItemKind::Left { conversation, .. } => Some(*conversation),
+        | AgentItemKind::Left { conversation, .. }
+        | AgentItemKind::Mentioned { conversation, .. } => Some(*conversation),
         AgentItemKind::Presence { .. } => None,
     }
 }
@@ -112,7 +113,11 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RequestCallback { conversation, .. }
         | Command::Rate { conversation, .. }
         | Command::BeginFile { conversation, .. }
-        | Command::Look { conversation, .. } => Some(*conversation),
+        | Command::Look { conversation, .. }
+        | Command::Mention { conversation, .. }
+        | Command::WantPerson { conversation }
+        | Command::Receive { conversation, .. }
+        | Command::BeginOutbound { conversation, .. } => Some(*conversation),
         Command::StartConversation { .. }
         | Command::PutTenant { .. }
         | Command::PutQueue { .. }
@@ -145,6 +150,8 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::BeginKeys { .. }
         | Command::Forget { .. }
         | Command::ForgetBefore { .. }
-        | Command::NoteChange { .. } => None,
+        | Command::NoteChange { .. }
+        | Command::SeeMentions { .. }
+        | Command::Fate { .. } => None,
     }
 }

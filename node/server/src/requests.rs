@@ -3,6 +3,7 @@
 
 mod on_conversation;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -10,19 +11,19 @@ use routing::command::{Command, IdempotencyKey};
 use routing::documents::DocumentVersion;
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, TenantId};
-use routing::settings::Classification;
+use routing::settings::{AgentSettings, Classification};
 
 use self::on_conversation::{OnConversation, epoch_of};
 use crate::api::caller::RequestKey;
 use crate::api::problem::Problem;
-use crate::customers::Profile;
 use crate::error::EngineError;
+use crate::limits::ENTRIES_PAGE_MAX;
 use crate::looks::Looks;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{Answer, Query, Reach, is_full};
 use crate::refusal;
 use crate::wall_clock;
 use policy::rules::Situation;
-use protocol::access::{Action, Identity, Who, permit, permit_keep_age, permit_on};
+use protocol::access::{Action, Identity, Who, had_last, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use protocol::limits::PAGE_MAX;
@@ -39,8 +40,12 @@ pub trait Core: Send + Sync + 'static {
     ) -> Result<Receipt, EngineError>;
     /// [`crate::engine::Engine::query`].
     async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError>;
+    /// An agent, as far as this node knows.
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
     /// How an agent is called, as far as this node knows.
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String>;
+    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
+        Some(self.settings_of(tenant, agent)?.name.clone())
+    }
     /// What staff has looked at lately; `None`: nobody keeps that, and each look is noted.
     fn looks(&self) -> Option<&Looks> {
         None
@@ -166,50 +171,105 @@ pub async fn to_read(
         Err(problem) if problem.status == 404 => earlier(core, identity, conversation).await?.ok_or(problem)?,
         seen => seen?,
     };
-    if identity.is_theirs(&view) {
-        return Ok(view);
+    note_look(core, identity, &view).await?;
+    Ok(view)
+}
+
+/// The same for whoever wants to hear what comes: what is over and was an agent's has nothing more to say.
+pub async fn to_follow(
+    core: &dyn Core,
+    identity: &Identity,
+    conversation: ConversationId,
+) -> Result<ConversationView, Problem> {
+    let view = view(core, identity, conversation, Action::Read).await?;
+    note_look(core, identity, &view).await?;
+    Ok(view)
+}
+
+/// Somebody is about to be shown what was said in a conversation: when it is not theirs, the audit log has that first.
+pub async fn note_look(core: &dyn Core, identity: &Identity, view: &ConversationView) -> Result<(), Problem> {
+    if identity.is_theirs(view) {
+        return Ok(());
     }
-    let (by, looks) = (identity.principal(), core.looks());
+    let (conversation, by, looks) = (view.conversation, identity.principal(), core.looks());
     let look = (identity.tenant, by.clone(), conversation);
     if looks.is_some_and(|looks| looks.has(&look)) {
-        return Ok(view);
+        return Ok(());
     }
     if note(core, identity, Command::Look { conversation, by }).await?
         && let Some(looks) = looks
     {
         looks.noted(look);
     }
-    Ok(view)
+    Ok(())
 }
 
-/// What a customer whom an agent serves now has begun before, and is closed: so that nobody has to say anything twice.
+/// What is closed, and was an agent's last or was begun by a customer whom they serve now: so that nobody has to say anything twice.
 async fn earlier(
     core: &dyn Core,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<Option<ConversationView>, Problem> {
-    let (tenant, after) = (identity.tenant, u64::MAX);
-    let Some(agent) = identity.agent() else {
-        return Ok(None);
-    };
-    let view = match core.query(tenant, Query::Conversation(conversation)).await? {
+    let view = match core.query(identity.tenant, Query::Conversation(conversation)).await? {
         Answer::Conversation(Some(view)) if view.phase == Phase::Closed => view,
         _ => return Ok(None),
+    };
+    let Some(reach) = reach_of(core, identity).await? else {
+        return Ok(None);
+    };
+    let is_theirs =
+        reach.customers.contains(&view.customer) || was_last(core, identity.tenant, &view, reach.agent).await?;
+    Ok(Some(view).filter(|_| is_theirs))
+}
+
+/// Whether a closed conversation was an agent's when it ended.
+async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, agent: AgentId) -> Result<bool, Problem> {
+    let (mut after, mut had) = (0, None);
+    loop {
+        let question = Query::Entries {
+            conversation: view.conversation,
+            after,
+            limit: ENTRIES_PAGE_MAX,
+        };
+        let Answer::Entries(page) = core.query(tenant, question).await? else {
+            return Ok(false);
+        };
+        had = had_last(&page).or(had);
+        match page.last().filter(|_| is_full(&page, ENTRIES_PAGE_MAX)) {
+            Some(last) => after = last.seq,
+            None => return Ok(had == Some(Some(agent))),
+        }
+    }
+}
+
+/// What an agent may read beside what they may see; `None`: who oversees the tenant needs none, and customers have none.
+pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<Reach>, Problem> {
+    let (tenant, after) = (identity.tenant, u64::MAX);
+    let Some(agent) = identity.agent().filter(|_| !identity.oversees()) else {
+        return Ok(None);
     };
     let Answer::AgentStream(stream) = core.query(tenant, Query::AgentStream { agent, after }).await? else {
         return Ok(None);
     };
-    for now in stream.desk.iter().filter(|now| identity.is_theirs(now)) {
-        let is_same = now.customer == view.customer || {
-            let known = core.query(tenant, Query::Customer(now.customer.clone())).await?;
-            let ids = |known: &Profile| known.customer == view.customer || known.others.contains(&view.customer);
-            matches!(known, Answer::Customers(known) if known.iter().any(ids))
-        };
-        if is_same {
-            return Ok(Some(view));
+    let (mut conversations, mut customers) = (BTreeSet::new(), BTreeSet::new());
+    for now in stream.desk.into_iter().filter(|now| identity.is_theirs(now)) {
+        conversations.insert(now.conversation);
+        if !customers.insert(now.customer.clone()) {
+            continue;
+        }
+        if let Answer::Customers(known) = core.query(tenant, Query::Customer(now.customer)).await? {
+            customers.extend(
+                known
+                    .into_iter()
+                    .flat_map(|known| [vec![known.customer], known.others].concat()),
+            );
         }
     }
-    Ok(None)
+    Ok(Some(Reach {
+        agent,
+        conversations,
+        customers,
+    }))
 }
 
 /// Has the audit log note something. `false`: there is none yet.
@@ -338,6 +398,7 @@ fn needs(frame: &ClientFrame) -> (Action, Option<Epoch>) {
         ClientFrame::Schedule { epoch, .. } => (Action::Schedule, *epoch),
         ClientFrame::CancelSchedule { .. } => (Action::CancelSchedule, None),
         ClientFrame::Callback { .. } => (Action::RequestCallback, None),
+        ClientFrame::WantPerson { .. } => (Action::WantPerson, None),
         ClientFrame::Rate { .. } => (Action::Rate, None),
         _ => (Action::Read, None),
     }

@@ -23,6 +23,8 @@ use crate::api::widget::Widgets;
 use crate::api::{self, ApiState};
 use crate::auth::{AdminKeys, Verifier};
 use crate::certificate::{BETWEEN_NODES, FOR_CLIENTS, Watched};
+use crate::channels::letterbox::Boxes;
+use crate::channels::{Channels, imap, lmtp};
 use crate::config::NodeConfig;
 use crate::directory::{DirectoryCommand, SharedDirectory};
 use crate::doors::{self, DoorLimits, Https, Listener, Proxies};
@@ -40,6 +42,7 @@ use crate::reload::{self, Reloader};
 use crate::replicas::{DIRECTORY, Replicas};
 use crate::rosters;
 use crate::scim;
+use crate::systems::Systems;
 use crate::traces;
 use crate::web;
 use cluster::descriptors::Descriptors;
@@ -101,6 +104,10 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let https = https.context("node.api_certificate")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
     let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
+    let mail_listener = match config.node.lmtp_listen {
+        Some(address) => Some(bind(address).await.context("node.lmtp_listen")?),
+        None => None,
+    };
     let files = Arc::new(Files::new(&config.files).context("files.bucket")?);
     let failed = config.node.data_dir.join(STORAGE_FAILED);
     tell_of_failure(&failed);
@@ -120,7 +127,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         config.auth.issuers.first().cloned(),
         scheme,
     );
-    let (public, admin) = routers(&config, &engine, &reloader, logins, files.clone());
+    let (state, public, admin) = routers(&config, &engine, &reloader, logins, files.clone());
     let api_listener = Listener::new(api_listener, https.clone());
     let servers = [
         tokio::spawn(doors::serve(api_listener, public, for_clients, stop.clone())),
@@ -142,6 +149,9 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         tokio::spawn(report_gauges(engine.clone(), https)),
         tokio::spawn(reload::on_hangup(reloader)),
     ];
+    let boxes = Arc::new(Boxes::default());
+    let fetching = tokio::spawn(imap::keep(engine.clone(), state.clone(), boxes.clone()));
+    let mail = mail_listener.map(|listener| tokio::spawn(lmtp::serve(listener, state, boxes)));
     tracing::info!(
         node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
         cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
@@ -171,7 +181,11 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
             tracing::debug!("a listener was ended with connections open");
         }
     }
-    chores.iter().for_each(tokio::task::JoinHandle::abort);
+    chores
+        .iter()
+        .chain(&mail)
+        .chain([&fetching])
+        .for_each(tokio::task::JoinHandle::abort);
     engine.shards().stop().await;
     tracing::info!("stopped");
     Ok(())
@@ -242,7 +256,7 @@ fn routers(
     reloader: &Arc<Reloader>,
     logins: Logins,
     files: Arc<Files>,
-) -> (Router, Router) {
+) -> (ApiState, Router, Router) {
     let authority: Arc<dyn Authority> = Arc::new(Gatekeeper {
         verifier: Verifier::new(&config.auth),
         admin_keys: reloader.admin_keys.clone(),
@@ -267,6 +281,8 @@ fn routers(
         files,
         classifier,
         widgets: Widgets::default(),
+        channels: Channels::default(),
+        systems: Systems::default(),
         readiness: health::readiness_of(engine.clone()),
         metrics: Arc::new(metrics::render),
         drain: Arc::new(move || {
@@ -284,7 +300,7 @@ fn routers(
         .merge(sockets)
         .merge(web::router(nodes))
         .merge(scim::router(state.clone()));
-    (public, api::admin_router(state))
+    (state.clone(), public, api::admin_router(state))
 }
 
 /// Clients that come back all at once wait here; one that finds no room asks again after a second.

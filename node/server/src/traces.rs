@@ -123,8 +123,8 @@ pub fn begin() -> Option<SystemTime> {
 pub fn name_of(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::StartConversation { .. } => "start",
-        Command::PostMessage { .. } => "message",
-        Command::PostNote { .. } => "note",
+        Command::PostMessage { .. } | Command::Receive { .. } | Command::BeginOutbound { .. } => "message",
+        Command::PostNote { .. } | Command::Mention { .. } => "note",
         Command::PostWhisper { .. } => "whisper",
         _ => return None,
     })

@@ -28,15 +28,21 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/web/widget.css", CSS, include_str!("web/widget.css")),
     ("/web/desk.css", CSS, include_str!("web/desk.css")),
     ("/web/alerts.js", SCRIPT, include_str!("web/alerts.js")),
+    ("/web/beside.js", SCRIPT, include_str!("web/beside.js")),
     ("/web/chat.js", SCRIPT, include_str!("web/chat.js")),
     ("/web/clock.js", SCRIPT, include_str!("web/clock.js")),
+    ("/web/composer.js", SCRIPT, include_str!("web/composer.js")),
     ("/web/connection.js", SCRIPT, include_str!("web/connection.js")),
     ("/web/desk.js", SCRIPT, include_str!("web/desk.js")),
     ("/web/desk-words.js", SCRIPT, include_str!("web/desk-words.js")),
+    ("/web/entries.js", SCRIPT, include_str!("web/entries.js")),
+    ("/web/notify.js", SCRIPT, include_str!("web/notify.js")),
     ("/web/page.js", SCRIPT, include_str!("web/page.js")),
     ("/web/palette.js", SCRIPT, include_str!("web/palette.js")),
     ("/web/parts.js", SCRIPT, include_str!("web/parts.js")),
+    ("/web/past.js", SCRIPT, include_str!("web/past.js")),
     ("/web/person.js", SCRIPT, include_str!("web/person.js")),
+    ("/web/quoted.js", SCRIPT, include_str!("web/quoted.js")),
     ("/web/rich.js", SCRIPT, include_str!("web/rich.js")),
     ("/web/socket.js", SCRIPT, include_str!("web/socket.js")),
     ("/web/talk.js", SCRIPT, include_str!("web/talk.js")),
@@ -44,6 +50,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/web/transcript.js", SCRIPT, include_str!("web/transcript.js")),
     ("/web/widget.js", SCRIPT, include_str!("web/widget.js")),
     ("/web/words.js", SCRIPT, include_str!("web/words.js")),
+    ("/web/worker.js", SCRIPT, include_str!("web/worker.js")),
 ];
 
 /// A file as it is sent.
@@ -169,7 +176,7 @@ mod tests {
         let is_its = |path: &str| path.contains('.') && own.iter().any(|text| text.contains(path));
         let files = FILES.iter().zip(&*PACKED).filter(|((path, _, _), _)| is_its(path));
         let bytes: Vec<_> = files.map(|((path, _, _), packed)| (path, packed.gzip.len())).collect();
-        assert_eq!(bytes.len(), 11, "{bytes:?}");
+        assert_eq!(bytes.len(), 12, "{bytes:?}");
         assert!(
             bytes.iter().map(|(_, bytes)| bytes).sum::<usize>() <= 30_000,
             "{bytes:?}"

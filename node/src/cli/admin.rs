@@ -61,6 +61,9 @@ pub(crate) struct Refusal {
     code: String,
     detail: String,
     errors: Vec<FieldRefusal>,
+    /// When to ask again, if the same may then go well.
+    #[serde(skip)]
+    retry_after: Option<Duration>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -74,6 +77,11 @@ impl Refusal {
     /// The stable code.
     pub(crate) fn code(&self) -> &str {
         &self.code
+    }
+
+    /// When to ask again, if the same may then go well.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        self.retry_after
     }
 }
 
@@ -127,6 +135,17 @@ impl Admin {
 
     /// One call; `Null` for an answer without a body.
     pub(super) async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, CliError> {
+        self.call_as(method, path, body, None).await
+    }
+
+    /// The same; whatever is called so with one key (`<instance>-<number>`) is done once.
+    pub(super) async fn call_as(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        key: Option<&str>,
+    ) -> Result<Value, CliError> {
         let mut request = self
             .http
             .request(method, format!("{}{path}", self.url))
@@ -134,8 +153,13 @@ impl Admin {
         if let Some(body) = body {
             request = request.json(body);
         }
+        if let Some(key) = key {
+            request = request.header("idempotency-key", key);
+        }
         let answer = request.send().await.map_err(|error| self.unreachable(&error))?;
         let status = answer.status();
+        let retry_after = answer.headers().get("retry-after");
+        let retry_after = retry_after.and_then(|value| value.to_str().ok()?.parse().ok().map(Duration::from_secs));
         let text = answer.text().await.map_err(|error| self.unreachable(&error))?;
         if status.is_success() {
             if text.is_empty() {
@@ -145,7 +169,10 @@ impl Admin {
                 CliError::Failed(anyhow::anyhow!("{} gave an answer that is not JSON: {error}", self.url))
             });
         }
-        Err(CliError::Refused(refusal(status, &text)))
+        Err(CliError::Refused(Refusal {
+            retry_after,
+            ..refusal(status, &text)
+        }))
     }
 
     /// Writes an answer of any length as it comes, and gives back where to.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use routing::documents::DocumentId;
+use routing::documents::{DocumentId, Needed};
 use routing::ids::{AgentId, TenantId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::{CliError, block_on, read_file, say, say_json};
-use policy::documents::KINDS;
+use policy::documents::{KINDS, Kind};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
@@ -96,6 +96,14 @@ pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
 
 pub(super) fn parse(path: &std::path::Path) -> Result<TenantFile, CliError> {
     let text = read_file(path)?;
+    let left_out = |line: &str| ["YOUR-", "\"…\"", "ten_…"].iter().any(|gap| line.contains(gap));
+    let says = |(_, line): &(usize, &str)| !line.trim_start().starts_with('#') && left_out(line);
+    if let Some((line, text)) = (1..).zip(text.lines()).find(says) {
+        let (path, text) = (path.display(), text.trim());
+        return Err(CliError::Usage(format!(
+            "{path}: line {line} has to be filled in: {text}"
+        )));
+    }
     Ok(TenantFile::parse(&path.display().to_string(), &text, std::env::vars())?)
 }
 
@@ -120,6 +128,20 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
         .for_each(|what| say(&format!("left as it is, not in the file: {what}")));
     if let Some(words) = maybe_renamed(&file, &existing) {
         say(&words);
+    }
+    let named: BTreeSet<&DocumentId> = file.documents.iter().map(|written| &written.document).collect();
+    for kind in KINDS {
+        // Of a new tenant that is only looked at there are none.
+        let there = documents(&admin, tenant, kind.word).await.unwrap_or_default();
+        let is_left = |name: &String| !named.iter().any(|one| one.kind == kind.word && one.name == *name);
+        let names: Vec<String> = there.into_keys().filter(is_left).collect();
+        if !names.is_empty() {
+            say(&format!(
+                "left as it is, not in the file: {} {}",
+                kind.word,
+                names.join(", ")
+            ));
+        }
     }
     let done = if args.dry_run { "would be" } else { "is" };
     say(&format!("{tenant} {done} what {} says", args.file.display()));
@@ -251,6 +273,7 @@ async fn apply(
         let plan = file.plan(before).map_err(|error| CliError::Failed(error.into()))?;
         strands_nobody(admin, tenant, file, (before, &plan), (dry_run, force), &tell).await?;
     }
+    has_all_it_names(admin, known.map(|row| row.id), file, before.as_ref()).await?;
     if known.is_none_or(|row| row.name != file.name) {
         if !dry_run {
             let path = format!("/v1/admin/tenants/{tenant}");
@@ -317,6 +340,38 @@ async fn load_documents(
         saved.map_err(|error| within("documents", error))?;
     }
     changed.iter().for_each(|(document, _)| tell(&document.to_string()));
+    Ok(())
+}
+
+/// Refuses documents that name others which are nowhere: a mailbox whose password nobody has set up.
+async fn has_all_it_names(
+    admin: &Admin,
+    tenant: Option<TenantId>,
+    file: &TenantFile,
+    existing: Option<&Existing>,
+) -> Result<(), CliError> {
+    let plan = match existing {
+        Some(existing) => file.plan(existing),
+        None => file.plan(&Existing::default()),
+    };
+    let plan = plan.map_err(|error| CliError::Failed(error.into()))?;
+    for (document, said) in &plan.documents {
+        let needs = Kind::named(&document.kind).map(|kind| (kind.needs)(said));
+        for needed in needs.into_iter().flatten() {
+            let Needed::Document(needed) = needed else { continue };
+            let is_there = plan.documents.iter().any(|(other, _)| *other == needed)
+                || match tenant {
+                    Some(tenant) => documents(admin, tenant, &needed.kind).await?.contains_key(&needed.name),
+                    None => false,
+                };
+            if !is_there {
+                let what = format!(
+                    "{document} names {needed}, which is neither in the file nor in the cluster; nothing was done"
+                );
+                return Err(CliError::Failed(anyhow::anyhow!(what)));
+            }
+        }
+    }
     Ok(())
 }
 

@@ -113,7 +113,9 @@ fn message(entry: TranscriptEntry) -> Option<Said> {
     let by = match author {
         Party::Customer => Speaker::Customer,
         Party::Agent { .. } => Speaker::Agent,
-        Party::Supervisor { .. } | Party::System => return None,
+        Party::Supervisor { .. } | Party::System | Party::Outsider { .. } | Party::Provider | Party::Device => {
+            return None;
+        }
     };
     Some(Said {
         seq: entry.seq,

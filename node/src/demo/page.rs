@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use axum::Router;
 use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{Next, from_fn};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::stage::Stage;
 use super::ticker::Kind;
 use super::watch::{Nodes, Sight};
+use crate::practice::{Lesson, Wanted, customers};
 use server::wall_clock::now_ms;
 
 const PAGE: &str = include_str!("page.html");
@@ -58,6 +59,7 @@ pub(super) fn router(page: Page) -> Router {
                 include_str!("shop/shop.js"),
             )),
         )
+        .route("/practice", get(practice))
         .route("/nodes/{id}/kill", post(kill))
         .route("/nodes/{id}/start", post(start))
         .layer(from_fn(for_this_machine))
@@ -108,6 +110,32 @@ async fn shop(State(page): State<Page>) -> impl IntoResponse {
         headers,
         Html(text.replace("{tenant}", &page.stage.mint.tenant.to_string())),
     )
+}
+
+/// A desk of its own with simulated customers, for who wants to see how an agent is trained.
+async fn practice(State(page): State<Page>) -> Response {
+    let begun = async {
+        let (url, key) = {
+            let mut cluster = page.nodes.lock().await;
+            let node = cluster.running().first().copied().context("no node runs")?;
+            (cluster.admin_url(node)?, cluster.admin_key().to_owned())
+        };
+        let wanted = Wanted {
+            agent: "you".to_owned(),
+            at_once: 2,
+            customers: customers(None)?,
+            like: None,
+        };
+        let lesson = Lesson::prepare((&url, &key), page.stage.urls.clone(), wanted).await?;
+        let desk = lesson.desk()?;
+        // It ends with the demo, or when the last customer has gone.
+        tokio::spawn(async move { lesson.give(|_| {}).await });
+        Ok::<_, anyhow::Error>(desk)
+    };
+    match begun.await {
+        Ok(desk) => Redirect::to(&desk).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error:#}\n")).into_response(),
+    }
 }
 
 #[derive(Deserialize)]

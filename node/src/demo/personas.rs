@@ -7,7 +7,8 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::stage::{Mint, Personas};
+use super::stage::Personas;
+use crate::mint::Mint;
 
 use crate::cli::tenant;
 use client::local::{LocalCluster, kept_secret};

@@ -4,53 +4,17 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use rand::Rng;
-use routing::ids::{AgentId, ConversationId, QueueId, TenantId};
+use routing::ids::{AgentId, ConversationId, QueueId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::ledger::{Ledger, Speaker};
 use super::ticker::{Kind, Ticker};
+use crate::mint::Mint;
 use client::{Client, ClientError, ClientEvent, ClientEvents, PendingAck};
 use protocol::attribute::Attributes;
 use protocol::frames::Ack;
-use protocol::token::{Grant, KeyError, Role, SigningKey, issue_token, unix_now_s};
-
-/// Tokens of the demo are good for so long.
-const TOKEN_S: u64 = 7 * 24 * 3_600;
-
-/// Signs the demo's tokens.
-#[derive(Clone, Debug)]
-pub(super) struct Mint {
-    /// The tenant.
-    pub tenant: TenantId,
-    /// Key id.
-    pub kid: String,
-    /// The key.
-    pub key: SigningKey,
-}
-
-impl Mint {
-    /// A token for somebody.
-    pub(super) fn token(&self, role: Role, subject: &str) -> Result<String, KeyError> {
-        self.token_of(role, subject, Attributes::new())
-    }
-
-    fn token_of(&self, role: Role, subject: &str, attributes: Attributes) -> Result<String, KeyError> {
-        let now_s = unix_now_s();
-        let grant = Grant {
-            tenant: self.tenant,
-            role,
-            subject: subject.to_owned(),
-            audience: "kaiwa".to_owned(),
-            issuer: None,
-            origin: None,
-            attributes,
-            not_before_s: now_s.saturating_sub(60),
-            expires_at_s: now_s + TOKEN_S,
-        };
-        issue_token(&self.kid, &self.key, &grant)
-    }
-}
+use protocol::token::{KeyError, Role};
 
 /// Who is who in the sample tenant.
 #[derive(Clone, Debug, Default)]

@@ -109,6 +109,9 @@ pub struct AssignmentRate {
     pub window_ms: u64,
 }
 
+/// The attribute of agents that are programs: `true`.
+pub const BOT: &str = "bot";
+
 /// An agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentSettings {
@@ -133,4 +136,11 @@ pub struct AgentSettings {
     /// What selectors test. Agents with equal attributes are matched together, so keep to what many share (a site, a
     /// licence), not what makes each another (a number of their own).
     pub attributes: BTreeMap<String, Value>,
+}
+
+impl AgentSettings {
+    /// Whether it is a program, and no person.
+    pub fn is_bot(&self) -> bool {
+        self.attributes.get(BOT) == Some(&Value::Bool(true))
+    }
 }

@@ -422,6 +422,10 @@ pub struct QueueSettings {
     // Since version 3.
     #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
     pub offline_ends: bool,
+    /// Where a customer goes who has had a bot here and wants a person; none: they stay in this queue.
+    // Since version 3.
+    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    pub people: Option<QueueId>,
 }
 
 impl Default for QueueSettings {
@@ -435,7 +439,7 @@ impl QueueSettings {
     /// The first version that has all that is set here.
     pub fn since(&self) -> u16 {
         match self {
-            _ if self.at_closing != AtClosing::default() || self.offline_ends => 3,
+            _ if self.at_closing != AtClosing::default() || self.offline_ends || self.people.is_some() => 3,
             _ if !self.greeting.is_empty() => 2,
             _ => 1,
         }
@@ -473,6 +477,7 @@ impl QueueSettings {
             greeting: String::new(),
             at_closing: AtClosing::default(),
             offline_ends: false,
+            people: None,
         }
     }
 

@@ -28,7 +28,12 @@ pub(crate) struct Newcomer<'a> {
     pub callback: Option<&'a str>,
 }
 
-fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+    if d.conversation(who.id).is_ok() {
+        return Err(Rejection::AlreadyExists {
+            what: format!("conversation {}", who.id),
+        });
+    }
     valid::channel(who.channel)?;
     valid::customer(who.customer)?;
     valid::attributes(who.attributes)?;
@@ -40,11 +45,6 @@ fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
 pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     valid_newcomer(d, &who)?;
     message.map(valid::body).transpose()?;
-    if d.conversation(who.id).is_ok() {
-        return Err(Rejection::AlreadyExists {
-            what: format!("conversation {}", who.id),
-        });
-    }
     if let Some(open) = goes_on_with(d, &who) {
         let called = (who.callback)
             .map(|contact| schedule::note_callback(d, open, contact))
@@ -57,6 +57,11 @@ pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
             }),
         };
     }
+    begin(d, who, message)
+}
+
+/// A conversation of its own, whatever else the customer has. Newcomer and message are valid.
+pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     own_measure(d, &who)?;
     let open = d.base().counts().open() as usize;
     if open >= limits::CONVERSATIONS_MAX {
@@ -153,7 +158,7 @@ fn by_themselves(d: &Draft<'_>, who: &Newcomer<'_>) -> bool {
 }
 
 /// What belongs to all is not for one customer to fill: queues, reports by channel, the memory of every node.
-fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+pub(crate) fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
     if !by_themselves(d, who) {
         return Ok(());
     }
@@ -221,7 +226,7 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
     d.entry(id, EntryKind::Message { author, body }).map(Some)
 }
 
-fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversation {
+pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversation {
     let index = &d.base().index;
     let now = d.at_ms;
     let (required, preferred) = (

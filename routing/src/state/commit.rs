@@ -10,7 +10,7 @@ use super::conversation::Conversation;
 use super::draft::Changes;
 use super::queue::Queue;
 use super::tenant::Tenant;
-use super::{report, since_3};
+use super::{mentions, report, since_3};
 use crate::command::{Due, Timer};
 use crate::event::Event;
 use crate::ids::{AgentId, ConversationId, QueueId};
@@ -44,6 +44,9 @@ impl Tenant {
         }
         if let Some(turn) = changes.turn {
             Arc::make_mut(&mut self.kept.since_3).had(turn);
+        }
+        if let Some(pace) = changes.outbound {
+            self.note_pace(pace);
         }
         if let Some(routing) = changes.routing {
             pictures.changed.push(Event::Routing(routing.clone()));
@@ -94,6 +97,9 @@ impl Tenant {
         }
         for change in changes.keys {
             self.kept.change_keys(change);
+        }
+        for change in changes.mentions {
+            self.change_mentions(change);
         }
         replace(&mut self.kept.policies, changes.policies);
         if let Some(keys) = changes.forget {
@@ -184,6 +190,9 @@ impl Tenant {
             }
             None => {
                 self.kept.streams.remove(&id);
+                if !self.mentions(id).is_empty() {
+                    self.change_mentions(mentions::Change::Seen(id, u64::MAX));
+                }
                 if before.is_some() {
                     pictures.ended.push(Event::SupplyEnded { agent: id });
                 }

@@ -67,9 +67,11 @@ pub(crate) struct Changes {
     /// What all files have together, in bytes, where that changes.
     pub(super) files_bytes: Option<u64>,
     pub(super) keys: Vec<KeyChange>,
+    pub(super) mentions: Vec<super::mentions::Change>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
     pub(super) turn: Option<since_3::Turn>,
+    pub(super) outbound: Option<super::outbound::Pace>,
     pub(super) forget: Option<Vec<super::window::WindowKey>>,
     pub(super) events: Vec<Event>,
 }

@@ -29,7 +29,7 @@ pub(crate) fn close(
         Author::Customer | Author::System => {}
         Author::Agent { agent, epoch } => _ = valid::owner(d, id, *agent, *epoch)?,
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
-        Author::Participant { .. } => return Err(valid::not_yours()),
+        Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
     }
     let row = d.conversation(id)?;
     let (outcome, resolved) = match by {
@@ -363,6 +363,14 @@ pub(crate) fn extend_wrap_up(
     })
 }
 
+/// Whether a word of the customer could still belong to it.
+pub(crate) fn may_go_on(d: &Draft<'_>, row: &Conversation) -> bool {
+    match row.stage {
+        Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => d.at_ms <= until_ms && row.queue.is_some(),
+        _ => true,
+    }
+}
+
 /// Waits again, as one who has just come, for the last agent alone for a short while.
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
@@ -372,7 +380,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     match by {
         Author::Customer | Author::System => {}
         Author::Agent { agent, .. } if row.last_agent == Some(*agent) => {}
-        Author::Agent { .. } | Author::Participant { .. } => return Err(valid::not_yours()),
+        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
     }
     if d.at_ms > until_ms {

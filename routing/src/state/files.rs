@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use super::draft::Draft;
+use super::receive::keep_last;
 use super::{talk, valid};
+use crate::channels::outsiders;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::files::{Blob, FileHead, Upload};
-use crate::ids::{ConversationId, FileId};
+use crate::ids::{ConversationId, CustomerId, FileId};
 use crate::limits;
 use crate::rejection::Rejection;
 
@@ -104,14 +106,24 @@ pub(crate) fn finish(
         });
     }
     let media_type = media_type.to_owned();
+    let by = author(d, conversation, &upload.by)?;
     let said = EntryKind::File {
-        author: author(d, conversation, &upload.by)?,
+        author: by.clone(),
         file,
         name: upload.name.clone(),
         media_type: media_type.clone(),
         bytes,
     };
     let receipt = talk::says(d, conversation, said)?;
+    if let Some(seq) = receipt.seq {
+        // It came with what a program wrote.
+        let before = (seq - 1, by);
+        d.conversation_mut(conversation)?.more_mut(|more| {
+            if more.by_programs.last() == Some(&before) {
+                keep_last(&mut more.by_programs, (seq, before.1));
+            }
+        });
+    }
     d.changes.uploads.push((file, None));
     if elsewhere {
         d.changes.files_bytes = Some(d.kept().since_3.files_bytes.saturating_sub(bytes));
@@ -134,7 +146,14 @@ pub(crate) fn finish(
 /// As whom they send it now: the conversation may have another agent than when they began.
 fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Author, Rejection> {
     let row = d.conversation(conversation)?;
+    let outsider = |customer: &CustomerId| outsiders(&row.attributes).find(|outsider| outsider.customer == *customer);
     Ok(match by {
+        Principal::Customer(customer) if *customer != *row.customer => match outsider(customer) {
+            Some(outsider) => Author::Outsider {
+                name: outsider.name.to_owned(),
+            },
+            None => Author::Customer,
+        },
         Principal::Customer(_) => Author::Customer,
         Principal::Agent(agent) if row.stage.agent() == Some(*agent) => Author::Agent {
             agent: *agent,

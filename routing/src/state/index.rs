@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::agent::Agent;
 use super::conversation::Conversation;
 use super::queue::Queue;
+use crate::channels::{Reach, outsiders};
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
 use crate::settings::{Requirement, Selector};
@@ -130,6 +131,8 @@ impl InQueue {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
+    /// Who takes part by a channel, and is not its customer.
+    pub outsiders: BTreeSet<(Reach, ConversationId)>,
     /// Whoever has to do with it: offered, owner, participant, invited, waited for until they return.
     pub owners: BTreeSet<(AgentId, ConversationId)>,
     /// Paused, and go on by themselves once their owner has room; of each owner the oldest first.
@@ -167,6 +170,19 @@ impl Index {
             asks_anew = !a.requirements().zip(b.requirements()).all(|(a, b)| Arc::ptr_eq(a, b))
                 || !Arc::ptr_eq(&a.selectors, &b.selectors);
             is_another = !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel);
+        }
+        let others_take_part = |c: &Conversation| outsiders(&c.attributes).next().is_some();
+        let said_anew = !matches!((before, after), (Some(a), Some(b)) if Arc::ptr_eq(&a.attributes, &b.attributes));
+        if said_anew && (before.is_some_and(others_take_part) || after.is_some_and(others_take_part)) {
+            let of = |c: &Conversation| {
+                let id = c.id;
+                outsiders(&c.attributes)
+                    .map(|outsider| (outsider.reach, id))
+                    .collect::<Vec<_>>()
+            };
+            let gone = before.map(of).unwrap_or_default();
+            gone.iter().for_each(|place| _ = self.outsiders.remove(place));
+            self.outsiders.extend(after.map(of).unwrap_or_default());
         }
         // All that goes before all that comes: parts of a row may stand in both.
         if let Some(row) = before {

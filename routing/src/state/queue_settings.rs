@@ -41,6 +41,9 @@ pub(crate) fn check(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<()
     if let ClosingAction::MoveQueue(to) = s.at_closing.then {
         moves(d, id, "at_closing", to)?;
     }
+    if let Some(to) = s.people {
+        moves(d, id, "people", to)?;
+    }
     cross_queue(s)?;
     escalations(d, id, s)
 }
@@ -69,7 +72,7 @@ pub(crate) fn leads_to(s: &QueueSettings) -> impl Iterator<Item = QueueId> {
         ClosingAction::MoveQueue(to) => Some(to),
         _ => None,
     };
-    escalations.chain(closed).chain(closing)
+    escalations.chain(closed).chain(closing).chain(s.people)
 }
 
 /// Skills that it names.

@@ -98,7 +98,7 @@ pub(crate) fn put_off(
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
         Author::Customer if !owned => {}
         Author::System => {}
-        Author::Customer | Author::Participant { .. } => return Err(valid::not_yours()),
+        Author::Customer | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
     }
     match stage {
         Stage::Waiting | Stage::Scheduled => {}
@@ -156,6 +156,7 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
             }
             wanted_by = Some((*agent, limits::LAST_AGENT_WAIT_MS));
         }
+        Author::Outsider { .. } => return Err(valid::not_yours()),
     }
     begin(d, id, wanted_by)?;
     Ok(d.receipt_for(id))
@@ -277,7 +278,7 @@ pub(crate) fn request_callback(
         Author::Customer => arrive::is_present(d, id)?,
         Author::System => {}
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
-        Author::Agent { .. } | Author::Participant { .. } => return Err(valid::not_yours()),
+        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
     }
     let seq = note_callback(d, id, contact)?;
     Ok(Receipt {

@@ -8,10 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::conversation::Conversation;
 use super::report::Waits;
 use crate::audit::AuditChain;
+use crate::channels::{Fate, ProviderId, Reach};
+use crate::command::Author;
 use crate::feed::FeedCount;
 use crate::files::Upload;
-use crate::ids::{AgentId, FileId, Millis, QueueId};
-use crate::view::{Turns, stride};
+use crate::ids::{AgentId, FileId, Millis, QueueId, Seq};
+use crate::view::{Mention, Turns, stride};
 
 /// Of a conversation; few have any of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +32,20 @@ pub(crate) struct OfConversation {
     pub rests_since_ms: Option<Millis>,
     /// What is counted of its waiting.
     pub waits: Waits,
+    /// Where its customer was last heard from, if they are not connected.
+    pub reach: Option<Reach>,
+    /// What their provider calls the last messages that came.
+    pub received: Vec<ProviderId>,
+    /// What it calls the last ones that went out.
+    pub sent: Vec<(ProviderId, Seq)>,
+    /// What became of some that are not known yet: receipts can be faster than the answer that says what a message is called.
+    pub early: Vec<(ProviderId, Fate)>,
+    /// Messages that did not reach them.
+    pub failed: Vec<Seq>,
+    /// When something was last said in it, if somebody takes part by a channel.
+    pub told_ms: Millis,
+    /// The last that programs have said for people: answers that come of themselves.
+    pub by_programs: Vec<(Seq, Author)>,
 }
 
 /// Of a tenant.
@@ -45,6 +61,10 @@ pub(crate) struct OfTenant {
     /// Of all files, those that are being uploaded included.
     pub files_bytes: u64,
     pub audit: AuditChain,
+    /// Where agents are mentioned and have not looked yet; oldest first.
+    pub mentions: BTreeMap<AgentId, Vec<Mention>>,
+    /// When the next message may leave to somebody who has not written first, by the queue that has the answers.
+    pub outbound: BTreeMap<QueueId, Millis>,
 }
 
 /// An offer that came of itself, as far as later choices ask for it.
@@ -88,14 +108,16 @@ pub(crate) fn note_queue(kept: &mut Arc<OfTenant>, id: QueueId, shared: (u8, u8)
             }
         }
     }
-    if ended && (kept.turns.last.contains_key(&id) || kept.turns.passes.contains_key(&id)) {
-        let turns = &mut Arc::make_mut(kept).turns;
-        turns.last.remove(&id);
-        turns.passes.remove(&id);
+    let turns = &kept.turns;
+    if ended && (turns.last.contains_key(&id) || turns.passes.contains_key(&id) || kept.outbound.contains_key(&id)) {
+        let kept = Arc::make_mut(kept);
+        kept.turns.last.remove(&id);
+        kept.turns.passes.remove(&id);
+        kept.outbound.remove(&id);
     }
 }
 
-const NOTHING: OfConversation = OfConversation {
+static NOTHING: OfConversation = OfConversation {
     priority_asked: None,
     wants: None,
     for_opening: false,
@@ -103,6 +125,13 @@ const NOTHING: OfConversation = OfConversation {
     rested_ms: 0,
     rests_since_ms: None,
     waits: Waits::NONE,
+    reach: None,
+    received: Vec::new(),
+    sent: Vec::new(),
+    early: Vec::new(),
+    failed: Vec::new(),
+    told_ms: 0,
+    by_programs: Vec::new(),
 };
 
 impl Conversation {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
 use super::{arrive, end, participants, returns, schedule, silence, valid};
-use crate::command::{Author, Body, Reader, Value};
+use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, outsiders};
+use crate::command::{Author, Body, Reader, Value, mentioned};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, ConversationId, Seq};
 use crate::limits;
@@ -20,7 +21,13 @@ pub(crate) fn message(
 ) -> Result<Receipt, Rejection> {
     valid::body(body)?;
     let (author, body) = (author.clone(), body.clone());
-    says(d, id, EntryKind::Message { author, body })
+    let is_back = author == Author::Customer && d.conversation(id)?.more().reach.is_some();
+    let receipt = says(d, id, EntryKind::Message { author, body })?;
+    if is_back {
+        // On a page again, after some mails: answers go there.
+        d.conversation_mut(id)?.more_mut(|more| more.reach = None);
+    }
+    Ok(receipt)
 }
 
 /// Whether somebody could say something now.
@@ -32,6 +39,8 @@ pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Res
         Author::Agent { agent, epoch } => _ = valid::owner(d, id, *agent, *epoch)?,
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
         Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
+        Author::Outsider { name } if outsiders(&row.attributes).any(|outsider| outsider.name == name) => {}
+        Author::Outsider { .. } => return Err(valid::not_yours()),
     }
     Ok(())
 }
@@ -54,7 +63,7 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     let answers = match &author {
         Author::Agent { .. } => true,
         Author::Participant { agent } => participants::may_speak(d, id, *agent)?,
-        Author::Customer | Author::Supervisor(_) | Author::System => false,
+        Author::Customer | Author::Supervisor(_) | Author::System | Author::Outsider { .. } => false,
     };
     let seq = match &author {
         Author::Customer => customer_says(d, id, said)?,
@@ -65,6 +74,10 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     }
     if author != Author::System {
         silence::broken(d, id)?;
+    }
+    let (at_ms, row) = (d.at_ms, d.conversation(id)?);
+    if row.more().reach.is_some() || outsiders(&row.attributes).next().is_some() {
+        d.conversation_mut(id)?.more_mut(|more| more.told_ms = at_ms);
     }
     Ok(Receipt {
         seq: Some(seq),
@@ -132,7 +145,8 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: 
     let had = row.stage.agent() == Some(agent)
         || row.is_offered_to(agent)
         || row.last_agent == Some(agent)
-        || row.role_of(agent).is_some();
+        || row.role_of(agent).is_some()
+        || (d.since(3) && row.attributes.contains_key(&mentioned(agent)));
     if !(serves || had || who.settings.supervisor) {
         return Err(valid::not_yours());
     }
@@ -152,7 +166,7 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: 
 pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: Seq) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let last = match reader {
-        Reader::Customer => row.last_seq_for_customer,
+        Reader::Customer | Reader::Provider | Reader::Device => row.last_seq_for_customer,
         Reader::Agent(agent) => d.agent(agent).map(|_| row.last_seq)?,
     };
     if seq > last {
@@ -194,10 +208,54 @@ pub(crate) fn attributes(
     changes: &BTreeMap<String, Option<Value>>,
 ) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
-    if !row.open() {
+    // What it was about is often written down when it is over.
+    let is_wrapped_up = matches!(row.stage, Stage::WrapUp { .. }) && d.since(3);
+    if !row.open() && !is_wrapped_up {
         return Err(valid::wrong_state(row, "open"));
     }
-    let mut attributes = (*row.attributes).clone();
+    let before = row.attributes.clone();
+    learn(d, id, changes)?;
+    let after = d.conversation(id)?.attributes.clone();
+    if !Arc::ptr_eq(&before, &after) {
+        come_and_go(d, id, (&before, &after))?;
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// Who takes part by a channel is told to all who read.
+fn come_and_go(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    (before, after): (&BTreeMap<String, Value>, &BTreeMap<String, Value>),
+) -> Result<(), Rejection> {
+    let number = outsiders(after).count();
+    valid::at_most("number of outsiders", number, limits::OUTSIDERS_MAX)?;
+    let mut come_or_go = |outsider: &Outsider<'_>, joined| {
+        let name = outsider.name.to_owned();
+        d.entry(id, EntryKind::Outsider { name, joined })
+    };
+    for gone in outsiders(before).filter(|one| !outsiders(after).any(|other| other.is(one))) {
+        come_or_go(&gone, false)?;
+    }
+    let mut told = BTreeMap::new();
+    for outsider in outsiders(after) {
+        let since = match outsiders(before).find(|known| known.is(&outsider)) {
+            Some(known) => known.since,
+            None => come_or_go(&outsider, true)?,
+        };
+        let name = format!("{OUTSIDER_ATTRIBUTES}{}", outsider.name);
+        told.insert(name, Some(Outsider { since, ..outsider }.value()));
+    }
+    learn(d, id, &told)
+}
+
+/// Changes attributes, whatever the conversation's state.
+pub(crate) fn learn(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    changes: &BTreeMap<String, Option<Value>>,
+) -> Result<(), Rejection> {
+    let mut attributes = (*d.conversation(id)?.attributes).clone();
     for (key, value) in changes {
         match value {
             Some(value) => _ = attributes.insert(key.clone(), value.clone()),
@@ -205,15 +263,19 @@ pub(crate) fn attributes(
         }
     }
     valid::attributes(&attributes)?;
-    if attributes != *row.attributes {
+    if attributes != *d.conversation(id)?.attributes {
         d.conversation_mut(id)?.attributes = Arc::new(attributes);
     }
-    Ok(d.receipt_for(id))
+    Ok(())
 }
 
 /// Words of the settings, in plain text.
 pub(crate) fn system_says(d: &mut Draft<'_>, id: ConversationId, text: String) -> Result<(), Rejection> {
-    let (author, media_type) = (Author::System, "text/plain".to_owned());
-    let body = Body { media_type, text };
+    let media_type = "text/plain".to_owned();
+    system_says_this(d, id, Body { media_type, text })
+}
+
+pub(crate) fn system_says_this(d: &mut Draft<'_>, id: ConversationId, body: Body) -> Result<(), Rejection> {
+    let author = Author::System;
     d.entry(id, EntryKind::Message { author, body }).map(drop)
 }

@@ -258,6 +258,11 @@ impl Tenant {
         self.kept.queues.get(&id).map(|queue| queue.view(id))
     }
 
+    /// How long an agent has a conversation of a queue, in the mean; 0: not observed.
+    pub fn handle_ms(&self, id: QueueId) -> u64 {
+        self.kept.queues.get(&id).map_or(0, |queue| queue.rates.handle_ms)
+    }
+
     /// All queues, by id.
     pub fn queues(&self) -> impl Iterator<Item = QueueView> {
         self.kept.queues.iter().map(|(id, queue)| queue.view(*id))

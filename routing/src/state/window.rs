@@ -101,6 +101,12 @@ fn as_said(command: Command) -> Command {
             (*conversation, *classification) = (ConversationId(0), Classification::default());
             attributes.retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES));
         }
+        Command::BeginOutbound {
+            conversation,
+            answers_ms,
+            pace_ms,
+            ..
+        } => (*conversation, *answers_ms, *pace_ms) = (ConversationId(0), 0, 0),
         Command::PostMessage { author: by, .. }
         | Command::Close { by, .. }
         | Command::Resume { by, .. }

@@ -1,5 +1,6 @@
 //! Commands that came after version 1, as samples.
 
+use routing::channels::{Fate, Reach, Sent};
 use routing::command::*;
 use routing::customers::Known;
 use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
@@ -7,7 +8,7 @@ use routing::files::Blob;
 use routing::ids::*;
 use routing::keys::RuleNumber;
 
-use super::{C, Q, admin, asked};
+use super::{A, C, Q, admin, asked, body, classification};
 
 pub(super) fn of_version_2() -> Vec<Command> {
     vec![Command::OverrideConversation {
@@ -50,8 +51,70 @@ pub(super) fn of_version_3() -> Vec<Command> {
         customers(),
         files(),
         forgetting(),
+        mentions(),
+        channels(),
     ]
     .concat()
+}
+
+fn channels() -> Vec<Command> {
+    let receive = Command::Receive {
+        from: reach(),
+        provider: 7,
+        thread: None,
+        goes_on: true,
+        stops: true,
+        conversation: C,
+        channel: Channel("line".to_owned()),
+        customer: CustomerId("line:U1".to_owned()),
+        attributes: Default::default(),
+        classification: classification(),
+        body: body(),
+    };
+    let fates = [Fate::Taken(Some(8)), Fate::Failed("blocked".to_owned())].map(|fate| Command::Fate {
+        sent: Sent::Entry {
+            conversation: C,
+            seq: 2,
+        },
+        fate,
+    });
+    let read = Command::Fate {
+        sent: Sent::Known {
+            customer: CustomerId("line:U1".to_owned()),
+            id: 8,
+        },
+        fate: Fate::Read,
+    };
+    let outbound = Command::BeginOutbound {
+        to: reach(),
+        conversation: C,
+        channel: Channel("line".to_owned()),
+        customer: CustomerId("line:U1".to_owned()),
+        attributes: Default::default(),
+        queue: Q,
+        body: body(),
+        answers_ms: 86_400_000,
+        pace_ms: 600,
+    };
+    [vec![receive, read], fates.into(), vec![outbound]].concat()
+}
+
+fn reach() -> Reach {
+    Reach {
+        account: "line".into(),
+        address: "U1".into(),
+    }
+}
+
+fn mentions() -> Vec<Command> {
+    let mention = Command::Mention {
+        conversation: C,
+        agent: A,
+        body: body(),
+        whom: vec![A],
+    };
+    let person = Command::WantPerson { conversation: C };
+    vec![mention, Command::SeeMentions { agent: A, until: 7 }, person]
 }
 
 fn forgetting() -> Vec<Command> {

@@ -1,6 +1,8 @@
 //! Participants, schedules, callbacks, calendars, ratings, at random.
 
+use proptest::collection::vec;
 use proptest::prelude::*;
+use routing::channels::{Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
 use routing::command::*;
 use routing::customers::Known;
 use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
@@ -148,6 +150,81 @@ fn platform() -> impl Strategy<Value = Command> {
             before_ms,
         }),
         conversation().prop_map(move |conversation| Command::Look { conversation, by: by() }),
+        (conversation(), agent(), body(), vec(agent(), 0..3)).prop_map(|(conversation, agent, body, whom)| {
+            Command::Mention {
+                conversation,
+                agent,
+                body,
+                whom,
+            }
+        }),
+        (agent(), 0u64..40).prop_map(|(agent, until)| Command::SeeMentions { agent, until }),
+        conversation().prop_map(|conversation| Command::WantPerson { conversation }),
+        (conversation(), customer(), 0u64..6, any::<bool>(), body()).prop_map(
+            |(conversation, customer, provider, goes_on, body)| Command::Receive {
+                from: Reach {
+                    account: "line".into(),
+                    address: customer.0.as_str().into()
+                },
+                provider,
+                thread: goes_on.then_some(conversation),
+                goes_on,
+                stops: goes_on,
+                conversation,
+                channel: Channel("chat".to_owned()),
+                customer,
+                attributes: Default::default(),
+                classification: Classification {
+                    queues: vec![QueueId(1)],
+                    ..Default::default()
+                },
+                body,
+            }
+        ),
+        (conversation(), customer(), body(), 0u64..3).prop_map(|(conversation, customer, body, minutes)| {
+            Command::BeginOutbound {
+                to: Reach {
+                    account: "line".into(),
+                    address: customer.0.as_str().into(),
+                },
+                conversation,
+                channel: Channel("chat".to_owned()),
+                customer,
+                attributes: Default::default(),
+                queue: QueueId(1),
+                body,
+                answers_ms: minutes * 60_000,
+                pace_ms: 1_000,
+            }
+        }),
+        (conversation(), customer(), any::<bool>()).prop_map(|(conversation, customer, joins)| {
+            let reach = Reach {
+                account: "line".into(),
+                address: customer.0.as_str().into(),
+            };
+            let outsider = Outsider {
+                name: "driver",
+                reach,
+                customer,
+                since: 0,
+            };
+            let outsider = joins.then(|| outsider.value());
+            Command::SetAttributes {
+                conversation,
+                attributes: [(format!("{OUTSIDER_ATTRIBUTES}driver"), outsider)].into(),
+            }
+        }),
+        (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, fate)| Command::Fate {
+            sent: Sent::Entry { conversation, seq },
+            fate: [
+                Fate::Taken(Some(seq)),
+                Fate::Delivered,
+                Fate::Read,
+                Fate::Failed(String::new()),
+                Fate::Missed(String::new())
+            ][fate]
+                .clone(),
+        }),
     ]
 }
 

@@ -6,14 +6,13 @@ use std::error::Error;
 use goldenscript::{Argument, Command as Line};
 use routing::command::{Author, Body, Explanation, Override, PresenceChange, Principal, Timer, TransferTarget, Value};
 use routing::command::{Command, Reader};
-use routing::customers::Known;
 use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
 use routing::files::Blob;
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, QueueId, SkillName};
 use routing::keys::RuleNumber;
 use routing::settings::*;
 
-use super::{participants, settings};
+use super::{customers, participants, settings};
 use participants::schedule;
 
 pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -212,6 +211,11 @@ pub(super) fn body(text: &str) -> Body {
     }
 }
 
+pub(super) fn attributes(words: &mut Words<'_>) -> BTreeMap<String, Value> {
+    let given = words.prefixed("attr.").into_iter();
+    given.map(|(name, text)| (name.to_owned(), value(text))).collect()
+}
+
 pub(super) fn value(text: &str) -> Value {
     match text {
         "true" => Value::Bool(true),
@@ -285,11 +289,7 @@ fn start(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
                 .map_or_else(|| format!("customer-of-{name}"), str::to_owned),
         ),
         message: words.key("message").map(body),
-        attributes: words
-            .prefixed("attr.")
-            .into_iter()
-            .map(|(k, v)| (k.to_owned(), value(v)))
-            .collect(),
+        attributes: attributes(words),
         classification: classification(names, words)?,
         schedule: schedule(names, words)?,
         callback: words.key("callback").map(str::to_owned),
@@ -457,35 +457,6 @@ fn upload(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     })
 }
 
-/// `customer hana field=plan@gold`, `customer hana address=email@hana@example.org`, `customer hana other=guest`; `not` takes the last two back.
-fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let customer = CustomerId(words.next("customer")?.to_owned());
-    let by = principal(names, words.key("by").unwrap_or("admin@root"));
-    let two = |text: &str| {
-        let (one, other) = text.split_once('@').unwrap_or((text, ""));
-        (one.to_owned(), other.to_owned())
-    };
-    let (field, address, other) = (words.key("field"), words.key("address"), words.key("other"));
-    let so = !words.flag("not");
-    let known = match (field.map(two), address.map(two)) {
-        (Some((name, value)), _) => {
-            let value = (!value.is_empty()).then_some(Value::Text(value));
-            Known::Fields([(name, value)].into())
-        }
-        (None, Some((channel, address))) => Known::Address {
-            channel: Channel(channel),
-            address,
-            theirs: so,
-        },
-        _ => Known::Other {
-            other: CustomerId(other.unwrap_or_default().to_owned()),
-            merged: so,
-        },
-    };
-    let news = vec![(customer, known)];
-    Ok(Command::LearnOfCustomers { news, by })
-}
-
 /// The command that a line means; `None` when its word is none of a command.
 pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> Fallible<Option<Command>> {
     if let Some(of_conversation) = conversation_command(names, name, words)? {
@@ -536,7 +507,7 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
                 content: words.next("content")?.into(),
             }
         }
-        "customer" => customer(names, words)?,
+        "customer" => customers::customer(names, words)?,
         "identify" => Command::Identify {
             visitor: CustomerId(words.next("visitor")?.to_owned()),
             customer: CustomerId(words.next("customer")?.to_owned()),
@@ -551,6 +522,23 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
         "look" => Command::Look {
             conversation: names.conversation(words.next("conversation")?),
             by: principal(names, words.next("by whom")?),
+        },
+        "mention" => Command::Mention {
+            conversation: names.conversation(words.next("conversation")?),
+            agent: names.agent(words.next("by whom")?),
+            whom: parts(words.key("whom")).map(|agent| names.agent(agent)).collect(),
+            body: body(words.next("text")?),
+        },
+        "receive" => customers::receive(names, words)?,
+        "fate" => customers::fate(names, words)?,
+        "write_first" => customers::write_first(names, words)?,
+        "outsider" => customers::outsider(names, words)?,
+        "want_person" => Command::WantPerson {
+            conversation: names.conversation(words.next("conversation")?),
+        },
+        "see_mentions" => Command::SeeMentions {
+            agent: names.agent(words.next("agent")?),
+            until: words.next("until")?.parse()?,
         },
         "forget_before" => Command::ForgetBefore {
             rule: RuleNumber::default(),

@@ -424,6 +424,15 @@ impl Runner {
                     writeln!(out, "{}", self.names.report(key, figures))?;
                 }
             }
+            "mentions" => {
+                for view in tenant.agents() {
+                    for seen in tenant.mentions(view.agent) {
+                        let (who, by) = (self.names.a(view.agent), self.names.a(seen.by));
+                        let (of, c) = (seen.agent_seq, self.names.c(seen.conversation));
+                        writeln!(out, "{who} #{of}: {c} #{} by {by}", seen.seq)?;
+                    }
+                }
+            }
             "timers" => {
                 for due in tenant.views().timers {
                     writeln!(out, "{} {}", trace::time(due.at_ms), self.names.timer(&due.timer))?;

@@ -259,6 +259,7 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
         text: words.key("closing_text").unwrap_or_default().to_owned(),
     };
     s.offline_ends = words.flag("offline_ends");
+    s.people = words.key("people").map(|name| names.queue(name));
     s.cross_queue = CrossQueueTerms {
         weight: words.number("weight", 1)?,
         rank: words.number("rank", 0)?,

@@ -99,6 +99,7 @@ impl Names {
             Author::Supervisor(who) => format!("supervisor {}", self.principal(who)),
             Author::System => "system".to_owned(),
             Author::Participant { agent } => format!("participant {}", self.a(*agent)),
+            Author::Outsider { name } => format!("outsider {name}"),
         }
     }
 
@@ -251,6 +252,9 @@ impl Names {
                 ..
             } => format!("{} sends {name} ({media_type}, {bytes} bytes)", self.author(author)),
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
+            EntryKind::Undelivered { of, why } => format!("#{of} did not reach the customer: {why}"),
+            EntryKind::Outsider { name, joined: true } => format!("outsider {name} takes part"),
+            EntryKind::Outsider { name, joined: false } => format!("outsider {name} takes no part any more"),
         }
     }
 
@@ -325,6 +329,9 @@ impl Names {
                 role,
                 why,
             } => format!("left {} as {role:?}: {why}", self.c(*conversation)),
+            AgentItemKind::Mentioned { conversation, seq, by } => {
+                format!("mentioned in {} #{seq} by {}", self.c(*conversation), self.a(*by))
+            }
         }
     }
 
@@ -369,6 +376,8 @@ impl Names {
                 let reader = match reader {
                     Reader::Customer => "customer",
                     Reader::Agent(agent) => self.a(*agent),
+                    Reader::Provider => "the provider",
+                    Reader::Device => "the device",
                 };
                 format!("{} read by {reader} up to {seq}", self.c(*conversation))
             }

@@ -16,6 +16,10 @@ pub struct Macro {
         example = "Good day, {customer}. How can I help you?"
     )]
     pub text: String,
+    /// Answers that the customer may give with one click.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 12, example = json!(["Yes", "No"]))]
+    pub choices: Vec<String>,
     /// Only for conversations of these queues; of all, if none is named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]

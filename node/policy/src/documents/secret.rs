@@ -5,22 +5,22 @@ use utoipa::ToSchema;
 
 use super::Document;
 
-/// Something that two sides know and nobody else: webhooks are signed with it. Others name it; what it is never comes out again.
+/// Something that two sides know and nobody else: webhooks are signed with it, and channels sign in. Others name it; what it is never comes out again.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Secret {
-    /// `whsec_` and 24 to 64 bytes in Base64: `echo whsec_$(openssl rand -base64 32)`.
+    /// Of a webhook `whsec_` and 24 to 64 bytes in Base64: `echo whsec_$(openssl rand -base64 32)`. Of a channel whatever its provider gives you.
     #[schema(
         write_only,
-        min_length = 38,
-        max_length = 94,
+        min_length = 1,
+        max_length = 4096,
         example = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSwMfKQ9r8GKYo="
     )]
     pub value: String,
 }
 
 impl Secret {
-    /// Its bytes.
+    /// The bytes of a webhook's.
     pub fn bytes(&self) -> Option<Vec<u8>> {
         let bytes = STANDARD.decode(self.value.strip_prefix("whsec_")?).ok()?;
         (24..=64).contains(&bytes.len()).then_some(bytes)
@@ -33,6 +33,7 @@ impl Document for Secret {
 
     fn mistake(&self) -> Option<(&'static str, String)> {
         let right = "it is written `whsec_` and 24 to 64 bytes in Base64";
-        self.bytes().is_none().then(|| ("value", right.to_owned()))
+        let is_wrong = self.value.starts_with("whsec_") && self.bytes().is_none();
+        is_wrong.then(|| ("value", right.to_owned()))
     }
 }

@@ -1,9 +1,10 @@
 use std::collections::BTreeMap;
 
+use routing::documents::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::{ChannelAccount, Document, id_of};
 
 /// A chat window on pages of yours, by one script tag. Its texts are by language: `{ en = "Ask us", ja = "お問い合わせ" }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -36,6 +37,10 @@ pub struct Widget {
     /// In which corner it is.
     #[serde(default)]
     pub side: WidgetSide,
+    /// The account (a document of the kind `channel`, with `push`) that tells customers of answers when they have left the page, if they want it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub notifies: Option<String>,
 }
 
 /// When a widget's button is there.
@@ -124,6 +129,11 @@ pub struct Invitation {
 
 impl Document for Widget {
     const KIND: &'static str = "widget";
+
+    fn needs(&self) -> Vec<Needed> {
+        let account = self.notifies.as_deref().map(id_of::<ChannelAccount>);
+        account.map(Needed::Document).into_iter().collect()
+    }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
         let is_origin = |origin: &String| {

@@ -191,19 +191,24 @@ pub fn constant(when: &str) -> Option<bool> {
 
 /// Compiles an expression and walks its tree.
 pub(super) fn compile(when: &str) -> Result<Program, RuleError> {
+    compile_over(when, &VARIABLES)
+}
+
+/// The same, over other variables.
+pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
     if when.len() > RULE_MAX_BYTES {
         return Err(RuleError::TooLong(when.len()));
     }
     // The parser calls itself for each bracket: what may be written must not end the process.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(PARSER_STACK_BYTES);
-        let parsed = thread.spawn_scoped(scope, || parse(when));
+        let parsed = thread.spawn_scoped(scope, || parse(when, variables));
         let parsed = parsed.ok().and_then(|thread| thread.join().ok());
         parsed.unwrap_or(Err(RuleError::TooComplex))
     })
 }
 
-fn parse(when: &str) -> Result<Program, RuleError> {
+fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
     let parsed = catch_unwind(AssertUnwindSafe(|| Program::compile(when)));
     let start = Position { line: 1, column: 1 };
     let program = match parsed {
@@ -215,7 +220,10 @@ fn parse(when: &str) -> Result<Program, RuleError> {
             };
             let first = errors.errors.first();
             let position = first.map_or(start, |error| place(error.pos));
-            let message = first.map_or_else(|| "not an expression".to_owned(), |error| error.msg.clone());
+            let message = match when.starts_with("http") {
+                true => format!("a text that stays as it is stands in quotation marks of its own: \"'{when}'\""),
+                false => first.map_or_else(|| "not an expression".to_owned(), |error| error.msg.clone()),
+            };
             return Err(RuleError::Syntax { position, message });
         }
         Err(_) => {
@@ -228,6 +236,7 @@ fn parse(when: &str) -> Result<Program, RuleError> {
     Walk {
         program: &program,
         when,
+        variables,
         nodes: 0,
         depth: 0,
         bound: Vec::new(),
@@ -238,7 +247,7 @@ fn parse(when: &str) -> Result<Program, RuleError> {
 }
 
 /// What went wrong in an evaluation, without the values that it went wrong with: they are customers' data.
-pub(super) fn without_values(error: &ExecutionError) -> String {
+pub(crate) fn without_values(error: &ExecutionError) -> String {
     match error {
         ExecutionError::NoSuchOverload(overload) => overload.to_string(),
         ExecutionError::UndeclaredReference(name) => format!("there is no `{name}`"),
@@ -259,6 +268,7 @@ pub(super) fn without_values(error: &ExecutionError) -> String {
 struct Walk<'a> {
     program: &'a Program,
     when: &'a str,
+    variables: &'a [&'a str],
     nodes: usize,
     depth: usize,
     bound: Vec<&'a str>,
@@ -345,15 +355,17 @@ impl<'a> Walk<'a> {
 
     fn ident(&self, id: u64, name: &str) -> Result<(), RuleError> {
         const TYPES: [&str; 8] = ["bool", "bytes", "double", "int", "list", "map", "string", "uint"];
-        if self.bound.contains(&name) || VARIABLES.contains(&name) || TYPES.contains(&name) || name == "null_type" {
+        if self.bound.contains(&name) || self.variables.contains(&name) || TYPES.contains(&name) || name == "null_type"
+        {
             return Ok(());
         }
-        let right = match nearest(name, VARIABLES) {
+        let known = self.variables.join(", ");
+        let right = match nearest(name, self.variables.iter().copied()) {
             Some(known) => format!("did you mean `{known}`?"),
-            None => format!(
-                "an attribute is written `attributes.{name}`; known are {}",
-                VARIABLES.join(", ")
-            ),
+            None if self.variables.contains(&"attributes") => {
+                format!("an attribute is written `attributes.{name}`; known are {known}")
+            }
+            None => format!("known are {known}"),
         };
         Err(RuleError::UnknownVariable {
             position: self.position(id),

@@ -36,6 +36,8 @@ pub enum Writer {
     Supervisor(Option<Principal>),
     /// The system itself.
     System,
+    /// Somebody who is neither the customer nor staff.
+    Outsider(String),
 }
 
 /// Whether others may see the conversation after this entry than before it. The view that comes with the same command tells who.
@@ -48,6 +50,7 @@ pub fn changes_hands(kind: &EntryKind) -> bool {
             | EntryKind::CallbackRequested { .. }
             | EntryKind::Rated { .. }
             | EntryKind::File { .. }
+            | EntryKind::Outsider { .. }
     )
 }
 
@@ -83,6 +86,7 @@ impl Eyes {
             Author::Participant { agent } => Writer::Participant(*agent),
             Author::Supervisor(who) => Writer::Supervisor((self == Self::Staff).then(|| who.clone())),
             Author::System => Writer::System,
+            Author::Outsider { name } => Writer::Outsider(name.clone()),
         }
     }
 
@@ -96,6 +100,7 @@ impl Eyes {
         match who {
             Reader::Customer => true,
             Reader::Agent(agent) => self.know_of(agent, view),
+            Reader::Provider | Reader::Device => self == Self::Staff,
         }
     }
 

@@ -108,6 +108,7 @@ fn a_customer_does_nothing_of_the_staff() {
             Schedule,
             CancelSchedule,
             RequestCallback,
+            WantPerson,
             Rate
         ]
     );

@@ -6,13 +6,17 @@
 //! | `token.vip` | the customer's signed token | nobody | all |
 //! | `staff.fraud_suspected` | agents, supervisors, administrators | staff | staff |
 //! | `staff.tag.press` | staff, as a tag | staff | staff, as a tag |
+//! | `staff.mentioned.agt_…` | a note that mentions them | nobody | staff, as `mentioned` |
+//! | `staff.outsider.driver` | staff, as somebody who takes part by a channel | staff | staff, as `outsiders` |
 //!
 //! Rules see all of them under their plain names in `attributes`, where staff count before tokens, and tokens before customers; and in
 //! `trusted` only what staff and tokens say.
 
 use std::collections::BTreeMap;
 
-use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
+use routing::channels::OUTSIDER_ATTRIBUTES;
+use routing::command::{MENTION_ATTRIBUTES, TOKEN_ATTRIBUTES as TOKEN, Value};
+use routing::ids::AgentId;
 
 use crate::access::{Denied, Identity};
 
@@ -27,6 +31,18 @@ pub fn tagged(tag: &str) -> String {
 /// The tag that an attribute stands for.
 pub fn tag_of(name: &str) -> Option<&str> {
     name.strip_prefix(TAG)
+}
+
+/// The agent whose mention an attribute stands for.
+pub fn mentioned_in(name: &str) -> Option<AgentId> {
+    name.strip_prefix(MENTION_ATTRIBUTES)?.parse().ok()
+}
+
+/// Whether it is shown as what it stands for, and not as an attribute.
+pub fn is_shown_otherwise(name: &str) -> bool {
+    [TAG, MENTION_ATTRIBUTES, OUTSIDER_ATTRIBUTES]
+        .iter()
+        .any(|begin| name.starts_with(begin))
 }
 
 /// Whether customers see it.
@@ -88,9 +104,11 @@ impl Identity {
             None if !name.starts_with(STAFF) => format!("{STAFF}{name}"),
             _ => name,
         };
-        match tag_of(&name) {
-            Some(_) => Err(Denied::Forbidden("what begins with `tag.` is a tag, and set as one")),
-            None => Ok(name),
+        match is_shown_otherwise(&name) {
+            true => Err(Denied::Forbidden(
+                "what begins with `tag.`, `mentioned.` or `outsider.` is set as a tag, by a note, or by who takes part",
+            )),
+            false => Ok(name),
         }
     }
 }

@@ -122,6 +122,13 @@ impl ServerFrame {
                 role,
                 why,
             },
+            AgentItemKind::Mentioned { conversation, seq, by } => Self::Mentioned {
+                agent_seq,
+                at_ms,
+                conversation,
+                seq,
+                by,
+            },
         }
     }
 }

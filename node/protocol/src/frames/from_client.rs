@@ -96,6 +96,9 @@ pub enum ClientFrame {
         number: u64,
         conversation: ConversationId,
         body: Text,
+        /// Colleagues who should look at it.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        mentions: Vec<AgentId>,
     },
     /// Everything up to `seq` has been read.
     Read {
@@ -251,6 +254,11 @@ pub enum ClientFrame {
         number: u64,
         conversation: ConversationId,
         contact: String,
+    },
+    /// The customer wants to talk to a person, and to no bot any more.
+    WantPerson {
+        number: u64,
+        conversation: ConversationId,
     },
     /// The customer's rating, 1–5.
     Rate {

@@ -133,6 +133,14 @@ pub enum ServerFrame {
         role: Role,
         why: String,
     },
+    /// A colleague asks them to look at a conversation.
+    Mentioned {
+        agent_seq: u64,
+        at_ms: Millis,
+        conversation: ConversationId,
+        seq: Seq,
+        by: AgentId,
+    },
     Targets {
         id: u64,
         #[serde(flatten)]
@@ -288,7 +296,8 @@ impl ServerFrame {
             | Self::Invited { agent_seq, .. }
             | Self::InvitationEnded { agent_seq, .. }
             | Self::JoinedAs { agent_seq, .. }
-            | Self::LeftAs { agent_seq, .. } => Some(*agent_seq),
+            | Self::LeftAs { agent_seq, .. }
+            | Self::Mentioned { agent_seq, .. } => Some(*agent_seq),
             _ => None,
         }
     }

@@ -50,6 +50,8 @@ pub enum QueueManagerMessage {
     Waiting(ConversationId, oneshot::Sender<Option<WaitingPlace>>),
     /// Whether somebody serves the queue, and how long who came now would wait.
     Newcomer(QueueId, oneshot::Sender<(bool, Option<WaitEstimate>)>),
+    /// How many more conversations those who are available in a queue could take.
+    Room(QueueId, oneshot::Sender<u32>),
 }
 
 /// The actor of one tenant's queue manager.
@@ -324,6 +326,12 @@ impl Actor for QueueManager {
             QueueManagerMessage::Newcomer(queue, reply) => {
                 let decider = &state.decider;
                 let _ = reply.send((decider.is_staffed(queue), decider.estimate_for_newcomer(queue)));
+                return Ok(());
+            }
+            QueueManagerMessage::Room(queue, reply) => {
+                let figures = state.decider.queue_figures();
+                let theirs = figures.iter().find(|figures| figures.queue == queue);
+                let _ = reply.send(theirs.map_or(0, |figures| figures.free_slots));
                 return Ok(());
             }
         }

@@ -53,6 +53,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .merge(feed::routes())
         .merge(audit::routes())
         .merge(webhooks::routes())
+        .merge(super::campaigns::routes())
         .merge(customers::routes())
         .merge(conversations::routes())
         .merge(trace::routes())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use policy::documents::{CustomerField, Document};
+use policy::documents::{ChannelAccount, CustomerField, Document};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
 use protocol::conversation::{Conversation, ConversationPage};
@@ -23,6 +23,7 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::channels::text_message::number;
 use crate::customers::Profile;
 use crate::query::{Answer, Query, is_full};
 use crate::requests::documents_of;
@@ -195,8 +196,8 @@ pub(super) async fn profile(state: &ApiState, tenant: TenantId, customer: String
     found.into_iter().next().ok_or(unknown)
 }
 
-/// What may be told of customers, by the tenant's fields.
-pub(super) struct Fields(BTreeMap<String, CustomerField>);
+/// What may be told of customers, by the tenant's fields; and the countries of telephone numbers, by channel.
+pub(super) struct Fields(BTreeMap<String, CustomerField>, BTreeMap<String, String>);
 
 impl Fields {
     pub(super) async fn of(state: &ApiState, tenant: TenantId) -> Result<Self, Problem> {
@@ -207,7 +208,20 @@ impl Fields {
             let said = serde_json::from_str(field.body.as_deref()?).ok()?;
             Some((field.document.name, said))
         });
-        Ok(Self(said.collect()))
+        let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+        let countries = accounts.iter().filter_map(|account| {
+            let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
+            Some((said.channel, said.http?.country?))
+        });
+        Ok(Self(said.collect(), countries.collect()))
+    }
+
+    /// An address as messages come from it, however it is written.
+    fn one_form(&self, channel: &str, address: String) -> String {
+        match self.1.get(channel) {
+            Some(country) => number(&address, country),
+            None => address,
+        }
     }
 
     /// As facts; what is wrong is told with its place below `at`.
@@ -242,8 +256,8 @@ impl Fields {
         }
         for (addresses, theirs) in [(news.add_addresses, true), (news.remove_addresses, false)] {
             all.extend(addresses.into_iter().map(|address| Known::Address {
+                address: self.one_form(&address.channel, address.address),
                 channel: Channel(address.channel),
-                address: address.address,
                 theirs,
             }));
         }

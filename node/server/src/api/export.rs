@@ -3,29 +3,36 @@
 use std::fmt::Write as _;
 
 use axum::extract::State;
-use axum::http::header;
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use protocol::access::Identity;
+use policy::documents::{ChannelAccount, Document};
+use protocol::access::{Action, Identity, Who};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
-use routing::ids::{AgentId, ConversationId};
+use routing::channels::{Reach, SUBJECT};
+use routing::command::{Command, Value as Known};
+use routing::ids::{AgentId, Channel, ConversationId};
+use routing::limits::BODY_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::ApiState;
-use super::caller::Caller;
-use super::input::{Asked, At};
+use super::caller::{Caller, RequestKey, Staff};
+use super::input::{Asked, At, Given};
 use super::messages::seen;
+use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
+use super::{ApiState, Reply};
 use crate::limits::{ENTRIES_PAGE_MAX, EXPORT_MAX_BYTES};
+use crate::requests::{Start, documents_of};
+use crate::systems;
 use crate::wall_clock::written;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
-    OpenApiRouter::new().routes(routes!(export))
+    OpenApiRouter::new().routes(routes!(export)).routes(routes!(mail))
 }
 
 /// As what.
@@ -89,6 +96,95 @@ pub async fn export(
     })
 }
 
+/// To whom a conversation is mailed.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct MailedTo {
+    /// Their address; without it, the one that is known of them.
+    #[schema(max_length = 254, example = "hana@example.org")]
+    pub address: Option<String>,
+}
+
+/// How long an answer to a mailed conversation goes on with that mail, and waits in the same queue.
+const ANSWERS_MS: u64 = 7 * 24 * 3_600_000;
+
+/// Mails the customer what they have seen of a conversation, from the tenant's first mailbox; of more than 32 KiB the end. For staff: customers can save it
+/// themselves, and nobody can have others' mailboxes filled.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = MailedTo,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn mail(
+    State(state): State<ApiState>,
+    key: RequestKey,
+    Staff(identity): Staff,
+    At(conversation): At<ConversationId>,
+    Given(MailedTo { address }): Given<MailedTo>,
+) -> Reply<ReceiptBody> {
+    let tenant = identity.tenant;
+    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
+    let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let mailbox = accounts.iter().find_map(|account| {
+        let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
+        let mail = said.mail.filter(|_| !said.paused)?;
+        Some((account.document.name.as_str(), said.channel, mail.name))
+    });
+    let (account, channel, name) = mailbox.ok_or_else(|| {
+        let detail = "this tenant has no mailbox: a document of the kind `channel` with `mail`";
+        Problem::unprocessable("no_mailbox", detail)
+    })?;
+    let address = match address {
+        Some(address) => address,
+        None => {
+            let (known, _) = systems::customer(&state, tenant, &view).await?;
+            known["email"].as_str().unwrap_or_default().to_owned()
+        }
+    };
+    if !address.contains('@') {
+        let detail = format!("`{address}` is no address that mail goes to, and no other is known of the customer");
+        return Err(Problem::invalid("invalid_value", "/address", detail));
+    }
+    let queue = view.queue.ok_or_else(|| {
+        let detail = "it is in no queue yet, which could have the answer";
+        Problem::new(StatusCode::CONFLICT, "wrong_state", detail)
+    })?;
+    let customer = Identity {
+        tenant,
+        who: Who::Customer(view.customer.clone()),
+        signed: Default::default(),
+    };
+    let export = Export {
+        conversation: state.shown(&customer, &view),
+        entries: all_entries(&state, &customer, conversation).await?,
+    };
+    let text = export.text(|agent| state.backend.agent_name(tenant, agent));
+    let begin = text.len().saturating_sub(BODY_MAX_BYTES);
+    let text = &text[text.ceil_char_boundary(begin)..];
+    let start = Start::new(
+        &customer,
+        view.customer.clone(),
+        Channel(channel),
+        Default::default(),
+        None,
+    )?;
+    let command = Command::BeginOutbound {
+        to: Reach {
+            account: account.into(),
+            address: address.into(),
+        },
+        conversation: start.conversation,
+        channel: start.channel,
+        customer: start.customer,
+        attributes: [(SUBJECT.to_owned(), Known::Text(name))].into(),
+        queue,
+        body: Text::plain(text).into(),
+        answers_ms: ANSWERS_MS,
+        pace_ms: 0,
+    };
+    state.act(&identity, key, command).await
+}
+
 async fn all_entries(
     state: &ApiState,
     identity: &Identity,
@@ -134,7 +230,8 @@ impl Export {
                 api_key: Some(name), ..
             } => name.clone(),
             Party::Supervisor { .. } => "Supervisor".to_owned(),
-            Party::System => "System".to_owned(),
+            Party::Outsider { name } => name.clone(),
+            Party::System | Party::Provider | Party::Device => "System".to_owned(),
         }
     }
 
@@ -174,6 +271,10 @@ impl Export {
                 }
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
                 EntryContent::Identified { was } => format!("* the customer is known now; they were {was}"),
+                EntryContent::Undelivered { of, why } => format!("* message {of} did not reach the customer: {why}"),
+                EntryContent::Outsider { name, joined } => {
+                    format!("* {name} {}", if *joined { "joined" } else { "left" })
+                }
                 EntryContent::Unknown => continue,
             };
             // What follows in a message stands below its beginning, so that nobody can write a line that looks like another's.

@@ -28,6 +28,7 @@ use super::input::{Asked, At};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::directory::DirectoryState;
 use crate::files::scanner::Verdict;
 use crate::files::store::{Stored, Whose};
 use crate::login::{Signed, tenant_of};
@@ -217,6 +218,37 @@ pub async fn begin(
         give_up(&state, &identity, file).await;
     }
     Ok((StatusCode::CREATED, [location], axum::Json(sent?)).into_response())
+}
+
+/// Has a file said in a conversation that is here as a whole.
+pub(crate) async fn keep(
+    state: &ApiState,
+    identity: &Identity,
+    conversation: ConversationId,
+    name: &str,
+    content: Bytes,
+) -> Result<(), Problem> {
+    let (file, bytes) = (FileId(wall_clock::new_id()), content.len() as u64);
+    if !(1..=FILE_MAX_BYTES).contains(&bytes) {
+        return Err(Problem::unprocessable(
+            "too_large",
+            format!("a file has 1 to {FILE_MAX_BYTES} bytes"),
+        ));
+    }
+    let command = Command::BeginFile {
+        file,
+        conversation,
+        by: identity.principal(),
+        name: short(name),
+        bytes,
+    };
+    let _ = state.act(identity, RequestKey::own(), command).await?;
+    take(state, identity, (file, bytes, 0), Body::from(content)).await?;
+    let sent = finish(state, identity, file).await;
+    if sent.is_err() {
+        give_up(state, identity, file).await;
+    }
+    sent.map(drop)
 }
 
 /// Removes an upload that nobody is to finish: it is refused, or its sender was not told which file it is and will send it anew.
@@ -417,6 +449,28 @@ pub async fn link(State(state): State<ApiState>, Caller(identity): Caller, At(fi
         url: format!("/v1/files/{file}?link={signed}"),
         until_ms: exp * 1_000,
     }))
+}
+
+/// Before somebody is written to by a channel: it tells them where files are ([`address`]), and makes no keys.
+pub(crate) async fn can_be_told(state: &ApiState, tenant: TenantId) -> Result<(), Problem> {
+    state.own_key(tenant, key_of(tenant)).await.map(drop)
+}
+
+/// Where anybody can have a file for so many seconds, from this node if it has a public address; `None`: the tenant has no key for it yet, or no node has one.
+pub(crate) fn address(
+    (directory, near): (&DirectoryState, u64),
+    tenant: TenantId,
+    file: FileId,
+    for_s: u64,
+) -> Option<String> {
+    let (_, key) = directory.keys.get(&key_of(tenant))?;
+    let staying = |(node, _): &(&u64, &String)| !directory.draining.contains(node);
+    let mut staying = directory.nodes.iter().filter(staying);
+    let first = staying.clone().next();
+    let (_, node) = staying.find(|(node, _)| **node == near).or(first)?;
+    let exp = unix_now_s() + for_s;
+    let signed = Link { file, exp }.sign(tenant, key).ok()?;
+    Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
 }
 
 /// The file, if they may see its conversation.

@@ -77,7 +77,7 @@ pub struct TransferBody {
 /// What changes.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ChangeBody {
+pub struct OverrideBody {
     /// What.
     pub change: Change,
 }
@@ -203,11 +203,11 @@ pub async fn transfer(Act(on, body): Act<TransferBody>) -> Reply<ReceiptBody> {
 
 /// Changes its priority, its queue or the skills that it asks for at once, or puts it in front. For supervisors.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/override", tag = "handling", request_body = ChangeBody,
+    post, path = "/v1/conversations/{conversation}/override", tag = "handling", request_body = OverrideBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn change(Act(on, ChangeBody { change }): Act<ChangeBody>) -> Reply<ReceiptBody> {
+pub async fn change(Act(on, OverrideBody { change }): Act<OverrideBody>) -> Reply<ReceiptBody> {
     on.permitted(Action::Override).await?;
     let command = Command::OverrideConversation {
         conversation: on.conversation,

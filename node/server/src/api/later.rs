@@ -18,6 +18,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .routes(routes!(schedule))
         .routes(routes!(cancel))
         .routes(routes!(call_back))
+        .routes(routes!(want_person))
         .routes(routes!(rate))
 }
 
@@ -93,6 +94,20 @@ pub async fn call_back(Act(on, CallbackBody { contact }): Act<CallbackBody>) -> 
         number: on.number(),
         conversation: on.conversation,
         contact,
+    };
+    on.carry_out(frame).await
+}
+
+/// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/person", tag = "later", request_body = Nothing,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn want_person(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::WantPerson {
+        number: on.number(),
+        conversation: on.conversation,
     };
     on.carry_out(frame).await
 }

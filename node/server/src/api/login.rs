@@ -1,26 +1,33 @@
-//! Staff comes by the login of their company: two addresses that a browser visits, and no program. See [`crate::login`].
+//! Staff comes by the login of their company: addresses that a browser visits, and no program. See [`crate::login`].
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{AppendHeaders, IntoResponse, Response};
 use routing::ids::TenantId;
-use serde::Deserialize;
-use utoipa::IntoParams;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::ApiState;
 use super::input::Asked;
-use crate::login::{ATTEMPT_S, Attempt, LoginError, Signed, as_in_a_form, kid, tenant_of};
+use super::problem::Problem;
+use crate::login::{ATTEMPT_S, Attempt, LoginError, Session, Signed, SignedIn, as_in_a_form, kid, tenant_of};
 use crate::metrics;
 use protocol::login::Login;
-use protocol::token::TenantKey;
+use protocol::token::{TenantKey, unix_now_s};
 
-const COOKIE: &str = "kaiwa_login";
+/// What was begun.
+const ATTEMPT: &str = "kaiwa_login";
+/// What goes on.
+const SESSION: &str = "kaiwa_session";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
-    OpenApiRouter::new().routes(routes!(begin)).routes(routes!(back))
+    OpenApiRouter::new()
+        .routes(routes!(begin))
+        .routes(routes!(back))
+        .routes(routes!(renew))
 }
 
 /// Where they want to work.
@@ -51,7 +58,7 @@ pub async fn begin(
         Ok((to, attempt.sign(tenant, &key)?))
     };
     match begun.await {
-        Ok((to, attempt)) => sent(&state, &to, &attempt, ATTEMPT_S),
+        Ok((to, attempt)) => sent(&to, [cookie(&state, ATTEMPT, &attempt, ATTEMPT_S)]),
         Err(why) => refused(&state, &why),
     }
 }
@@ -80,7 +87,9 @@ pub struct Back {
 )]
 pub async fn back(State(state): State<ApiState>, Asked(back): Asked<Back>, headers: HeaderMap) -> Response {
     let finished = async {
-        let (tenant, signed) = cookie(&headers).and_then(tenant_of).ok_or(LoginError::NotBegun)?;
+        let (tenant, signed) = brought(&headers, ATTEMPT)
+            .and_then(tenant_of)
+            .ok_or(LoginError::NotBegun)?;
         let (login, key) = login_of(&state, tenant)?;
         let attempt = Attempt::read(signed, &key).ok_or(LoginError::NotBegun)?;
         if back.iss.is_some_and(|issuer| issuer != login.issuer) {
@@ -89,15 +98,57 @@ pub async fn back(State(state): State<ApiState>, Asked(back): Asked<Back>, heade
         if let Some(error) = back.error {
             return Err(LoginError::Refused(back.error_description.unwrap_or(error)));
         }
-        state
-            .logins
-            .finish(&attempt, (&back.state, &back.code), &login, &key)
-            .await
+        let answer = (&back.state[..], &back.code[..]);
+        let SignedIn { token, session } = state.logins.finish(&attempt, answer, &login, &key).await?;
+        Ok((token, kept(&state, session, (tenant, &key))))
     };
     match finished.await {
-        Ok(token) => sent(&state, &format!("/desk#token={token}"), "", 0),
+        Ok((token, session)) => {
+            let cookies = [cookie(&state, ATTEMPT, "", 0), session];
+            sent(&format!("/desk#token={token}"), cookies)
+        }
         Err(why) => refused(&state, &why),
     }
+}
+
+/// Another token.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Renewed {
+    /// Good for a quarter of an hour.
+    pub token: String,
+}
+
+/// For the desk, before its token ends: another one, if the company still vouches for whoever signed in in this browser.
+#[utoipa::path(
+    post, path = "/v1/login/renew", tag = "me", security(()),
+    responses((status = 200, body = Renewed))
+)]
+pub async fn renew(State(state): State<ApiState>, headers: HeaderMap) -> Result<Response, Problem> {
+    let renewed = async {
+        let over = || LoginError::Refused("this sign-in is over: sign in again".to_owned());
+        let cookie = brought(&headers, SESSION).ok_or_else(over)?;
+        let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
+        let (login, key) = login_of(&state, tenant)?;
+        let session = Session::open(cookie, &key).ok_or_else(over)?;
+        let SignedIn { token, session } = state.logins.renew((tenant, &key), session, &login).await?;
+        Ok::<_, LoginError>((token, kept(&state, session, (tenant, &key))))
+    };
+    let (token, session) = renewed.await.map_err(|why| match why {
+        // It may answer in a moment.
+        LoginError::Provider(why) => Problem::new(StatusCode::BAD_GATEWAY, "login_unavailable", why),
+        why => Problem::new(StatusCode::UNAUTHORIZED, "sign_in_over", why.to_string()),
+    })?;
+    let headers = [
+        (header::SET_COOKIE, session),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    Ok((headers, axum::Json(Renewed { token })).into_response())
+}
+
+fn kept(state: &ApiState, session: Option<Session>, (tenant, key): (TenantId, &TenantKey)) -> String {
+    let sealed = session.as_ref().and_then(|session| session.seal(tenant, key));
+    let left_s = session.map_or(0, |session| session.until_s.saturating_sub(unix_now_s()));
+    cookie(state, SESSION, sealed.as_deref().unwrap_or_default(), left_s)
 }
 
 fn login_of(state: &ApiState, tenant: TenantId) -> Result<(Login, TenantKey), LoginError> {
@@ -109,29 +160,32 @@ fn login_of(state: &ApiState, tenant: TenantId) -> Result<(Login, TenantKey), Lo
     })
 }
 
-fn cookie(headers: &HeaderMap) -> Option<&str> {
+fn brought<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let all = headers.get_all(header::COOKIE).into_iter();
     let mut pairs = all
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(';'));
-    pairs.find_map(|pair| pair.trim().strip_prefix(COOKIE)?.strip_prefix('='))
+    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
-fn sent(state: &ApiState, to: &str, attempt: &str, seconds: u64) -> Response {
+fn cookie(state: &ApiState, name: &str, value: &str, seconds: u64) -> String {
     let secure = if state.logins.is_secure() { "; Secure" } else { "" };
-    let cookie = format!("{COOKIE}={attempt}; Path=/v1/login; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
+    format!("{name}={value}; Path=/v1/login; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
+}
+
+fn sent<const N: usize>(to: &str, cookies: [String; N]) -> Response {
     let headers = [
         (header::LOCATION, to),
-        (header::SET_COOKIE, &cookie),
         (header::CACHE_CONTROL, "no-store"),
         (header::REFERRER_POLICY, "no-referrer"),
     ];
-    (StatusCode::SEE_OTHER, headers).into_response()
+    let cookies = cookies.map(|cookie| (header::SET_COOKIE, cookie));
+    (StatusCode::SEE_OTHER, headers, AppendHeaders(cookies)).into_response()
 }
 
 fn refused(state: &ApiState, why: &LoginError) -> Response {
     metrics::auth_failure("login");
     tracing::info!(%why, "somebody was not signed in by the login of their company");
     let to = format!("/desk#problem={}", as_in_a_form(&why.to_string()));
-    sent(state, &to, "", 0)
+    sent(&to, [cookie(state, ATTEMPT, "", 0)])
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use routing::command::Command;
-use routing::ids::{ConversationId, Epoch, Seq};
+use routing::ids::{AgentId, ConversationId, Epoch, Seq};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
@@ -128,6 +128,10 @@ pub async fn post_message(Act(on, MessageBody { body, epoch }): Act<MessageBody>
 pub struct NoteBody {
     /// What it says.
     pub body: Text,
+    /// Colleagues who should look at it: they are told, and may read the conversation from then on.
+    #[serde(default)]
+    #[schema(max_items = 16)]
+    pub mentions: Vec<AgentId>,
 }
 
 /// Posts a note that customers never see. For the conversation's agent, and supervisors.
@@ -136,11 +140,12 @@ pub struct NoteBody {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn post_note(Act(on, NoteBody { body }): Act<NoteBody>) -> Reply<ReceiptBody> {
+pub async fn post_note(Act(on, NoteBody { body, mentions }): Act<NoteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Note {
         number: on.number(),
         conversation: on.conversation,
         body,
+        mentions,
     };
     on.carry_out(frame).await
 }

@@ -21,8 +21,8 @@ use utoipa_axum::routes;
 
 use super::problem::{FieldProblem, MEDIA_TYPE, Problem};
 use super::{
-    ApiState, admin, conversations, customers, documents, export, files, forgetting, handling, health, later, login,
-    me, messages, participants, reports, tags, widget,
+    ApiState, admin, beside, channels, conversations, customers, documents, export, files, forgetting, handling,
+    health, later, login, me, mentions, messages, participants, reports, search, tags, widget,
 };
 
 const ABOUT: &str = "Routing cluster for live chat. Names are snake_case; times are Unix milliseconds (`_ms`); ids are \
@@ -33,7 +33,7 @@ command with an `Idempotency-Key` may be repeated on any node: the repeat gets t
 
 /// What is no single command to a tenant's log, though it looks like one: it changes the directory, or nothing, and repeats do no harm; or it
 /// brings a file, which has ways of its own to go on; or it forgets, and what is forgotten stays so. A path, or one method of it.
-const WITHOUT_KEY: [&str; 12] = [
+const WITHOUT_KEY: [&str; 16] = [
     "/v1/widgets/{tenant}/{widget}",
     "DELETE /v1/conversations/{conversation}",
     "DELETE /v1/customers/{customer}",
@@ -46,6 +46,10 @@ const WITHOUT_KEY: [&str; 12] = [
     "/v1/admin/tenants/{tenant}/agents/{agent}/access",
     "/v1/admin/tenants/{tenant}/policy/lint",
     "/v1/admin/tenants/{tenant}/policy/stranded",
+    "POST /v1/login/renew",
+    "/v1/channels/{tenant}/{channel}",
+    "/v1/conversations/{conversation}/system/notes",
+    "/v1/text-messages/parts",
 ];
 
 /// The routes of the public listener.
@@ -59,6 +63,8 @@ pub fn public_routes() -> OpenApiRouter<ApiState> {
         .merge(participants::routes())
         .merge(later::routes())
         .merge(me::routes())
+        .merge(mentions::routes())
+        .merge(search::routes())
         .merge(documents::routes())
         .merge(customers::routes())
         .merge(files::routes())
@@ -66,6 +72,8 @@ pub fn public_routes() -> OpenApiRouter<ApiState> {
         .merge(login::routes())
         .merge(reports::routes())
         .merge(widget::routes())
+        .merge(channels::routes())
+        .merge(beside::routes())
         .merge(served_on_both())
 }
 

@@ -108,6 +108,14 @@ impl Wanted {
     }
 }
 
+/// Supervisors, and agents who ask for their own.
+fn may_read(identity: &Identity, wanted: &Wanted) -> Result<(), Problem> {
+    match identity.agent() {
+        Some(own) if wanted.agent == Some(own) => Ok(()),
+        _ => oversees(identity),
+    }
+}
+
 /// Supervisors only.
 fn oversees(identity: &Identity) -> Result<(), Problem> {
     if identity.oversees() {
@@ -187,7 +195,8 @@ pub(crate) async fn now(state: &ApiState, tenant: TenantId) -> Reply<LiveBody> {
     }
 }
 
-/// KPIs of a period: exact sums per quarter hour, and the formulas over them. The current quarter hour is told of as far as it has come.
+/// KPIs of a period: exact sums per quarter hour, and the formulas over them. The current quarter hour is told of as far as it has come. Agents
+/// read their own (`agent`).
 #[utoipa::path(
     get, path = "/v1/reports", tag = "reports", params(Wanted),
     responses((status = 200, description = "JSON, or CSV with the same names as headings",
@@ -199,7 +208,7 @@ pub async fn report(
     headers: HeaderMap,
     Asked(wanted): Asked<Wanted>,
 ) -> Result<Response, Problem> {
-    oversees(&identity)?;
+    may_read(&identity, &wanted)?;
     answer(&state, identity.tenant, &wanted, &headers).await
 }
 

@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::Receipt;
 use routing::ids::{AgentId, TenantId};
+use routing::settings::AgentSettings;
 use tokio::sync::mpsc;
 
 use crate::auth::{AdminKeys, AuthError, Verified, Verifier};
@@ -67,8 +68,8 @@ impl Core for Engine {
         Engine::query(self, tenant, query).await
     }
 
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        Engine::agent_name(self, tenant, agent)
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.settings_here(tenant, agent)
     }
 
     fn looks(&self) -> Option<&Looks> {

@@ -1,16 +1,13 @@
 //! What the widget on other people's pages asks before anybody has said anything: what it looks like, whether somebody is there, and a token
 //! for a visitor whom nobody knows. Everything after that is what any customer may do.
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
-use parking_lot::Mutex;
-use policy::documents::{Widget, id_of};
+use policy::documents::{ChannelAccount, Widget};
 use protocol::access::{Identity, Who};
 use protocol::attribute::Attributes;
 use protocol::frames::web_chat;
@@ -26,13 +23,11 @@ use super::input::{At, Given};
 use super::model::why::Availability;
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::channels::{push, secrets_of};
 use crate::doors::Visitor;
-use crate::limits::WIDGETS_KEPT_MAX;
+use crate::lately::Lately;
 use crate::metrics;
-use crate::query::{Answer, Query};
 
-/// What every page view asks for is asked of the tenant so seldom.
-const KEPT_FOR: Duration = Duration::from_secs(10);
 /// A visitor's token.
 const TOKEN_S: u64 = 3_600;
 /// For so long after its end it still gets them another, as the same visitor.
@@ -50,6 +45,20 @@ pub struct WidgetNow {
     pub widget: Widget,
     /// Whether anybody is there.
     pub availability: Availability,
+    /// What a browser needs to be told of answers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notifications: Option<Notifications>,
+}
+
+/// What a browser needs to be told of answers when the page is closed.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Notifications {
+    /// The account that sends them.
+    pub account: String,
+    /// Its public key, as `applicationServerKey` wants it, in Base64 for URLs.
+    pub key: String,
+    /// The service worker of the site.
+    pub worker: String,
 }
 
 /// Who comes back.
@@ -69,31 +78,8 @@ pub struct VisitorToken {
     pub expires_at_ms: u64,
 }
 
-/// The widgets that pages asked for a moment ago. A cheap clone.
-#[derive(Clone, Default)]
-pub struct Widgets(Arc<Mutex<HashMap<Which, Kept>>>);
-
-/// By tenant and name.
-type Which = (TenantId, String);
-/// Since when.
-type Kept = (Instant, Arc<WidgetNow>);
-
-impl Widgets {
-    fn known(&self, at: &Which) -> Option<Arc<WidgetNow>> {
-        let known = self.0.lock().get(at).cloned();
-        known
-            .filter(|(since, _)| since.elapsed() < KEPT_FOR)
-            .map(|(_, widget)| widget)
-    }
-
-    fn keep(&self, at: Which, widget: Arc<WidgetNow>) {
-        let mut kept = self.0.lock();
-        if kept.len() >= WIDGETS_KEPT_MAX {
-            kept.clear();
-        }
-        kept.insert(at, (Instant::now(), widget));
-    }
-}
+/// The widgets that pages asked for a moment ago.
+pub type Widgets = Lately<WidgetNow>;
 
 /// Id of the key that signs the tokens of a tenant's visitors.
 fn kid(tenant: TenantId) -> String {
@@ -107,31 +93,51 @@ fn unknown(name: &str) -> Problem {
 
 async fn find(state: &ApiState, tenant: TenantId, name: String) -> Result<Arc<WidgetNow>, Problem> {
     let at = (tenant, name);
-    if let Some(known) = state.widgets.known(&at) {
+    if let Some(known) = state.widgets.find(&at) {
         return Ok(known);
     }
     if !state.backend.directory().tenants.contains_key(&tenant) {
         return Err(unknown(&at.1));
     }
-    let question = Query::Document {
-        document: id_of::<Widget>(&at.1),
-        version: None,
-    };
-    let Answer::Documents(found) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
-    let body = found.into_iter().next().and_then(|found| found.body);
-    let body = body.ok_or_else(|| unknown(&at.1))?;
-    let widget: Widget = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
+    let widget: Widget = state.document(tenant, &at.1).await?.ok_or_else(|| unknown(&at.1))?;
     let somebody = Identity {
         tenant,
         who: Who::Customer(CustomerId("visitor".to_owned())),
         signed: Arc::default(),
     };
     let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
-    let widget = Arc::new(WidgetNow { widget, availability });
-    state.widgets.keep(at, Arc::clone(&widget));
-    Ok(widget)
+    let notifications = match &widget.notifies {
+        Some(account) => notifications(state, tenant, account).await?,
+        None => None,
+    };
+    let now = WidgetNow {
+        widget,
+        availability,
+        notifications,
+    };
+    Ok(state.widgets.keep(at, now))
+}
+
+/// What a browser needs for those of an account; `None`: they cannot be had as it is set.
+async fn notifications(state: &ApiState, tenant: TenantId, account: &str) -> Result<Option<Notifications>, Problem> {
+    let said: Option<ChannelAccount> = state.document(tenant, account).await?;
+    let Some(said) = said.and_then(|said| said.push) else {
+        return Ok(None);
+    };
+    let secrets = secrets_of(state, tenant, [said.key.as_str()].into_iter()).await?;
+    let key = secrets.get(&said.key).map(|secret| push::public_key(&secret.value));
+    Ok(match key {
+        Some(Ok(key)) => Some(Notifications {
+            account: account.to_owned(),
+            key,
+            worker: said.worker,
+        }),
+        Some(Err(why)) => {
+            tracing::warn!(%tenant, account, why, "there are no notifications");
+            None
+        }
+        None => None,
+    })
 }
 
 /// The origin of the page that asks, if it may have the widget; none for a program.

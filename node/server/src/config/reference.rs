@@ -69,6 +69,7 @@ fn shown(setting: &Setting) -> (&'static str, &'static str) {
         ("node.api_advertise", _) => ("# ", "\"https://chat-1.example\""),
         ("node.api_certificate", _) => ("# ", "\"./certs/chat.example.pem\""),
         ("node.api_key", _) => ("# ", "\"./certs/chat.example.key\""),
+        ("node.lmtp_listen", _) => ("# ", "\"127.0.0.1:2424\""),
         ("node.zone", _) => ("# ", "\"eu-west-1a\""),
         ("files.bucket", _) => ("# ", "\"files\""),
         ("files.store_url", _) => ("# ", "\"http://127.0.0.1:8333\""),

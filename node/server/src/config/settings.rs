@@ -243,6 +243,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "node",
+        key: "lmtp_listen",
+        kind: Kind::Listen(|d, v| d.config.node.lmtp_listen = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Where a mail server brings mail for the tenants' mailboxes, by LMTP (`127.0.0.1:2424`). Nobody signs in there: keep it for your mail servers.",
+    },
+    Setting {
+        section: "node",
         key: "admin_listen",
         kind: Kind::Listen(|d, v| d.config.node.admin_listen = v),
         default: "\"127.0.0.1:9000\"",
@@ -539,6 +547,7 @@ pub fn blank() -> NodeConfig {
             zone: String::new(),
             cluster_peers: BTreeMap::new(),
             api_listen: nowhere,
+            lmtp_listen: None,
             api_advertise: String::new(),
             api_https: None,
             trusted_proxies: Vec::new(),

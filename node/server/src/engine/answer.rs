@@ -14,6 +14,7 @@ use routing::state::Tenant;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
 
+use super::search::Search;
 use super::why;
 use crate::customers::CustomerRows;
 use crate::error::EngineError;
@@ -218,6 +219,17 @@ pub(crate) fn answer(
             let page = page_read(found.iter().map(|(_, row)| open_plain(row)), limit);
             page.map(Answer::Audit).map_err(internal)
         }
+        Query::Mentions(agent) => with(&|tenant| Answer::Mentions(tenant.mentions(agent).to_vec())),
+        Query::Search(question) => {
+            let search = Search {
+                state,
+                rows,
+                opener: &opener,
+                shard,
+                tenant: tenant_id,
+            };
+            search.run(&question).map(Answer::Search)
+        }
         Query::Setting => with(&|tenant| Answer::Setting {
             policy: Box::new(tenant.policy()),
             agents: tenant.agents().map(|view| (view.agent, view.settings)).collect(),
@@ -255,6 +267,7 @@ pub(crate) fn answer(
         // The leader's queue manager knows, and was asked before.
         Query::Waiting { .. } => Ok(Answer::Waiting(None)),
         Query::Newcomer { .. } => Ok(Answer::Newcomer(Newcomer::default())),
+        Query::Room(_) => Ok(Answer::Room(None)),
         Query::Why {
             conversation: id,
             agent,
@@ -274,7 +287,12 @@ fn opened<T: DeserializeOwned>(opener: &Opener, row: Option<Bytes>) -> Result<Op
     opened.map(Option::flatten).map_err(internal)
 }
 
-/// Ids are UUIDv7, so they are in the order of time; their clocks are the gateways', so the state's own stamp decides at the edges.
+/// The first id of a moment. Ids are UUIDv7, so they are in the order of time; their clocks are the gateways'.
+pub(super) fn dated_from(at_ms: Millis) -> ConversationId {
+    ConversationId(u128::from(at_ms & ((1 << 48) - 1)) << 80)
+}
+
+/// Conversations of a time. The state's own stamp decides at the edges.
 fn closed(
     (rows, opener): (&dyn RowStore, &Opener),
     shard: ShardId,
@@ -283,12 +301,11 @@ fn closed(
     after: Option<ConversationId>,
     limit: usize,
 ) -> Result<Answer, EngineError> {
-    let id_at = |at_ms: Millis| ConversationId(u128::from(at_ms & ((1 << 48) - 1)) << 80);
     let from = after.map_or_else(
-        || id_at(from_ms.saturating_sub(GATEWAY_CLOCK_SKEW_MS)),
+        || dated_from(from_ms.saturating_sub(GATEWAY_CLOCK_SKEW_MS)),
         |after| ConversationId(after.0.saturating_add(1)),
     );
-    let until = id_at(until_ms.saturating_add(GATEWAY_CLOCK_SKEW_MS));
+    let until = dated_from(until_ms.saturating_add(GATEWAY_CLOCK_SKEW_MS));
     let (mut from, until) = (conversation_key(tenant, from), conversation_key(tenant, until));
     let mut views: Vec<ConversationView> = Vec::new();
     loop {
@@ -309,7 +326,7 @@ fn closed(
     }
 }
 
-fn internal(error: std::io::Error) -> EngineError {
+pub(super) fn internal(error: std::io::Error) -> EngineError {
     EngineError::Internal(error.to_string())
 }
 

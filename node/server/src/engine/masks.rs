@@ -54,8 +54,13 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         _ => None,
     };
     match command {
-        Command::PostMessage { body, .. } | Command::PostNote { body, .. } | Command::PostWhisper { body, .. } => {
-            vec![&mut body.text]
+        Command::PostMessage { body, .. }
+        | Command::PostNote { body, .. }
+        | Command::PostWhisper { body, .. }
+        | Command::Mention { body, .. } => vec![&mut body.text],
+        Command::Receive { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
+            let texts = attributes.values_mut().filter_map(text);
+            texts.chain([&mut body.text]).collect()
         }
         Command::StartConversation {
             attributes, message, ..

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::settings::AgentSettings;
 use routing::settings::Classification;
 use tokio::sync::mpsc;
 
@@ -74,8 +75,8 @@ impl Core for NodeBackend {
         self.engine.query(tenant, query).await
     }
 
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        self.engine.agent_name(tenant, agent)
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.engine.settings_here(tenant, agent)
     }
 
     fn looks(&self) -> Option<&Looks> {

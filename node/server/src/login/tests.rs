@@ -52,7 +52,7 @@ fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
         "iss": "https://login.example", "aud": ["a client"], "sub": "1", "exp": unix_now_s() + 60, "nonce": "n", "azp": "a client",
     });
     let keys = |of: &Signer| serde_json::from_value(of.keys.clone()).unwrap();
-    let accepts = |claims: &Value| verified(&ours.sign(claims), &keys(&ours), &login, "n").is_ok();
+    let accepts = |claims: &Value| verified(&ours.sign(claims), &keys(&ours), &login, Some("n")).is_ok();
     assert!(accepts(&good));
     for (claim, wrong) in [
         ("iss", json!("https://other.example")),
@@ -66,13 +66,13 @@ fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
         claims[claim] = wrong;
         assert!(!accepts(&claims), "{claim}");
     }
-    assert!(verified(&ours.sign(&good), &keys(&other), &login, "n").is_err());
+    assert!(verified(&ours.sign(&good), &keys(&other), &login, Some("n")).is_err());
     // Whoever knows a client's secret could sign for everybody.
     let shared = json!({"keys": [{"kty": "oct", "kid": "one", "k": URL_SAFE_NO_PAD.encode("100 %")}]});
     let mut header = Header::new(Algorithm::HS256);
     header.kid = Some("one".to_owned());
     let forged = encode(&header, &good, &EncodingKey::from_secret(b"100 %")).unwrap();
-    assert!(verified(&forged, &serde_json::from_value(shared).unwrap(), &login, "n").is_err());
+    assert!(verified(&forged, &serde_json::from_value(shared).unwrap(), &login, Some("n")).is_err());
 }
 
 #[test]
@@ -128,9 +128,18 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
         let token = move |headers: HeaderMap, Form(form): Form<Vec<(String, String)>>| async move {
             let basic = headers["authorization"].to_str().unwrap().to_owned();
             *exchanged.lock() = [form, vec![("basic".to_owned(), basic)]].concat();
-            let claims =
-                json!({"iss": issuer, "aud": "a client", "sub": "1", "exp": unix_now_s() + 60, "nonce": *nonce.lock()});
-            Json(json!({"id_token": signer.sign(&claims), "access_token": "access", "token_type": "Bearer"}))
+            let renews = exchanged
+                .lock()
+                .contains(&("grant_type".to_owned(), "refresh_token".to_owned()));
+            let mut claims = json!({"iss": issuer, "aud": "a client", "sub": "1", "exp": unix_now_s() + 60});
+            if !renews {
+                claims["nonce"] = json!(*nonce.lock());
+            }
+            let refresh_token = if renews { "second" } else { "first" };
+            let mut tokens =
+                json!({"id_token": signer.sign(&claims), "access_token": "access", "token_type": "Bearer"});
+            tokens["refresh_token"] = json!(refresh_token);
+            Json(tokens)
         };
         Router::new()
             .route("/.well-known/openid-configuration", get(|| async { Json(described) }))
@@ -164,19 +173,44 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     let attempt = Attempt::read(signed, &key).unwrap();
     let other = logins.finish(&attempt, ("another", "code"), &login, &key).await;
     assert!(matches!(other, Err(LoginError::NotBegun)));
-    let token = logins
-        .finish(&attempt, (&asked["state"], "code"), &login, &key)
-        .await
-        .unwrap();
-    let claims: Claims =
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap()).unwrap()).unwrap();
+    let signed_in = logins.finish(&attempt, (&asked["state"], "code"), &login, &key).await;
+    let SignedIn { token, session } = signed_in.unwrap();
+    let read = |token: &str| -> Claims {
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap()).unwrap()).unwrap()
+    };
+    let claims = read(&token);
     assert_eq!([&claims["sub"], &claims["role"]], ["ann@shop", "agent"]);
-    assert_eq!(
-        claims["exp"].as_u64().unwrap() - claims["nbf"].as_u64().unwrap(),
-        10 * 3_600
-    );
+    let lasts = |claims: &Claims| claims["exp"].as_u64().unwrap() - claims["nbf"].as_u64().unwrap();
+    assert_eq!(lasts(&claims), session::TOKEN_S);
 
-    let exchanged = exchanged.lock().clone();
+    let exchanged_for = exchanged.lock().clone();
+    let session = session.unwrap();
+    assert_eq!(session.until_s - claims["nbf"].as_u64().unwrap(), 10 * 3_600);
+    let renewed = logins.renew((TENANT, &key), session.clone(), &login).await.unwrap();
+    assert_eq!(
+        [&read(&renewed.token)["sub"], &read(&renewed.token)["role"]],
+        ["ann@shop", "agent"]
+    );
+    let next = renewed.session.unwrap();
+    assert_eq!((&next.refresh_token[..], next.until_s), ("second", session.until_s));
+    assert!(
+        exchanged
+            .lock()
+            .contains(&("refresh_token".to_owned(), "first".to_owned()))
+    );
+    let near_its_end = Session {
+        until_s: unix_now_s() + 60,
+        ..next.clone()
+    };
+    let last = logins.renew((TENANT, &key), near_its_end, &login).await.unwrap();
+    assert!(lasts(&read(&last.token)) <= 60, "no token outlives the sign-in");
+    let of_another = Session {
+        subject: "bob@shop".to_owned(),
+        ..next
+    };
+    assert!(logins.renew((TENANT, &key), of_another, &login).await.is_err());
+
+    let exchanged = exchanged_for;
     let sent = |name: &str| {
         exchanged
             .iter()

@@ -142,6 +142,14 @@ pub const METRICS: &[Metric] = &[
         "How long the oldest event has waited that a webhook of the tenant has not delivered.",
     ),
     counter(
+        "kaiwa_channel_received_total",
+        "Messages of customers by way of channels (mail, messaging), by outcome: taken, refused (they come again).",
+    ),
+    counter(
+        "kaiwa_channel_sent_total",
+        "Messages to customers by way of channels, by outcome: taken, refused, later (tried again), unknown (perhaps sent).",
+    ),
+    counter(
         "kaiwa_files_scanned_total",
         "Files that clamd was to look at, by outcome: clean, infected, away.",
     ),
@@ -376,6 +384,12 @@ pub const AT_START: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_rule_failures_total", &[]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "refused")]),
+    ("kaiwa_channel_received_total", &[("outcome", "taken")]),
+    ("kaiwa_channel_received_total", &[("outcome", "refused")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "taken")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "refused")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "later")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "unknown")]),
     ("kaiwa_files_scanned_total", &[("outcome", "infected")]),
     ("kaiwa_files_scanned_total", &[("outcome", "away")]),
     (

@@ -62,6 +62,8 @@ fn report_everything() {
     webhook_behind_seconds("t", Duration::from_secs(5));
     file_scanned(&Verdict::Clean);
     file_store_call("put", true);
+    channel_received(true);
+    channel_sent(&Took::Taken(None));
     tls_cert_not_after("node", 1_900_000_000);
 }
 

@@ -50,6 +50,9 @@ impl OnConversation<'_> {
             | Frame::AnswerInvitation { .. }
             | Frame::Join { .. }
             | Frame::Leave { .. } => self.taking_part(frame),
+            Frame::WantPerson { .. } => Ok(Command::WantPerson {
+                conversation: self.conversation,
+            }),
             Frame::Schedule { .. } | Frame::CancelSchedule { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {
                 self.later(frame)
             }
@@ -82,10 +85,18 @@ impl OnConversation<'_> {
                 },
                 body: body.into(),
             },
-            ClientFrame::Note { body, .. } => Command::PostNote {
-                conversation,
-                agent: self.agent()?,
-                body: body.into(),
+            ClientFrame::Note { body, mentions, .. } => match mentions.is_empty() {
+                true => Command::PostNote {
+                    conversation,
+                    agent: self.agent()?,
+                    body: body.into(),
+                },
+                false => Command::Mention {
+                    conversation,
+                    agent: self.agent()?,
+                    body: body.into(),
+                    whom: mentions,
+                },
             },
             ClientFrame::Whisper { body, .. } => Command::PostWhisper {
                 conversation,

@@ -245,6 +245,7 @@ export class Connection {
         const last = entries.at(-1);
         if (last) conversations[conversation] = last.seq;
       }
+      this.greetedWith = this.token;
       this.send(0, {
         type: "hello",
         token: this.token,
@@ -291,11 +292,19 @@ export class Connection {
     };
     if (code !== "token_expired" || !this.on.renew) return refused();
     this.asleep = true; // nothing connects with the old one
-    const renewed = (token) => {
-      this.token = token;
-      this.wake();
-    };
-    return this.on.renew().then(renewed, refused);
+    // The next may be here already; then nobody notices.
+    return (this.token === this.greetedWith ? this.renew() : Promise.resolve()).then(() => this.wake(), refused);
+  }
+
+  async renew() {
+    this.token = await this.on.renew();
+  }
+
+  /** Gets the next token while this one is still good: for requests of the page, and so that the connection begins anew at once. */
+  renewBefore(leftMs) {
+    this.forgetRenewal?.();
+    // What fails is tried again when the token has ended.
+    if (this.on.renew) this.forgetRenewal = after(Math.min(leftMs * 0.8, 2 ** 31 - 1), () => this.renew().catch(() => {}));
   }
 
   tick() {
@@ -367,6 +376,7 @@ export class Connection {
     this.asksUs = frame.ping_ms > 0;
     if (this.asksUs) this.write(0, { type: "pong" });
     this.learn(frame.nodes);
+    this.renewBefore(frame.expires_at_ms - frame.at_ms);
     this.on.status(null);
     this.on.welcome(frame);
     for (const conversation of this.wanted) {

@@ -1,13 +1,17 @@
 // The agent's desk: what comes, what is shown of it, and what can be done.
 
 import { Alerts } from "/web/alerts.js";
+import { Beside } from "/web/beside.js";
+import { Composer } from "/web/composer.js";
 import { Connection } from "/web/connection.js";
 import { deskWords } from "/web/desk-words.js";
-import { $, ask, banner, credentials, waits } from "/web/page.js";
+import { cameTo, Entries, writerOf } from "/web/entries.js";
+import { $, ask, banner, credentials, renewal, waits } from "/web/page.js";
 import { Palette } from "/web/palette.js";
-import { Api, clock, element, make, sendOnEnter, sendsFiles, shownFile, typist } from "/web/parts.js";
+import { Past } from "/web/past.js";
+import { Api, clock, element, make, moment, sendOnEnter, sendsFiles, typist } from "/web/parts.js";
 import { called, Person } from "/web/person.js";
-import { plain } from "/web/rich.js";
+import { plain, rich } from "/web/rich.js";
 import { Transcript } from "/web/transcript.js";
 
 const say = deskWords(navigator.languages);
@@ -34,21 +38,33 @@ const lookedUp = new Set(); // ids whose names were asked for
 let search = "";
 let found = { queues: [], agents: [] }; // what may be chosen: the first that the search means
 let deskParts = []; // of the desk that comes next
-const drafts = new Map();
-const documents = { macro: [], disposition: [], tag: [], customer_field: [] }; // what the tenant has set: [{ name, document }]
+const documents = { macro: [], disposition: [], tag: [], customer_field: [], system: [] }; // what the tenant has set: [{ name, document }]
 const refused = [];
 const NEWS_MAX = 20;
 const news = []; // what became of this agent and their work without them, until they say that they have read it
+let mentions = []; // where colleagues ask this agent to look, until then as well
 
 const palette = new Palette(say);
 const alerts = new Alerts($("alerts"), say);
-const transcript = new Transcript($("entries"), { key: (entry) => lookOf(entry), make: (entry) => shown(entry) });
+const entries = new Entries(say, { agent: (id) => agentName(id), queue: (id) => queueName(id), customer: (known) => titled(known) }, () => api);
+const transcript = new Transcript($("entries"), {
+  key: (entry) => entries.key(entry, chats.get(chosen)),
+  make: (entry) => entries.make(entry, chats.get(chosen)),
+});
+const composer = new Composer($("compose"), say, (insert) => palette.open(say.whom, colleagues((agent, name) => insert({ agent, name })), findTargets));
 let person;
+let past;
+let beside;
+let countParts;
 
 function begin({ token }) {
-  api = new Api(() => token);
+  api = new Api(() => connection?.token ?? token);
+  past = new Past(api, say, (entry, known) => entries.make(entry, known));
   sendsFiles($("file"), $("talk"), api, () => chosen, (name, why = say.no_connection) => notice(name ? say.file_not_sent(name, why) : ""));
-  person = new Person($("person"), api, say, () => documents.customer_field);
+  beside = new Beside(api, say, notice);
+  countParts = beside.counts($("text"), () => chats.get(chosen)?.channel);
+  const panes = (conversation, who) => beside.panes(conversation, who, documents.system);
+  person = new Person($("person"), past, say, { fields: () => documents.customer_field, panes });
   Object.assign(person, { changed: show, failed: notice });
   $("page").hidden = false;
   banner(say.connecting);
@@ -63,6 +79,8 @@ function begin({ token }) {
       lookedUp.clear();
       findTargets("");
       findDocuments();
+      findMentions();
+      beside.learn().then(show);
       show();
     },
     frame,
@@ -78,6 +96,7 @@ function begin({ token }) {
       show();
     },
     refused: (code, detail) => ask(`${detail} (${code})`, begin),
+    ...renewal(token),
   });
   connection.start().then(show);
   setInterval(() => findTargets(search), 30000);
@@ -176,6 +195,10 @@ const HANDLERS = {
   presence({ presence: now, at_ms }) {
     changed(now, at_ms);
   },
+  mentioned({ by, conversation }) {
+    alerts.tell(say.asks_to_look(agentName(by)), "", conversation);
+    findMentions();
+  },
   targets(page) {
     for (const { queue, name } of page.queues) queues.set(queue, name);
     for (const { agent, name } of page.agents) agents.set(agent, name);
@@ -185,7 +208,7 @@ const HANDLERS = {
   },
   read({ conversation, reader, seq }) {
     const known = chats.get(conversation);
-    if (known && reader.role === "customer") known.read = Math.max(known.read, seq);
+    if (known) cameTo(known, reader, seq);
   },
   typing({ conversation, who, typing }) {
     const known = chats.get(conversation);
@@ -213,18 +236,18 @@ function roleIn(view) {
 }
 
 function update(known, view) {
-  const { customer, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms } = view;
-  Object.assign(known, { customer, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms, owner: view.agent });
-  Object.assign(known, { role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [] });
+  const { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms } = view;
+  Object.assign(known, { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms, owner: view.agent });
+  Object.assign(known, { role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], outsiders: view.outsiders });
   for (const { reader, seq } of view.read) {
-    if (reader.role === "customer") known.read = Math.max(known.read, seq);
+    cameTo(known, reader, seq);
     if (reader.agent === me) known.seen = Math.max(known.seen, seq);
   }
 }
 
 function drop(conversation) {
   chats.delete(conversation);
-  drafts.delete(conversation);
+  composer.drafts.delete(conversation);
   connection.forget(conversation);
   if (chosen === conversation) choose(null);
 }
@@ -271,10 +294,24 @@ function paint() {
   showOffers();
   showList();
   showTalk();
-  $("news").hidden = !news.length;
-  $("news-list").replaceChildren(...news.map(({ at_ms, text }) => element("li", "", `${clock(at_ms, say.code)} ${text}`)));
+  showNews();
   const written = [...chats].reduce((sum, [conversation, known]) => sum + unread(conversation, known), 0);
-  waits(offers.size + invitations.size + news.length + written);
+  waits(offers.size + invitations.size + news.length + mentions.length + written);
+}
+
+function showNews() {
+  $("news").hidden = !news.length && !mentions.length;
+  const asked = mentions.map((mention) => {
+    const { at_ms, by, by_name, entry, conversation } = mention;
+    const text = `${clock(at_ms, say.code)} ${say.asks_to_look(by_name ?? agentName(by))}${entry ? `: ${entry.content.body.text}` : ""}`;
+    const open = () => past.read(conversation, { answer: (note) => answerTo(mention, note) });
+    const look = () => (chats.has(conversation.conversation) ? choose(conversation.conversation) : open());
+    return make("li", {}, `${text} `, ...(conversation ? [make("button", { type: "button", onclick: look }, say.look)] : []));
+  });
+  const happened = news.map(({ at_ms, text }) => element("li", "", `${clock(at_ms, say.code)} ${text}`));
+  const which = JSON.stringify([mentions.map(({ agent_seq }) => agent_seq), news]);
+  if ($("news-list").dataset.which !== which) $("news-list").replaceChildren(...happened, ...asked);
+  $("news-list").dataset.which = which;
 }
 
 function word() {
@@ -359,9 +396,9 @@ function unread(conversation, known) {
 }
 
 function choose(conversation) {
-  if (chosen) drafts.set(chosen, $("text").value);
+  composer.turn(chosen, conversation);
   chosen = conversation;
-  $("text").value = drafts.get(conversation) ?? "";
+  countParts?.();
   notice("");
   show();
   if (conversation) setTimeout(() => $("text").focus(), 20);
@@ -392,9 +429,13 @@ function showTalk() {
   if (!known) return;
   $("with").textContent = titled(known);
   const isEnding = known.phase === "wrap_up" && known.deadline_ms;
+  const answerUntil_ms = known.attributes?.answer_until_ms;
+  const isLate = answerUntil_ms < connection.now();
   $("state").textContent = [
     queueName(known.queue),
     `${say.phases[known.phase] ?? known.phase}${isEnding ? ` ${say.until(clock(known.deadline_ms, say.code))}` : ""}`,
+    known.channel !== "web_chat" && known.channel,
+    answerUntil_ms && (isLate ? say.too_late_to_answer : say.answer_until(moment(answerUntil_ms, say.code))),
     known.customer_present === false && say.is_away,
     known.role && say.you_take_part[known.role],
     known.callback && say.call_back(known.callback),
@@ -408,9 +449,13 @@ function showTalk() {
     $("actions").replaceChildren(...can.map(({ text, primary }) => make("button", { className: primary ? "primary" : "", onclick: act(text) }, text)));
     $("actions").dataset.which = which;
   }
-  const [speaks, whispers] = [may(known, SPEAKS), may(known, WHISPERS)];
+  const [speaks, whispers] = [may(known, SPEAKS) && !isLate, may(known, WHISPERS)];
+  const sums = whispers && known.role === undefined && known.phase !== "paused";
   $("compose").hidden = !speaks && !whispers;
-  $("compose").querySelector(".primary").disabled = !speaks;
+  $("send").hidden = !speaks;
+  $("summary").hidden = !sums;
+  $("summary").className = speaks ? "" : "primary";
+  $("text").placeholder = $("text").ariaLabel = speaks || !sums ? say.write : say.sum_up;
   $("file").hidden = !speaks;
   $("canned").hidden = !speaks || !documents.macro.length;
   $("note").hidden = !whispers;
@@ -418,10 +463,21 @@ function showTalk() {
   showParticipants(known);
   person.show(chosen, known);
   $("typing").textContent = known.typingUntil > Date.now() ? say.writes(titled(known)) : "\u00a0";
-  const entries = connection.entriesOf(chosen);
-  transcript.show(chosen, entries, unsent(entries));
-  markRead(entries, known);
+  const said = connection.entriesOf(chosen);
+  transcript.show(chosen, said, unsent(said));
+  markRead(said, known);
 }
+
+/** Notes in which colleagues ask this agent to look. */
+async function findMentions() {
+  const answer = await api.ask("/v1/me/mentions");
+  if (!answer?.ok) return;
+  ({ mentions } = await answer.json());
+  show();
+}
+
+const answerTo = ({ conversation: { conversation }, by, by_name }, note) =>
+  api.tell("POST", `/v1/conversations/${conversation}/notes`, { body: { text: `@${by_name ?? ""} ${note}` }, mentions: [by] });
 
 async function findDocuments() {
   for (const kind of Object.keys(documents)) {
@@ -468,7 +524,7 @@ function showParticipants(known) {
     if (!guest) item.append(act(say.take_back, () => about("remove", { agent })));
     return item;
   });
-  $("participants").replaceChildren(...owner, ...present, ...invited);
+  $("participants").replaceChildren(...owner, ...present, ...invited, ...beside.outsiders(chosen, known.outsiders));
 }
 
 let allFrom = ""; // the page that is shown of everybody's conversations
@@ -498,48 +554,6 @@ async function showAll() {
   $("all-next").onclick = turn(`&cursor=${next_cursor}`);
   $("all-first").onclick = turn("");
   $("all").hidden = false;
-}
-
-const plainly = (text) => text?.replaceAll("_", " ");
-const EVENTS = {
-  joined: ({ agent }) => say.events.joined(agentName(agent)),
-  left: ({ agent, reason }) => say.events.left(agentName(agent), plainly(reason)),
-  moved: ({ queue }) => say.events.moved(queueName(queue)),
-  paused: say.events.paused,
-  resumed: say.events.resumed,
-  closed: ({ outcome }) => say.events.closed(plainly(outcome)),
-  reopened: say.events.reopened,
-  participant_joined: ({ agent, as_role }) => `${say.events.joined(agentName(agent))} (${say.roles[as_role] ?? as_role})`,
-  participant_left: ({ agent, as_role }) => `${say.events.left(agentName(agent))} (${say.roles[as_role] ?? as_role})`,
-  scheduled: ({ at_ms, agent }) => say.events.scheduled(clock(at_ms, say.code), agent && agentName(agent)),
-  callback_requested: ({ contact }) => say.events.callback(contact),
-  identified: ({ was }) => say.events.identified(was),
-  rated: ({ rating, comment }) => say.events.rated(rating, comment),
-};
-
-const writerOf = ({ kind, author, agent }) => (["note", "whisper"].includes(kind) ? agent : author?.agent);
-
-/** What of its look may change: whether it was read, and the names that are learned later. */
-function lookOf({ seq, content }) {
-  const isRead = Boolean(writerOf(content)) && chats.get(chosen)?.read >= seq;
-  const names = [writerOf(content) ?? content.agent, content.queue].map((id) => agents.get(id) ?? queues.get(id));
-  return `${isRead} ${names} ${titled(chats.get(chosen))}`;
-}
-
-function shown({ seq, at_ms, content }) {
-  const known = chats.get(chosen) ?? {};
-  const { kind, body } = content;
-  const at = clock(at_ms, say.code);
-  const isFile = kind === "file";
-  if (!body && !isFile) return element("li", "entry event", `${EVENTS[kind]?.(content) ?? kind} · ${at}`);
-  const among = kind === "note" || kind === "whisper"; // not for the customer
-  const agent = writerOf(content);
-  const item = element("li", `entry${among ? " note" : ""}${agent ? " mine" : ""}`, body && plain(body));
-  if (isFile) item.append(shownFile(api, content));
-  const label = among && (kind === "note" ? say.note_by : say.whispers)(agentName(agent));
-  const isRead = !among && agent && known.read >= seq;
-  item.append(element("small", "", `${label || (agent ? agentName(agent) : titled(known))} · ${at}${isRead ? ` · ${say.read}` : ""}`));
-  return item;
 }
 
 function unsent(entries) {
@@ -583,7 +597,7 @@ function findTargets(text) {
 }
 
 const colleagues = (does) => () =>
-  found.agents.filter(({ agent }) => agent !== me).map(({ agent, name }) => ({ text: name, hint: say.colleague, does: () => does(agent) }));
+  found.agents.filter(({ agent }) => agent !== me).map(({ agent, name }) => ({ text: name, hint: say.colleague, does: () => does(agent, name) }));
 
 /** What can be done with a conversation now: the buttons above it, and lines of the palette. What has to be chosen for it is chosen there. */
 function actions(known) {
@@ -613,6 +627,8 @@ function actions(known) {
     [assigned, say.transfer, asks(say.transfer_to, transfers, findTargets)],
     [open, say.consult, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "consult" })), findTargets)],
     [open, say.confer, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "conference" })), findTargets)],
+    [open && beside.accounts.length, say.bring_in, () => beside.bringIn(chosen)],
+    [!guest && beside.accounts.some(({ mail }) => mail), say.mail_transcript, () => beside.mailTranscript(chosen)],
     [open, say.put_off, asks(say.until_when, times)],
     [open && tags.length, say.tag, asks(say.which_tag, tagged)],
     [assigned, say.pause, () => about("pause")],
@@ -631,6 +647,7 @@ function actions(known) {
 /** Everything that can be done from here, to be found by its name. */
 function everything() {
   const known = chats.get(chosen);
+  const sought = palette.field.value.trim();
   const buttons = [...$("page").querySelectorAll(":scope > header button:not([hidden]), #compose button:not([hidden])")];
   return [
     ...[...offers].map(([, offered], at) => ({ text: `${say.accept}: ${titled(offered)}`, hint: "Alt A", does: () => accept(at) })),
@@ -638,6 +655,9 @@ function everything() {
     ...[...chats].filter(([id]) => id !== chosen).map(([id, one]) => ({ text: titled(one), hint: say.go_to, does: () => choose(id) })),
     ...(known && may(known, SPEAKS) ? answers() : []),
     ...buttons.filter(({ id }) => !["everything", "back"].includes(id)).map((button) => ({ text: button.textContent, does: () => button.click() })),
+    { text: say.how_it_went, hint: say.today, does: () => past.day(me) },
+    ...(beside.accounts.length ? [{ text: say.how_channels_go, does: () => beside.health() }] : []),
+    ...(sought ? [{ text: say.search_for(sought), hint: say.in_everything, does: () => past.search(sought) }] : []),
   ];
 }
 
@@ -652,20 +672,13 @@ function answers() {
   const names = { customer: titled(known), agent: myName };
   return forQueue("macro", known).map(({ name, document }) => {
     const text = document.text.replace(/\{(customer|agent)\}/g, (_, who) => names[who]);
-    const does = () => {
-      const field = $("text");
-      field.setRangeText(text, field.selectionStart, field.selectionEnd, "end");
-      field.focus();
-    };
-    return { text: name, hint: text, does };
+    return { text: name, hint: text, does: () => composer.add(text, document.choices) };
   });
 }
 
 async function tag(name) {
   const change = chats.get(chosen).tags.includes(name) ? { remove: [name] } : { add: [name] };
-  const headers = { "content-type": "application/json" };
-  const answer = await api.ask(`/v1/conversations/${chosen}/tags`, { method: "PATCH", headers, body: JSON.stringify(change) });
-  if (!answer?.ok) notice((await answer?.json())?.detail ?? say.no_connection);
+  notice((await api.tell("PATCH", `/v1/conversations/${chosen}/tags`, change)) ?? "");
 }
 
 const stopTyping = typist($("text"), (typing) => {
@@ -673,24 +686,35 @@ const stopTyping = typist($("text"), (typing) => {
   if (known?.phase === "assigned" && may(known, SPEAKS)) connection.say({ type: "typing", conversation: chosen, typing });
 });
 
-function send(type) {
-  const text = $("text").value.trim();
+/** To the customer, to colleagues, or for whoever serves the customer next. */
+const SENDS = {
+  message: ({ text, choices }) => about("message", { body: rich({ text, choices }) }),
+  note: ({ text, mentions: whom }) => command({ type: "note", conversation: chosen, body: { text }, ...(whom.length ? { mentions: whom } : {}) }),
+  whisper: ({ text }) => command({ type: "whisper", conversation: chosen, body: { text } }),
+  summary: async ({ text }) =>
+    notice((await api.tell("PATCH", `/v1/conversations/${chosen}/attributes`, { attributes: { summary: text } })) ?? ""),
+};
+
+function send(kind) {
   const known = chats.get(chosen);
-  if (!text || !known || (type === "message" && !may(known, SPEAKS))) return;
-  $("text").value = "";
-  drafts.delete(chosen);
+  if (!known || !$("text").value.trim() || (kind === "message" && !may(known, SPEAKS))) return;
   stopTyping();
-  if (type === "message") about("message", { body: { text } });
-  else command({ type, conversation: chosen, body: { text } });
+  SENDS[kind](composer.take());
+  composer.drafts.delete(chosen);
   paint();
   transcript.toEnd();
 }
 
-/** Enter sends to the customer, from who may write to them. */
-sendOnEnter($("text"), () => send(may(chats.get(chosen) ?? {}, SPEAKS) ? "message" : "whisper"));
+/** Enter does what the page shows as the first thing to do with a text. */
+const sendAsShown = () => {
+  if (composer.mentioned().length) return send("note");
+  const first = ["send", "summary", "whisper", "note"].find((id) => !$(id).hidden);
+  return send(first === "send" ? "message" : first);
+};
+sendOnEnter($("text"), sendAsShown);
 $("compose").onsubmit = (event) => {
   event.preventDefault();
-  send("message");
+  sendAsShown();
 };
 $("text").addEventListener("keydown", (event) => {
   if (event.key !== "/" || $("text").value || $("canned").hidden) return;
@@ -700,11 +724,14 @@ $("text").addEventListener("keydown", (event) => {
 $("canned").onclick = () => palette.open(say.which_answer, answers);
 $("note").onclick = () => send("note");
 $("whisper").onclick = () => send("whisper");
+$("summary").onclick = () => send("summary");
 $("everything").onclick = () => palette.open(say.find, everything);
 $("back").onclick = () => choose(null);
 $("about").onclick = () => $("page").classList.toggle("about");
 $("news-read").onclick = () => {
   news.length = 0;
+  if (mentions.length) api.tell("POST", "/v1/me/mentions/seen", { until: mentions.at(-1).agent_seq }).then(findMentions);
+  mentions = [];
   show();
 };
 $("sign-in").onclick = () => command({ type: "sign_in", presence: { state: "available" } });

@@ -22,13 +22,32 @@ export function credentials(begin) {
 /** Where somebody signs in again who came by the login of their company. */
 const COMPANY = "kaiwa:company";
 
-function remember(token) {
+/** The tenant, if a token comes from the login of their company. */
+function companyOf(token) {
   try {
     const [head, claims] = token.split(".", 2).map((part) => JSON.parse(atob(part.replaceAll("-", "+").replaceAll("_", "/"))));
-    if (head.kid.startsWith("login.")) localStorage.setItem(COMPANY, claims.tenant);
+    return head.kid.startsWith("login.") ? claims.tenant : null;
   } catch {
-    // No token: the node says what is wrong with it.
+    return null; // the node says what is wrong with it
   }
+}
+
+/** How to get another token before this one ends; nobody renews those that were given by hand. */
+export function renewal(token) {
+  if (!companyOf(token)) return {};
+  // One tab after the other: each renewal needs what came with the last.
+  const renew = () => navigator.locks.request("kaiwa:renew", async () => {
+    const answer = await fetch("/v1/login/renew", { method: "POST" });
+    const said = await answer.json();
+    if (!answer.ok) throw new Error(said.detail);
+    return remember(said.token).token;
+  });
+  return { renew };
+}
+
+function remember(token) {
+  const tenant = companyOf(token);
+  if (tenant) localStorage.setItem(COMPANY, tenant);
   const kept = { token: token.trim() };
   sessionStorage.setItem(`kaiwa:${location.pathname}:token`, JSON.stringify(kept));
   return kept;

@@ -13,7 +13,7 @@ export class Palette {
     this.root = make("dialog", { id: "palette" }, this.field, this.list, this.none);
     this.root.addEventListener("click", ({ target }) => target === this.root && this.root.close());
     this.field.addEventListener("input", () => {
-      this.at = 0;
+      Object.assign(this, { at: 0, isChosen: false });
       this.search?.(this.field.value.trim());
       this.show();
     });
@@ -23,7 +23,7 @@ export class Palette {
 
   /** `choices()`: [{ text, hint, does() }]. `search(text)` is told what is looked for: it may get more, and then call `show`. */
   open(title, choices, search) {
-    Object.assign(this, { choices, search, at: 0 });
+    Object.assign(this, { choices, search, at: 0, isChosen: false });
     Object.assign(this.field, { value: "", placeholder: title, ariaLabel: title });
     this.search?.("");
     this.show();
@@ -36,6 +36,7 @@ export class Palette {
     const words = this.field.value.toLowerCase().split(/\s+/).filter(Boolean);
     const fits = ({ text, hint = "" }) => words.every((word) => `${text} ${hint}`.toLowerCase().includes(word));
     this.found = this.choices().filter(fits).slice(0, SHOWN_MAX);
+    if (this.isChosen && this.root.open && this.found.length) return this.choose(this.found[0]);
     this.at = Math.min(this.at, Math.max(0, this.found.length - 1));
     const items = this.found.map((choice, at) => {
       const item = make("li", { role: "option", id: `choice-${at}`, "aria-selected": at === this.at, onclick: () => this.choose(choice) });
@@ -46,6 +47,7 @@ export class Palette {
     this.none.hidden = items.length > 0;
     this.field.setAttribute("aria-activedescendant", items.length ? `choice-${this.at}` : "");
     items[this.at]?.scrollIntoView({ block: "nearest" });
+    return undefined;
   }
 
   key(event) {
@@ -56,6 +58,9 @@ export class Palette {
       this.show();
     } else if (event.key === "Enter" && this.found[this.at]) {
       this.choose(this.found[this.at]);
+    } else if (event.key === "Enter" && this.search) {
+      // Fast hands are ahead of the answer: the first that comes is meant.
+      this.isChosen = true;
     } else {
       return;
     }
@@ -63,6 +68,7 @@ export class Palette {
   }
 
   choose(choice) {
+    this.isChosen = false;
     this.root.close();
     choice.does();
   }

@@ -80,6 +80,12 @@ export class Api {
     const authorization = `Bearer ${this.token()}`;
     return fetch(this.home + path, { ...rest, headers: { ...headers, authorization } }).catch(() => null);
   }
+
+  /** Sends JSON; gives what is wrong with it, or nothing. */
+  async tell(method, path, said) {
+    const answer = await this.ask(path, { method, headers: { "content-type": "application/json" }, body: JSON.stringify(said) });
+    return answer?.ok ? undefined : ((await answer?.json())?.detail ?? "–");
+  }
 }
 
 /** Lets files be chosen, dropped and pasted into `area`, and sends them where `conversation()` says; `tell` is given the file and why it was

@@ -3,37 +3,41 @@
 import { element, make, moment } from "/web/parts.js";
 
 const FRESH_MS = 60000;
+const SUMMARY = "staff.summary";
 
 /** How somebody is called who has no name yet. */
 export function called(customer, say, attributes = {}) {
-  const name = attributes.name ?? attributes.email;
+  const said = (name) => attributes[`staff.${name}`] ?? attributes[`token.${name}`] ?? attributes[name];
+  const name = said("name") ?? said("email");
   if (name) return String(name);
   return /^visitor-[0-9a-f]{20}$/.test(customer ?? "") ? `${say.visitor} ${customer.slice(8, 12)}` : (customer ?? "");
 }
 
 export class Person {
-  /** `fields()`: the documents of the kind `customer_field`. */
-  constructor(root, api, say, fields) {
-    Object.assign(this, { root, api, say, fields });
+  /** `fields()`: the documents of the kind `customer_field`; `panes(conversation, who)`: what other systems show of the customer. */
+  constructor(root, past, say, { fields, panes }) {
+    Object.assign(this, { root, past, api: past.api, say, fields, panes });
     this.known = new Map(); // conversation → { at, profile, history }, of its customer
-    this.dialog = make("dialog", { id: "earlier" });
-    this.dialog.addEventListener("click", ({ target }) => target === this.dialog && this.dialog.close());
-    document.body.append(this.dialog);
   }
 
   show(conversation, { customer, attributes = {}, started_at_ms }) {
     Object.assign(this, { conversation, customer });
     const known = this.known.get(conversation);
     if (customer && (!known || Date.now() - known.at > FRESH_MS)) this.read();
-    const state = JSON.stringify([conversation, customer, attributes, known?.at, this.fields().length]);
-    if (state === this.shown) return; // somebody may be writing in it
-    this.shown = state;
+    const who = JSON.stringify([customer, ...["email", "phone"].flatMap((name) => [attributes[name], attributes[`token.${name}`]])]);
+    const panes = this.panes(conversation, who);
+    const state = JSON.stringify([conversation, customer, attributes, known?.at, this.fields().length, panes.length]);
+    // Somebody may be writing in it.
+    const isUsed = this.at === conversation && this.root.contains(document.activeElement);
+    if (state === this.shown || isUsed) return;
+    Object.assign(this, { shown: state, at: conversation });
     const { say } = this;
     const rows = Object.entries(attributes).map(([name, value]) => this.row(name, this.value(value)));
     this.root.replaceChildren(
       element("h2", "", called(customer, say, attributes)),
       element("p", "quiet", customer),
       ...this.profile(known?.profile),
+      ...panes,
       element("h3", "", say.this_chat),
       make("dl", {}, ...this.row(say.began, moment(started_at_ms ?? Date.now(), say.code)), ...rows.flat()),
       ...this.history(conversation, known?.history ?? []),
@@ -53,7 +57,7 @@ export class Person {
   }
 
   row(name, value) {
-    return [element("dt", "", name.replaceAll("_", " ")), make("dd", {}, value)];
+    return [element("dt", "", name.replace(/^(staff|token)\./, "").replaceAll("_", " ")), make("dd", {}, value)];
   }
 
   value(value) {
@@ -80,10 +84,8 @@ export class Person {
 
   async learn(name, value) {
     const { customer } = this;
-    const headers = { "content-type": "application/json" };
-    const body = JSON.stringify({ fields: { [name]: value } });
-    const answer = await this.api.ask(`/v1/customers/${encodeURIComponent(customer)}`, { method: "PATCH", headers, body });
-    if (!answer?.ok) this.failed?.((await answer?.json())?.detail ?? this.say.no_connection);
+    const wrong = await this.api.tell("PATCH", `/v1/customers/${encodeURIComponent(customer)}`, { fields: { [name]: value } });
+    if (wrong) this.failed?.(wrong);
     this.read();
   }
 
@@ -93,17 +95,11 @@ export class Person {
     if (!earlier.length) return [];
     const items = earlier.map((one) => {
       const tags = (one.tags ?? []).map((tag) => ` #${tag}`).join("");
-      const button = make("button", { type: "button", onclick: () => this.look(one) }, moment(one.started_at_ms, say.code));
-      return make("li", {}, button, element("span", "quiet", `${one.disposition ?? say.phases[one.phase] ?? one.phase}${tags}`));
+      const button = make("button", { type: "button", onclick: () => this.past.read(one) }, moment(one.started_at_ms, say.code));
+      const summary = one.attributes[SUMMARY];
+      return make("li", {}, button, element("span", "quiet", `${one.disposition ?? say.phases[one.phase] ?? one.phase}${tags}`),
+        ...(summary ? [element("p", "", summary)] : []));
     });
     return [element("h3", "", say.earlier), make("ul", { className: "history" }, ...items)];
-  }
-
-  async look({ conversation, started_at_ms }) {
-    const answer = await this.api.ask(`/v1/conversations/${conversation}/export?format=text`);
-    const text = answer?.ok ? await answer.text() : ((await answer?.json())?.detail ?? this.say.no_connection);
-    const close = make("button", { onclick: () => this.dialog.close() }, this.say.close_this);
-    this.dialog.replaceChildren(element("h2", "", moment(started_at_ms, this.say.code)), element("pre", "", text), close);
-    this.dialog.showModal();
   }
 }

@@ -19,6 +19,9 @@ export function partsOf({ text, media_type }) {
   }
 }
 
+/** What to send: without choices a plain text. */
+export const rich = ({ text, choices }) => (choices.length ? { text: JSON.stringify({ text, choices }), media_type: RICH } : { text });
+
 /** The same in one text, for lists and for whoever only reads. */
 export function plain(body) {
   const { text, choices = [], cards = [], form = [] } = partsOf(body);

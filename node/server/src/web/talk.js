@@ -18,6 +18,7 @@ function build(say, { title, greeting, fields }) {
     make("header", {},
       make("div", {}, make("h1", { id: "title" }, title), make("p", { id: "subtitle" })),
       make("div", { className: "buttons" },
+        button("person", say.want_person),
         button("wait-now", say.wait_now),
         button("save", say.save, { title: say.save_title }),
         button("end", say.end))),
@@ -266,6 +267,7 @@ export class Talk {
     start.textContent = this.starting ? say.starting : say.start;
     set("subtitle", { textContent: (current && this.subtitle(view)) || "\u00a0" });
     set("callback", { hidden: view?.phase !== "waiting" || Boolean(view.callback) });
+    set("person", { hidden: closed || !view?.with_bot });
     set("wait-now", { hidden: view?.phase !== "scheduled" });
     set("typing", { textContent: this.typingUntil > Date.now() ? say.writes : "\u00a0" });
     if (current === null) return;
@@ -297,7 +299,8 @@ export class Talk {
     const item = element("li", `entry${mine ? " mine" : ""}`, said.text);
     if (isFile) item.append(shownFile(this.api, content));
     item.append(...(said.cards ?? []).map(card));
-    item.append(element("small", "", `${at}${mine ? ` · ${this.isRead(entry) ? say.read : say.sent}` : ""}`));
+    const who = content.author.name ? `${content.author.name} · ` : "";
+    item.append(element("small", "", `${who}${at}${mine ? ` · ${this.isRead(entry) ? say.read : say.sent}` : ""}`));
     return item;
   }
 
@@ -312,6 +315,8 @@ export class Talk {
         return say.put_off(clock(content.at_ms, say.code));
       case "callback_requested":
         return say.called_back(content.contact);
+      case "outsider":
+        return (content.joined ? say.outsider_joined : say.outsider_left)(content.name);
       default:
         return say[content.kind] ?? content.kind;
     }
@@ -423,6 +428,7 @@ export class Talk {
     };
     $("end").onclick = () => command("close");
     $("reopen").onclick = () => command("reopen");
+    $("person").onclick = () => command("want_person");
     $("wait-now").onclick = () => command("cancel_schedule");
     $("save").onclick = () => this.save();
     $("again").onclick = () => {

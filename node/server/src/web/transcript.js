@@ -12,14 +12,20 @@ export class Transcript {
     this.made = []; // { entry, key, item }, in order
     this.from = 0;
     this.tail = [];
-    list.addEventListener("scroll", () => list.scrollTop < 200 && this.from > 0 && this.further(), { passive: true });
+    this.follows = true;
+    list.addEventListener("scroll", () => {
+      this.follows = this.isAtEnd();
+      if (list.scrollTop < 200 && this.from > 0) this.further();
+    }, { passive: true });
+    // A phone's keyboard takes half of the room.
+    new ResizeObserver(() => this.follows && this.toEnd()).observe(list);
   }
 
   /** Shows the entries of `which`, and behind them what is in `tail`. */
   show(which, entries, tail = []) {
     const { list } = this;
     const isNew = which !== this.which || entries.length < this.from + this.made.length;
-    const atEnd = isNew || list.scrollHeight - list.scrollTop - list.clientHeight < NEAR_PX;
+    const atEnd = isNew || this.isAtEnd();
     if (isNew) {
       this.which = which;
       this.from = Math.max(0, entries.length - PAGE);
@@ -47,6 +53,11 @@ export class Transcript {
       this.from += gone.length;
     }
     this.toEnd();
+  }
+
+  isAtEnd() {
+    const { scrollHeight, scrollTop, clientHeight } = this.list;
+    return scrollHeight - scrollTop - clientHeight < NEAR_PX;
   }
 
   toEnd() {

@@ -46,14 +46,12 @@ function inkOn(color) {
 }
 
 export class Widget {
-  /** `data-widget` of the script is `<tenant>/<name>`, `data-language` what is read, if not what the page's own language says. */
-  static async begin(home, { widget, language }, asked) {
+  /** `data-widget` of the script is `<tenant>/<name>`, `data-language` what is read, if not what the page's own language says. `early`: answers that
+   *  are on their way, of the widget and its style sheets. */
+  static async begin(home, { widget, language }, asked, [first, ...styles]) {
     const path = `${home}/v1/widgets/${widget}`;
-    const sheets = ["/web/kaiwa.css", "/web/widget.css"].map(async (file) => {
-      const sheet = new CSSStyleSheet();
-      return sheet.replace(await (await fetch(home + file)).text());
-    });
-    const answer = await fetch(path);
+    const sheets = styles.map(async (style) => new CSSStyleSheet().replace(await (await style).text()));
+    const answer = await first;
     const now = await answer.json();
     if (!answer.ok) throw new Error(now.detail);
     const say = words([language, document.documentElement.lang, ...navigator.languages].filter(Boolean));
@@ -63,6 +61,7 @@ export class Widget {
     api.push(...asked);
     if (made.kept.isOpen) await made.connect();
     made.show();
+    if (location.hash === "#kaiwa") made.turn(true); // a notification has brought them
   }
 
   constructor(given) {
@@ -148,6 +147,7 @@ export class Widget {
   /** They have signed out: the next one at this browser is somebody else. */
   forget() {
     this.signed = undefined;
+    this.endNotifications();
     this.kept.keep({ token: undefined, isOpen: false });
     this.turn(false);
     this.talk?.end();
@@ -193,6 +193,7 @@ export class Widget {
       page: location.href.slice(0, 1000),
       ...(this.cart ? { cart_total: this.cart } : {}),
       ...(this.invitedBy ? { invitation: this.invitedBy } : {}),
+      ...(this.kept.push ? { push: this.kept.push } : {}),
       ...this.told,
     });
     this.talk = new Talk(token, this.say, on, {
@@ -204,8 +205,43 @@ export class Widget {
     });
     const close = make("button", { type: "button", className: "minimise", "aria-label": this.say.close, onclick: () => this.turn(false) }, "×");
     this.talk.$("end").parentElement.append(close);
+    this.offerNotifications();
     this.talk.$("start-language").value = this.say.code;
     this.panel.replaceChildren(this.talk.root);
+  }
+
+  async endNotifications() {
+    const { push } = this.kept;
+    if (!push) return;
+    this.kept.keep({ push: undefined });
+    await (await import("/web/notify.js")).end(push);
+  }
+
+  /** To tell of answers when they have left the page: only if they want it, and where the site has a worker for it. */
+  async offerNotifications() {
+    const { say, talk, now: { notifications } } = this;
+    if (!notifications || !("PushManager" in window)) return;
+    if (this.kept.push) {
+      const { holds } = await import("/web/notify.js");
+      if (await holds(this.kept.push, notifications)) return;
+      await this.endNotifications(); // it has run out, or was made for another key
+    }
+    if (Notification.permission === "denied") return;
+    const ask = make("button", { id: "notify", type: "button" }, say.notify);
+    ask.onclick = async () => {
+      ask.disabled = true;
+      try {
+        const { subscribe } = await import("/web/notify.js");
+        const push = await subscribe(notifications);
+        this.kept.keep({ push });
+        if (talk.current) await talk.api.tell("PATCH", `/v1/conversations/${talk.current}/attributes`, { attributes: { push } });
+        talk.banner(say.notified);
+      } catch (error) {
+        console.error(`kaiwa: ${error.message}`);
+      }
+      ask.hidden = true;
+    };
+    talk.$("compose").before(ask);
   }
 
   /** With another token, or because another page has gone on with what this one had. */

@@ -22,6 +22,7 @@ const en = {
   save: "Save",
   save_title: "Save what was said as a text",
   wait_now: "Wait now instead",
+  want_person: "Talk to a person",
   callback: "Call me back",
   contact: "Telephone number or address",
   contact_label: "Where to call you back",
@@ -74,6 +75,10 @@ const en = {
   participant_joined: "A colleague has joined",
   participant_left: "The colleague has left",
   called_back: (contact) => `You will be called back (${contact})`,
+  outsider_joined: (name) => `${name} reads along from now on, and may answer`,
+  outsider_left: (name) => `${name} does not read along any more`,
+  notify: "Notify me of answers",
+  notified: "You are told of answers when you have left the page.",
 };
 
 const ja = {
@@ -96,6 +101,7 @@ const ja = {
   save: "保存",
   save_title: "会話をテキストで保存する",
   wait_now: "今すぐ待つ",
+  want_person: "担当者と話す",
   callback: "折り返しを希望する",
   contact: "電話番号または連絡先",
   contact_label: "折り返し先",
@@ -145,6 +151,10 @@ const ja = {
   participant_joined: "別の担当者が参加しました",
   participant_left: "別の担当者が退出しました",
   called_back: (contact) => `折り返しご連絡します（${contact}）`,
+  outsider_joined: (name) => `${name}が会話に参加しました`,
+  outsider_left: (name) => `${name}が会話から外れました`,
+  notify: "返信を通知する",
+  notified: "ページを離れても、返信を通知でお知らせします。",
 };
 
 const WORDS = { en, ja };

@@ -9,13 +9,14 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use parking_lot::Mutex;
 use policy::documents::{Document, id_of};
-use routing::ids::TenantId;
+use routing::files::parts;
+use routing::ids::{FileId, TenantId};
 
 use super::Event;
 use crate::actors::supervisor::LeaderContext;
 use crate::engine::answer::answer;
 use crate::feed::Feed;
-use crate::query::{Answer, Query};
+use crate::query::{Answer, FileState, Query};
 use crate::shard_host::SharedState;
 
 /// Events of a page: it begins behind a multiple of this.
@@ -25,7 +26,7 @@ const PAGES_MAX: usize = 32;
 
 type Page = Arc<[Arc<Event>]>;
 
-pub(super) struct Pages {
+pub(crate) struct Pages {
     state: SharedState,
     rows: Arc<dyn RowStore>,
     shard: ShardId,
@@ -34,7 +35,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    pub(super) fn new(leader: &LeaderContext, tenant: TenantId) -> Self {
+    pub(crate) fn new(leader: &LeaderContext, tenant: TenantId) -> Self {
         Self {
             state: leader.state.clone(),
             rows: leader.shards.rows(),
@@ -57,7 +58,7 @@ impl Pages {
     }
 
     /// What a document says now.
-    pub(super) fn document<T: Document>(&self, name: &str) -> io::Result<Option<T>> {
+    pub(crate) fn document<T: Document>(&self, name: &str) -> io::Result<Option<T>> {
         let document = id_of::<T>(name);
         let Answer::Documents(found) = self.ask(Query::Document {
             document,
@@ -70,8 +71,23 @@ impl Pages {
         Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
     }
 
+    /// All of a file, if it is kept in the cluster.
+    pub(crate) fn file(&self, file: FileId) -> io::Result<Option<Vec<u8>>> {
+        let Answer::File(Some(FileState::Whole(head))) = self.ask(Query::File(file))? else {
+            return Ok(None);
+        };
+        let mut content = Vec::with_capacity(head.bytes as usize);
+        for offset in parts(head.bytes) {
+            match self.ask(Query::FilePart { file, offset })? {
+                Answer::FilePart(Some(part)) => content.extend_from_slice(&part.0),
+                _ => return Ok(None),
+            }
+        }
+        Ok(Some(content))
+    }
+
     /// The first number that is kept, and events after this number, as many as are read at once; none: there are none yet.
-    pub(super) async fn after(&self, after: u64) -> io::Result<(u64, Vec<Arc<Event>>)> {
+    pub(crate) async fn after(&self, after: u64) -> io::Result<(u64, Vec<Arc<Event>>)> {
         let (first, page) = self.page(after / PAGE * PAGE).await?;
         let mut later: Vec<_> = page.iter().filter(|event| event.number > after).cloned().collect();
         if later.is_empty() && first > after + 1 {
@@ -82,7 +98,7 @@ impl Pages {
     }
 
     /// One event, if it is still kept.
-    pub(super) async fn at(&self, number: u64) -> io::Result<Option<Arc<Event>>> {
+    pub(crate) async fn at(&self, number: u64) -> io::Result<Option<Arc<Event>>> {
         let (_, events) = self.after(number - 1).await?;
         Ok(events.into_iter().find(|event| event.number == number))
     }

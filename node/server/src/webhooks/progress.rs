@@ -19,8 +19,8 @@ use crate::limits::{
 const PAUSES_MS: [u64; 9] = [
     1_000, 5_000, 30_000, 120_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 14_400_000,
 ];
-/// Between tries of a receiver that answers nothing at all: it should not wait long once it is back.
-const DOWN_PAUSE_MAX_MS: u64 = 300_000;
+/// Between tries of a receiver that answers nothing at all, one call at a time: it should not wait long once it is back, and customers wait for answers.
+const DOWN_PAUSE_MAX_MS: u64 = 30_000;
 /// Of an answer, so much is kept.
 const ANSWER_MAX: usize = 80;
 
@@ -67,6 +67,9 @@ pub struct Progress {
     /// Events that were no longer kept when their turn came.
     #[serde(skip_serializing_if = "is_none")]
     pub missed: u64,
+    /// Of the open ones, those that may have left: for who cannot send twice.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub leaving: BTreeSet<u64>,
 }
 
 fn is_none(count: &u64) -> bool {
@@ -85,6 +88,12 @@ impl Progress {
     /// For the log.
     pub fn write(&self) -> Arc<str> {
         serde_json::to_string(self).unwrap_or_default().into()
+    }
+
+    /// Does not wait any longer with what is to be tried again.
+    pub fn try_now(&mut self) {
+        let all = self.open.values_mut().flatten().chain(&mut self.down);
+        all.for_each(|trouble| (trouble.next_ms, trouble.attempts) = (0, 0));
     }
 
     /// Sends again what was given up, and, with `after`, all that came after that; and goes on if it had stopped.
@@ -201,6 +210,11 @@ impl Deliveries {
         self.events.get(&number).cloned()
     }
 
+    /// These are about to be sent.
+    pub fn leave(&mut self, events: &[Arc<Event>]) {
+        self.kept.leaving.extend(events.iter().map(|event| event.number));
+    }
+
     /// When there will be something to send, after [`Self::next`] had nothing, if nothing else happens until then.
     pub fn due_ms(&self) -> Option<Millis> {
         let (most, from_ms) = self.room();
@@ -211,6 +225,7 @@ impl Deliveries {
     /// What came of sending an event.
     pub fn answered(&mut self, number: u64, outcome: Outcome, now_ms: Millis) {
         self.sending.remove(&number);
+        self.kept.leaving.remove(&number);
         self.changed = true;
         let trouble = self.kept.open.get(&number).cloned().flatten();
         match outcome {
@@ -396,7 +411,7 @@ mod tests {
             tries += 1;
         }
         assert!((72 * HOUR_MS..73 * HOUR_MS).contains(&now_ms), "{now_ms}");
-        assert!((700..1_000).contains(&tries), "each five minutes: {tries}");
+        assert!((7_000..9_000).contains(&tries), "each half minute: {tries}");
         assert_eq!((due(&mut all, now_ms * 2), all.due_ms()), (vec![], None));
 
         let mut kept = all.kept().clone();

@@ -33,12 +33,15 @@ pub(super) struct Receiver {
 
 impl Receiver {
     pub(super) fn new(webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
-        let keys = secrets.iter().filter_map(Secret::bytes);
+        let keys: Option<Vec<_>> = secrets.iter().map(Secret::bytes).collect();
+        // Never unsigned.
+        let keys = keys.ok_or_else(|| anyhow::anyhow!("a secret is not written as webhooks want it: `whsec_…`"))?;
         Ok(Self {
             http: HTTP.as_ref().map_err(|error| anyhow::anyhow!("{error}"))?,
             url: webhook.url.parse()?,
             keys: keys
-                .map(|bytes| Key::new_from_slice(&bytes))
+                .iter()
+                .map(|bytes| Key::new_from_slice(bytes))
                 .collect::<Result<_, _>>()?,
         })
     }

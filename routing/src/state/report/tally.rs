@@ -26,7 +26,10 @@ pub(super) fn counts(event: &Event) -> bool {
 impl Fold<'_> {
     pub(super) fn tally<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
         match event {
-            Event::Started { customer, .. } => self.came_back(customer),
+            // Who is written to first has not come back.
+            Event::Started {
+                conversation, customer, ..
+            } if row(conversation).is_none_or(Conversation::open) => self.came_back(customer),
             Event::Agent(AgentItem {
                 agent,
                 kind: AgentItemKind::Offered { conversation, .. },

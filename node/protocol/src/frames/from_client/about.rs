@@ -34,7 +34,8 @@ impl ClientFrame {
             | Self::Schedule { number, .. }
             | Self::CancelSchedule { number, .. }
             | Self::Callback { number, .. }
-            | Self::Rate { number, .. } => Some(number),
+            | Self::Rate { number, .. }
+            | Self::WantPerson { number, .. } => Some(number),
             Self::Hello { .. }
             | Self::Follow { .. }
             | Self::Unfollow { .. }
@@ -112,7 +113,8 @@ impl ClientFrame {
             | Self::Schedule { conversation, .. }
             | Self::CancelSchedule { conversation, .. }
             | Self::Callback { conversation, .. }
-            | Self::Rate { conversation, .. } => Some(*conversation),
+            | Self::Rate { conversation, .. }
+            | Self::WantPerson { conversation, .. } => Some(*conversation),
             Self::Hello { .. }
             | Self::Start { .. }
             | Self::SignIn { .. }

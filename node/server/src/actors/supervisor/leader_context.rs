@@ -35,7 +35,7 @@ pub struct LeaderContext {
     pub fan_out: FanOut,
     /// Cancelled when leadership is lost.
     pub ended: CancellationToken,
-    pub(super) directory: SharedDirectory,
+    pub(crate) directory: SharedDirectory,
 }
 
 impl LeaderContext {

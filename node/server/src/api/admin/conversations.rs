@@ -10,7 +10,7 @@ use utoipa_axum::routes;
 
 use crate::api::caller::{Administrator, RequestKey};
 use crate::api::conversations::{Wanted, WhyNot, answer_why, page, shown_whole};
-use crate::api::handling::{AssignBody, ChangeBody};
+use crate::api::handling::{AssignBody, OverrideBody};
 use crate::api::input::{Asked, At, Given};
 use crate::api::model::conversation::ReceiptBody;
 use crate::api::model::why::WhyBody;
@@ -84,7 +84,7 @@ pub async fn why(
 /// Changes its priority, its queue or the skills that it asks for at once, or puts it in front.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "oversight",
-    request_body = ChangeBody,
+    request_body = OverrideBody,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
@@ -96,7 +96,7 @@ pub async fn change(
     admin: Administrator,
     At((tenant, conversation)): At<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(ChangeBody { change }): Given<ChangeBody>,
+    Given(OverrideBody { change }): Given<OverrideBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::OverrideConversation {

@@ -1,7 +1,7 @@
-//! Webhooks as they go: how far each is, what its receiver says, and once more.
+//! Webhooks and accounts of channels as they go: how far each is, what its other end says, and once more.
 
 use axum::extract::State;
-use policy::documents::{Document, Webhook, id_of};
+use policy::documents::{ChannelAccount, Document, Webhook, id_of};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::documents::{Checkpoint, DocumentVersion};
@@ -28,6 +28,8 @@ use crate::webhooks::progress::{Progress, Trouble};
 pub fn routes() -> OpenApiRouter<ApiState> {
     OpenApiRouter::new()
         .routes(routes!(list))
+        .routes(routes!(channels))
+        .routes(routes!(replay_channel))
         .routes(routes!(deliveries))
         .routes(routes!(replay))
 }
@@ -74,6 +76,13 @@ pub struct WebhookStatus {
 pub struct WebhookStatuses {
     /// By name.
     pub webhooks: Vec<WebhookStatus>,
+}
+
+/// Accounts of channels.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ChannelStatuses {
+    /// By name. `receiver` is the messaging service or mail server that takes answers.
+    pub channels: Vec<WebhookStatus>,
 }
 
 /// What became of an event.
@@ -142,9 +151,11 @@ pub struct Replay {
     pub after: Option<String>,
 }
 
-/// The webhook, and how far it is.
+/// The webhook or the account, and how far it is.
 struct Found {
-    webhook: Webhook,
+    is_paused: bool,
+    /// Types of events that it wants; none: all.
+    types: Vec<String>,
     checkpoint: Checkpoint,
     progress: Progress,
 }
@@ -155,16 +166,22 @@ impl Found {
         let Answer::Checkpoint(Some(checkpoint)) = state.ask(tenant, question).await? else {
             return Err(unknown(&document.document.name));
         };
-        let said = document.body.as_deref().map(serde_json::from_str);
+        let body = document.body.as_deref().unwrap_or_default();
+        let said = match document.document.kind == ChannelAccount::KIND {
+            true => serde_json::from_str(body).map(|said: ChannelAccount| (said.paused, Vec::new())),
+            false => serde_json::from_str(body).map(|said: Webhook| (said.paused, said.types)),
+        };
+        let (is_paused, types) = said.map_err(|_| Problem::internal())?;
         Ok(Self {
-            webhook: said.and_then(Result::ok).ok_or_else(Problem::internal)?,
+            is_paused,
+            types,
             progress: Progress::read(&checkpoint.content, checkpoint.begins_after),
             checkpoint,
         })
     }
 
-    async fn named(state: &ApiState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
-        let document = id_of::<Webhook>(name);
+    async fn named<T: Document>(state: &ApiState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
+        let document = id_of::<T>(name);
         let found = asked(
             state,
             tenant,
@@ -180,7 +197,10 @@ impl Found {
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found("unknown_document", format!("there is no webhook `{name}`"))
+    Problem::not_found(
+        "unknown_document",
+        format!("there is no document `{name}` of this kind"),
+    )
 }
 
 /// The number in a cursor.
@@ -196,14 +216,37 @@ fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     responses((status = 200, body = WebhookStatuses))
 )]
 pub async fn list(State(state): State<ApiState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<WebhookStatuses> {
+    let webhooks = statuses(&state, tenant, Webhook::KIND).await?;
+    Ok(axum::Json(WebhookStatuses { webhooks }))
+}
+
+/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as documents of the kind `channel`.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = ChannelStatuses))
+)]
+pub async fn channels(
+    State(state): State<ApiState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+) -> Reply<ChannelStatuses> {
+    let channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
+    Ok(axum::Json(ChannelStatuses { channels }))
+}
+
+/// How all of a kind go, by name.
+pub(crate) async fn statuses(state: &ApiState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
-    let FeedPage { last, .. } = read(&state, tenant, u64::MAX, 1).await?;
+    let FeedPage { last, .. } = read(state, tenant, u64::MAX, 1).await?;
     let mut webhooks = Vec::new();
-    for document in documents_of(&*state.backend, tenant, Webhook::KIND).await? {
+    for document in documents_of(&*state.backend, tenant, kind).await? {
         let name = document.document.name.clone();
-        let Found { webhook, progress, .. } = Found::of(&state, tenant, document).await?;
+        let Found {
+            is_paused, progress, ..
+        } = Found::of(state, tenant, document).await?;
         let state = match &progress {
-            _ if webhook.paused => WebhookState::Paused,
+            _ if is_paused => WebhookState::Paused,
             Progress { stopped: Some(_), .. } => WebhookState::Stopped,
             Progress { down: Some(_), .. } => WebhookState::Failing,
             _ => WebhookState::Running,
@@ -222,7 +265,7 @@ pub async fn list(State(state): State<ApiState>, _: Administrator, At(tenant): A
             missed: progress.missed,
         });
     }
-    Ok(axum::Json(WebhookStatuses { webhooks }))
+    Ok(webhooks)
 }
 
 /// What became of the events that a webhook wants. The newest two seconds may not be told yet.
@@ -240,8 +283,8 @@ pub async fn deliveries(
     Asked(wanted): Asked<DeliveriesAsked>,
 ) -> Reply<DeliveryPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let found = Found::named(&state, tenant, &name).await?;
-    let (webhook, progress) = (found.webhook, found.progress);
+    let found = Found::named::<Webhook>(&state, tenant, &name).await?;
+    let (types, progress) = (found.types, found.progress);
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = wanted.after.map_or(Ok(0), |cursor| number(&feed, &cursor))?;
     // What happened before there was a webhook was never for it.
@@ -256,7 +299,7 @@ pub async fn deliveries(
     for item in page.items {
         let number = item.number;
         let event = feed.event(item);
-        if !wants(&webhook.types, &event.kind) {
+        if !wants(&types, &event.kind) {
             continue;
         }
         let parked = progress.parked.get(&number);
@@ -295,7 +338,34 @@ pub async fn replay(
     admin: Administrator,
     At((tenant, name)): At<(TenantId, String)>,
     key: RequestKey,
-    Given(Replay { after }): Given<Replay>,
+    Given(wanted): Given<Replay>,
+) -> Reply<ReceiptBody> {
+    again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
+}
+
+/// Lets an account go on that has stopped, because its service said nothing for three days. What was parked is sent: customers who have it get it twice
+/// unless the service drops repeats.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = Replay,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn replay_channel(
+    State(state): State<ApiState>,
+    admin: Administrator,
+    At((tenant, name)): At<(TenantId, String)>,
+    key: RequestKey,
+    Given(wanted): Given<Replay>,
+) -> Reply<ReceiptBody> {
+    again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
+}
+
+async fn again<T: Document>(
+    state: &ApiState,
+    (tenant, name): (TenantId, &str),
+    admin: Administrator,
+    key: RequestKey,
+    Replay { after }: Replay,
 ) -> Reply<ReceiptBody> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = after.map(|cursor| number(&feed, &cursor)).transpose()?;
@@ -305,10 +375,10 @@ pub async fn replay(
             checkpoint,
             mut progress,
             ..
-        } = Found::named(&state, tenant, &name).await?;
+        } = Found::named::<T>(state, tenant, name).await?;
         progress.again(after);
         let command = Command::Checkpoint {
-            document: id_of::<Webhook>(&name),
+            document: id_of::<T>(name),
             expected: checkpoint.revision,
             content: progress.write(),
         };

@@ -181,7 +181,11 @@ fn every_operation_is_described_whole() {
         );
         let responses = operation["responses"].as_object().unwrap();
         // Browsers are sent on.
-        let success = if path.starts_with("/v1/login") { '3' } else { '2' };
+        let success = if path.starts_with("/v1/login") && method == "get" {
+            '3'
+        } else {
+            '2'
+        };
         assert!(
             responses.keys().any(|status| status.starts_with(success)),
             "{here}: no success"
@@ -216,7 +220,8 @@ fn every_operation_is_described_whole() {
             path.starts_with("/v1/"),
             "{here}: security"
         );
-        let takes_body = ["post", "put", "patch"].contains(&method.as_str());
+        // What a renewal needs is in the browser's cookie.
+        let takes_body = ["post", "put", "patch"].contains(&method.as_str()) && path != "/v1/login/renew";
         let content = operation["requestBody"]["content"].as_object().into_iter().flatten();
         let bodies: Vec<_> = content.map(|(media_type, _)| media_type.as_str()).collect();
         let is_file = path.contains("/files") && takes_body;
@@ -252,4 +257,41 @@ async fn it_is_served_on_both_listeners_without_a_key() {
         assert_eq!(got.header("content-type"), Some("application/json"));
         assert_eq!(got.ok(), document());
     }
+}
+
+/// The description has one schema for each name: of two types, one would be described as the other.
+#[test]
+fn no_two_types_have_one_name() {
+    let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let mut folders: Vec<_> = ["server/src", "protocol/src", "policy/src"]
+        .map(|part| crates.join(part))
+        .into();
+    let mut names = std::collections::BTreeMap::new();
+    while let Some(folder) = folders.pop() {
+        for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            if path.is_dir() {
+                folders.push(path);
+                continue;
+            }
+            let text = std::fs::read_to_string(&path).unwrap();
+            let mut derives = false;
+            for line in text.lines() {
+                derives |= line.starts_with("#[derive(") && line.contains("ToSchema");
+                derives &= !line.starts_with("#[schema(as = ");
+                let mut words = line
+                    .split_whitespace()
+                    .skip_while(|word| !matches!(*word, "struct" | "enum"));
+                if let (true, Some(_), Some(name)) = (line.starts_with("pub"), words.next(), words.next()) {
+                    let name = name
+                        .trim_end_matches(|letter: char| !letter.is_alphanumeric())
+                        .to_owned();
+                    if std::mem::take(&mut derives) {
+                        let other = names.insert(name.clone(), path.clone());
+                        assert_eq!(other, None, "{name} is also in {}", path.display());
+                    }
+                }
+            }
+        }
+    }
+    assert!(names.len() > 100, "{}", names.len());
 }

@@ -37,7 +37,7 @@ use crate::error::EngineError;
 use crate::files::Files;
 use crate::login::Logins;
 use crate::looks::Looks;
-use crate::query::{Answer, Newcomer, Query, WaitingPlace, Why};
+use crate::query::{Answer, Newcomer, Query, Room, WaitingPlace, Why};
 use crate::rates::Rates;
 use crate::requests::Core;
 use crate::shard_host::{self, SharedState};
@@ -275,6 +275,13 @@ impl Core for OneNode {
                     prospect,
                 }));
             }
+            Query::Room(_) => {
+                return Ok(Answer::Room(Some(Room {
+                    open: true,
+                    free: 3,
+                    ..Room::default()
+                })));
+            }
             Query::Waiting { .. } => {
                 return Ok(Answer::Waiting(Some(WaitingPlace {
                     position: 3,
@@ -301,9 +308,9 @@ impl Core for OneNode {
         Some(&self.looks)
     }
 
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let state = self.state.read();
-        Some(state.tenant(tenant)?.agent(agent)?.settings.name.clone())
+        Some(state.tenant(tenant)?.agent(agent)?.settings)
     }
 }
 
@@ -505,6 +512,8 @@ impl Rig {
             files: Arc::new(Files::new(files).unwrap()),
             classifier: Arc::default(),
             widgets: Widgets::default(),
+            channels: Default::default(),
+            systems: Default::default(),
             readiness: Arc::new(move || {
                 let reasons = match probed.load(Ordering::Relaxed) {
                     true => Vec::new(),

@@ -20,7 +20,7 @@ async fn a_secret_goes_in_and_never_comes_out() {
         (404, "unknown_document")
     );
     assert_eq!(
-        put("secret/crm", json!({ "value": SECRET.replace("whsec_", "geheim") }))
+        put("secret/crm", json!({ "value": SECRET.replace("whsec_", "whsec_?") }))
             .await
             .problem(),
         (422, "invalid_value")

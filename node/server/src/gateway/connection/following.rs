@@ -79,10 +79,10 @@ impl Connection {
     pub(super) fn check_follow(&mut self, id: Option<u64>, conversation: ConversationId, cursor: Seq) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.jobs.push(Box::pin(async move {
-            let mut result = requests::to_read(&*backend, &caller.identity, conversation).await;
+            let mut result = requests::to_follow(&*backend, &caller.identity, conversation).await;
             if id.is_none() && result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
                 tokio::time::sleep(READ_AGAIN).await; // nobody else repeats what came with the hello
-                result = requests::to_read(&*backend, &caller.identity, conversation).await;
+                result = requests::to_follow(&*backend, &caller.identity, conversation).await;
             }
             Done::Follow {
                 id,

@@ -16,7 +16,8 @@ use protocol::frames::{Conversation, ServerFrame};
 impl Connection {
     /// The conversation as they may see it.
     pub(super) fn shown(&self, view: &ConversationView) -> Conversation {
-        Conversation::of(view, self.caller.identity.eyes()).named(|agent| self.agent_name(agent))
+        let settings_of = |agent| self.backend.settings_of(self.caller.identity.tenant, agent);
+        Conversation::of(view, self.caller.identity.eyes()).with_agent(settings_of)
     }
 
     pub(super) fn agent_name(&self, agent: AgentId) -> Option<String> {

@@ -36,6 +36,7 @@ POST whispers             whisper             -         +      -          +     
 PUT read                  read                +         +      -          +      +
 PATCH attributes          .                   +         +      -          -      +
 PATCH tags                .                   -         +      -          -      +
+POST outsiders            .                   -         +      -          -      +
 POST close                close               +         +      -          -      +
 POST reopen               reopen              +         +      -          -      +
 POST pause                pause               -         +      -          -      -
@@ -58,6 +59,7 @@ POST leave                leave               -         -      -          +     
 POST schedule             schedule            +         +      -          -      +
 POST schedule/cancel      cancel_schedule     +         -      -          -      +
 POST callback             callback            +         -      -          -      +
+POST person               want_person         +         -      -          -      -
 POST rating               rate                +         -      -          -      -
 ";
 
@@ -65,6 +67,7 @@ POST rating               rate                +         -      -          -     
 const WITHOUT: &str = "
 route                     frame      customer  agent  supervisor
 GET /v1/availability      .          +         -      -
+GET /v1/channels          .          -         +      +
 GET /v1/conversations     .          +         +      +
 POST /v1/conversations    .          +         +      +
 .                         start      +         -      -
@@ -77,22 +80,28 @@ POST /v1/customers/{customer}/unmerge  .  -    +      +
 GET /v1/documents/{kind}  .          -         +      +
 GET /v1/me                .          +         +      +
 POST /v1/me/identify      .          +         -      -
+GET /v1/me/mentions       .          -         +      +
+POST /v1/me/mentions/seen  .         -         +      +
 PUT /v1/me/presence       presence   -         +      +
 POST /v1/me/sign-in       sign_in    -         +      +
 POST /v1/me/sign-out      sign_out   -         +      +
 .                         targets    -         +      +
+GET /v1/search            .          -         +      +
 GET /v1/reports           .          -         -      +
 GET /v1/reports/live      .          -         -      +
 ";
 
 /// For anybody, without a token. `/metrics` is on the admin listener alone.
-const OPEN: [&str; 8] = [
+const OPEN: [&str; 11] = [
     "GET /livez",
     "GET /readyz",
     "GET /openapi.json",
     "GET /metrics",
     "GET /v1/login",
     "GET /v1/login/back",
+    "POST /v1/login/renew",
+    "GET /v1/channels/{tenant}/{channel}",
+    "POST /v1/channels/{tenant}/{channel}",
     "GET /v1/widgets/{tenant}/{widget}",
     "POST /v1/widgets/{tenant}/{widget}",
 ];
@@ -104,6 +113,14 @@ const OF_FILES: [&str; 5] = [
     "GET /v1/files/{file}/link",
     "HEAD /v1/files/{file}",
     "PATCH /v1/files/{file}",
+];
+
+/// For staff who may see the conversation, and, for a note, write one; `api/tests/beside.rs` tries them.
+const BESIDE: [&str; 4] = [
+    "POST /v1/conversations/{conversation}/transcript",
+    "GET /v1/conversations/{conversation}/system",
+    "POST /v1/conversations/{conversation}/system/notes",
+    "POST /v1/text-messages/parts",
 ];
 
 /// For supervisors; `api/tests/forgetting.rs` tries them.
@@ -185,6 +202,7 @@ fn everything_is_in_a_table() {
             .chain(OPEN)
             .chain(OF_FILES)
             .chain(FORGETTING)
+            .chain(BESIDE)
             .map(str::to_owned),
     );
     let all = routes();
@@ -435,17 +453,18 @@ async fn everybody_at_everything_else() {
                     "/v1/conversations" => json!({"channel": "web_chat", "customer": "eve"}),
                     "/v1/me/identify" => json!({"visitor": customer("eve")}),
                     "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"other": "eve"}),
+                    "/v1/me/mentions/seen" => json!({"until": 1}),
                     "/v1/me/presence" => json!({"presence": {"state": "draining"}}),
                     _ => json!({}),
                 });
-                let period = if path == "/v1/reports" {
-                    "?from_ms=0&until_ms=900000"
-                } else {
-                    ""
+                let asked = match path {
+                    "/v1/reports" => "?from_ms=0&until_ms=900000",
+                    "/v1/search" => "?text=parcel",
+                    _ => "",
                 };
                 let send = |token: &str| {
                     let body = body.as_ref().map(Value::to_string);
-                    Rig::request(method, &format!("{path}{period}"), Some(token), body)
+                    Rig::request(method, &format!("{path}{asked}"), Some(token), body)
                 };
                 let got = Rig::send(&rig.public, send(token)).await;
                 for nobody in ["", API_KEY] {

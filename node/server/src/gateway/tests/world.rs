@@ -434,9 +434,9 @@ impl Core for Node {
         Ok(answer)
     }
 
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let inner = self.world.inner.lock();
-        Some(inner.state.tenant(tenant)?.agent(agent)?.settings.name.clone())
+        Some(inner.state.tenant(tenant)?.agent(agent)?.settings)
     }
 }
 

@@ -171,8 +171,8 @@ impl Core for Sockets {
         self.node.query(tenant, query).await
     }
 
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        self.node.agent_name(tenant, agent)
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.node.settings_of(tenant, agent)
     }
 }
 

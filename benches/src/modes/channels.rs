@@ -1,0 +1,329 @@
+//! `kaiwa-bench channels`: a messaging service and a mail server bring what customers write, as such servers do: to any node, some of it twice, and again
+//! until it is taken. Meanwhile the node that leads is killed. Each message must be there once, in order.
+
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use protocol::conversation::{EntryContent, EntryPage, Party};
+use protocol::token::Role;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+use super::fault::{leaders, shard_of};
+use super::{Against, Finding, Output, Setting, Watch, cpu, pairs, row};
+use crate::machine::load_average;
+use crate::run::record::{Summary, histogram, took};
+use crate::run::stage::{Stage, client};
+use crate::run::{self, PlaceArgs};
+
+/// Of so many messages one is told of twice, at another node.
+const TWICE: usize = 10;
+const AGAIN_AFTER: Duration = Duration::from_millis(100);
+const TAKEN_WITHIN: Duration = Duration::from_secs(30);
+const READ_AT_ONCE: usize = 16;
+const SECRET: &str = "only the service knows it";
+
+/// How much is written.
+#[derive(Debug, Args)]
+pub(crate) struct ChannelsArgs {
+    /// Messages per second of all customers together
+    #[arg(long, default_value_t = 1_000.0)]
+    rate: f64,
+    /// Customers; each writes one message after the other
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    customers: u64,
+    /// How long
+    #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
+    length: u64,
+    /// Of a hundred customers, so many write mails
+    #[arg(long, value_name = "PERCENT", default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=100))]
+    mail: u64,
+    /// Leaves all nodes alive
+    #[arg(long)]
+    calm: bool,
+    #[command(flatten)]
+    place: PlaceArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Sends and tells.
+pub(super) fn run(args: &ChannelsArgs) -> Result<ExitCode> {
+    ensure!(args.rate > 0.0, "nothing would be sent");
+    let finding = run::runtime()?.block_on(make(args))?;
+    args.output.end(&finding)
+}
+
+/// A service that kaiwa knows by a document alone.
+fn document() -> Value {
+    json!({
+        "channel": "web_chat",
+        "http": {
+            "secrets": { "key": "pigeon" },
+            "signature": { "header": "x-key", "by": "secret", "secret": "key" },
+            "receive": { "id": "event.id", "from": "event.from", "text": "event.text" },
+            "send": { "url": "'http://127.0.0.1:9/'", "body": "{'to': to, 'text': text}" },
+        },
+    })
+}
+
+const MAILBOX: &str = "support@shop.example";
+
+/// A mailbox behind a mail server.
+fn mailbox() -> Value {
+    json!({ "channel": "web_chat", "mail": { "address": MAILBOX, "smtp": "smtp://127.0.0.1:9" } })
+}
+
+struct Service {
+    http: reqwest::Client,
+    hooks: Vec<String>,
+    mail: Vec<SocketAddr>,
+    by_mail: u64,
+    refused: AtomicU64,
+}
+
+/// Hands a mail over (RFC 2033), and gives what is answered to it.
+async fn deliver(to: SocketAddr, customer: u64, number: usize) -> Result<String> {
+    let from = address(customer);
+    let mail = format!(
+        "From: {from}\r\nTo: {MAILBOX}\r\nSubject: bench\r\nMessage-ID: <{customer}.{number}@mail.example>\r\n\r\n{number}\r\n.\r\n"
+    );
+    let mut server = BufReader::new(TcpStream::connect(to).await?);
+    let words = [
+        ("", "220"),
+        ("LHLO mail.example\r\n", "250 "),
+        (&format!("MAIL FROM:<{from}>\r\n"), "250"),
+        (&format!("RCPT TO:<{MAILBOX}>\r\n"), "250"),
+        ("DATA\r\n", "354"),
+        (&mail, "250"),
+    ];
+    let mut line = String::new();
+    for (word, wanted) in words {
+        server.write_all(word.as_bytes()).await?;
+        loop {
+            line.clear();
+            ensure!(server.read_line(&mut line).await? > 0, "the node has gone");
+            // Of several lines the last has a space after its number.
+            if line.as_bytes().get(3) != Some(&b'-') {
+                break;
+            }
+        }
+        ensure!(line.starts_with(wanted), "{line}");
+    }
+    Ok(line)
+}
+
+fn address(customer: u64) -> String {
+    format!("p{customer}@mail.example")
+}
+
+impl Service {
+    fn is_mail(&self, customer: u64) -> bool {
+        !self.mail.is_empty() && customer % 100 < self.by_mail
+    }
+
+    /// Once, at one node; why it was not taken.
+    async fn bring(&self, customer: u64, number: usize, attempt: usize) -> Result<()> {
+        if self.is_mail(customer) {
+            return deliver(self.mail[attempt % self.mail.len()], customer, number)
+                .await
+                .map(drop);
+        }
+        let said =
+            json!({ "id": format!("{customer}-{number}"), "from": format!("P{customer}"), "text": number.to_string() });
+        let request = self.http.post(&self.hooks[attempt % self.hooks.len()]);
+        let answer = request.header("x-key", SECRET).json(&said).send().await?;
+        match answer.status().is_success() {
+            true => Ok(()),
+            false => anyhow::bail!(answer.text().await.unwrap_or_default()),
+        }
+    }
+
+    /// Until it is taken; how long that took.
+    async fn tell(&self, customer: u64, number: usize, from: usize) -> Result<Duration> {
+        let began = Instant::now();
+        for attempt in from.. {
+            let Err(why) = self.bring(customer, number, attempt).await else {
+                return Ok(began.elapsed());
+            };
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            ensure!(
+                began.elapsed() < TAKEN_WITHIN,
+                "a message was not taken for {TAKEN_WITHIN:?}: {why}"
+            );
+            tokio::time::sleep(AGAIN_AFTER).await;
+        }
+        unreachable!("it is told for ever")
+    }
+
+    /// Everything that one customer writes: how late each was taken.
+    async fn write(&self, customer: u64, args: &ChannelsArgs, began: Instant) -> Result<Vec<Duration>> {
+        let pause = Duration::from_secs_f64(args.customers as f64 / args.rate);
+        let first = began + pause.mul_f64(customer as f64 / args.customers as f64);
+        let end = began + Duration::from_millis(args.length);
+        let mut late = Vec::new();
+        loop {
+            let number = late.len();
+            let due = first + pause * number as u32;
+            if due >= end {
+                return Ok(late);
+            }
+            tokio::time::sleep_until(due.into()).await;
+            let at = customer as usize + number;
+            self.tell(customer, number, at).await?;
+            late.push(due.elapsed());
+            if at.is_multiple_of(TWICE) {
+                self.tell(customer, number, at + 1).await?;
+            }
+        }
+    }
+}
+
+/// What a customer has said, as the cluster has it.
+async fn said(http: &reqwest::Client, stage: &Stage, customer: &str) -> Result<Vec<String>> {
+    let token = stage.tenants[0].token(Role::Customer, &format!("web_chat:{customer}"))?;
+    let url = stage.urls.last().context("a node")?;
+    let get = async |path: String| -> Result<Value> {
+        let answer = http.get(format!("{url}{path}")).bearer_auth(&token).send().await?;
+        Ok(answer.error_for_status()?.json().await?)
+    };
+    let me = get("/v1/me".to_owned()).await?;
+    let mut said = Vec::new();
+    for conversation in me["conversations"].as_array().context("conversations")? {
+        let id = conversation["conversation"].as_str().context("an id")?;
+        let mut after = 0;
+        loop {
+            let page = get(format!("/v1/conversations/{id}/entries?after={after}&limit=500")).await?;
+            let page: EntryPage = serde_json::from_value(page)?;
+            said.extend(page.entries.into_iter().filter_map(|entry| match entry.content {
+                EntryContent::Message {
+                    author: Party::Customer,
+                    body,
+                } => Some(body.text),
+                _ => None,
+            }));
+            match page.next_after {
+                Some(next) => after = next,
+                None => break,
+            }
+        }
+    }
+    Ok(said)
+}
+
+async fn make(args: &ChannelsArgs) -> Result<Finding> {
+    let temporary = tempfile::tempdir()?;
+    let place = args.place.place(temporary.path())?;
+    let load_before = load_average();
+    let scenario = pairs::scenario(&pairs::Layout {
+        name: "channels",
+        about: "A messaging service tells of what its customers write",
+        nodes: 1,
+        tenants: 1,
+        conversations: 1,
+        supervisors: 0,
+    })?;
+    let mut stage = Stage::set(&place, &scenario, rand::random()).await?;
+    args.output.introduce(&stage)?;
+    let tenant = stage.tenants[0].id;
+    let documents = format!("/v1/admin/tenants/{tenant}/documents");
+    stage
+        .put(0, &format!("{documents}/secret/pigeon"), &json!({ "value": SECRET }))
+        .await?;
+    stage
+        .put(0, &format!("{documents}/channel/pigeon"), &document())
+        .await?;
+    stage.put(0, &format!("{documents}/channel/mail"), &mailbox()).await?;
+    // Whoever comes waits in the one queue.
+    let queues: Vec<_> = stage.tenants[0].queues.values().collect();
+    let rules = json!({ "rules": [], "fallback": { "queues": queues } });
+    stage
+        .put(0, &format!("/v1/admin/tenants/{tenant}/rules"), &rules)
+        .await?;
+    let hook = |url: &String| format!("{url}/v1/channels/{tenant}/pigeon");
+    let service = Service {
+        http: client()?,
+        hooks: stage.urls.iter().map(hook).collect(),
+        mail: stage.mail.clone(),
+        by_mail: args.mail,
+        refused: AtomicU64::new(0),
+    };
+
+    let watch = Watch::begin(&stage.pids(), &[std::process::id()])?;
+    let began = Instant::now();
+    let writing = join_all((0..args.customers).map(|customer| service.write(customer, args, began)));
+    let killing = async {
+        let Some(local) = stage.local.as_mut().filter(|_| !args.calm) else {
+            return anyhow::Ok(None);
+        };
+        tokio::time::sleep(Duration::from_millis(args.length / 2)).await;
+        let shard = shard_of(local, &tenant.to_string()).await?;
+        let leader = leaders(local, 1).await?.get(&shard).copied().flatten();
+        let leader = leader.context("the tenant's shard has no leader")?;
+        local.kill(leader)?;
+        Ok(Some(leader))
+    };
+    let (late, killed) = tokio::join!(writing, killing);
+    let (late, killed) = (late.into_iter().collect::<Result<Vec<_>>>()?, killed?);
+    let sample = watch.end();
+    if let Some(node) = killed {
+        let local = stage.local.as_mut().context("its own cluster")?;
+        local.start_node(node)?;
+        local.wait_ready(TAKEN_WITHIN).await?;
+    }
+
+    let mut took_us = histogram();
+    late.iter()
+        .flatten()
+        .for_each(|late| took(&mut took_us, late.as_micros() as u64));
+    let (http, stage_read, service) = (client()?, &stage, &service);
+    let wrong: u64 = stream::iter((0..).zip(&late))
+        .map(|(customer, late)| {
+            let http = &http;
+            async move {
+                let name = match service.is_mail(customer) {
+                    true => address(customer),
+                    false => format!("P{customer}"),
+                };
+                let said = said(http, stage_read, &name).await?;
+                let right = (0..late.len()).map(|number| number.to_string());
+                anyhow::Ok(u64::from(!said.into_iter().eq(right)))
+            }
+        })
+        .buffer_unordered(READ_AT_ONCE)
+        .try_fold(0, |sum, wrong| async move { Ok(sum + wrong) })
+        .await?;
+
+    let mut against = Against::default();
+    against.fault("customers whose messages are not there once and in order", wrong);
+    let count: usize = late.iter().map(Vec::len).sum();
+    let all = Summary::from(&took_us);
+    let mut out = format!(
+        "\nchannels: {count} messages of {} customers, {:.0}/s, {}, one in {TWICE} told twice{}\n",
+        args.customers,
+        count as f64 / (args.length as f64 / 1_000.0),
+        match service.mail.is_empty() {
+            true => "no mail".to_owned(),
+            false => format!("{} % by mail", service.by_mail),
+        },
+        killed.map_or_else(String::new, |node| format!("; node {node}, which led, was killed"))
+    );
+    row(&mut out, "due → on disk at a majority", &all);
+    if let Ok(sample) = &sample {
+        out += &format!("  {}\n", cpu(sample));
+    }
+    let refused = service.refused.load(Ordering::Relaxed);
+    out += &format!("  {refused} calls were refused or lost, and made again\n");
+    let figures = json!({ "messages": count, "refused": refused, "took": all, "killed": killed });
+    let setting = Setting::of(&stage, &place, load_before);
+    let finding = Finding::new("channels", setting, against, figures, out);
+    stage.end().await?;
+    Ok(finding)
+}

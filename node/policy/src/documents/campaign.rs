@@ -1,0 +1,155 @@
+use jiff::Timestamp;
+use jiff::civil::Time;
+use routing::documents::Needed;
+use routing::ids::QueueId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{ChannelAccount, CustomerField, Document, id_of};
+use crate::time_zones::current;
+
+/// Messages to customers who have not written first: reminders, offers, a question after a purchase. To whom they go is said with each
+/// (`POST …/campaigns/NAME/messages`, `kaiwa campaign`).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Campaign {
+    /// The account that sends them: a document of the kind `channel`.
+    #[schema(min_length = 1, max_length = 64, example = "sms")]
+    pub account: String,
+    /// What they say. `{name}` is what is said under that name with each message.
+    #[schema(
+        min_length = 1,
+        max_length = 4096,
+        example = "Good day, {name}. Your parcel comes {when}."
+    )]
+    pub text: String,
+    /// What a mail is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 200)]
+    pub subject: Option<String>,
+    /// The field of customers (`bool`) that says whether they want these messages; only those with `true` get them, and who writes STOP to the
+    /// account has `false` from then on. Leave it out only for what they have asked for themselves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64, example = "wants_offers")]
+    pub consent: Option<String>,
+    /// From this hour on, by the customer's own clock.
+    #[serde(default = "nine")]
+    #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "09:00")]
+    pub from: String,
+    /// Until this hour.
+    #[serde(default = "eight_in_the_evening")]
+    #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "20:00")]
+    pub until: String,
+    /// Of customers of whom no other is known: `Asia/Tokyo`.
+    #[schema(min_length = 1, max_length = 64, example = "Asia/Tokyo")]
+    pub time_zone: String,
+    /// Who has the answers. Nothing is sent while this queue is closed, or customers wait in it.
+    pub queue: QueueId,
+    /// How many of a hundred are expected to answer: so fast it goes that the free agents of the queue could serve them.
+    #[serde(default = "ten")]
+    #[schema(minimum = 1, maximum = 100)]
+    pub answers_percent: u8,
+    /// Never more in a minute.
+    #[serde(default = "sixty")]
+    #[schema(minimum = 1, maximum = 60000)]
+    pub per_minute_max: u32,
+    /// For so many hours an answer goes on with the message, and is for `queue`; later it is a new conversation, and the rules say whose.
+    #[serde(default = "day")]
+    #[schema(minimum = 1, maximum = 168)]
+    pub answers_hours: u16,
+}
+
+fn nine() -> String {
+    "09:00".to_owned()
+}
+fn eight_in_the_evening() -> String {
+    "20:00".to_owned()
+}
+fn ten() -> u8 {
+    10
+}
+fn sixty() -> u32 {
+    60
+}
+fn day() -> u16 {
+    24
+}
+
+impl Document for Campaign {
+    const KIND: &'static str = "campaign";
+
+    fn needs(&self) -> Vec<Needed> {
+        let consent = self.consent.as_deref().map(id_of::<CustomerField>);
+        let account = id_of::<ChannelAccount>(&self.account);
+        let documents = consent.into_iter().chain([account]).map(Needed::Document);
+        documents.chain([Needed::Queue(self.queue)]).collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        if let Err(wrong) = self.waits_ms(&self.time_zone, 0) {
+            return Some(("time_zone", wrong));
+        }
+        let is_over = self.from >= self.until;
+        is_over.then(|| {
+            (
+                "until",
+                "the day of messages ends after it begins, at 23:59 at the latest".to_owned(),
+            )
+        })
+    }
+}
+
+impl Campaign {
+    /// How long it is until customers in a time zone may be written to, in milliseconds; 0: now.
+    ///
+    /// # Errors
+    /// There is no such zone: in words.
+    pub fn waits_ms(&self, zone: &str, now_ms: u64) -> Result<u64, String> {
+        let unknown = || format!("`{zone}` is no time zone; Asia/Tokyo is one");
+        let zone = current().get(zone).ok_or_else(unknown)?;
+        let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX));
+        let now = now.map_err(|error| error.to_string())?.to_zoned(zone.clone());
+        let time = |text: &str| Time::strptime("%H:%M", text).map_err(|error| error.to_string());
+        let (from, until) = (time(&self.from)?, time(&self.until)?);
+        if (from..until).contains(&now.time()) {
+            return Ok(0);
+        }
+        let day = match now.time() < from {
+            true => now.date(),
+            false => now.date().tomorrow().map_err(|error| error.to_string())?,
+        };
+        let next = day
+            .to_datetime(from)
+            .to_zoned(zone)
+            .map_err(|error| error.to_string())?;
+        let next_ms = u64::try_from(next.timestamp().as_millisecond()).unwrap_or_default();
+        Ok(next_ms.saturating_sub(now_ms).max(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn customers_are_not_woken() {
+        let said = serde_json::json!({
+            "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
+        });
+        let campaign: Campaign = serde_json::from_value(said).unwrap();
+        // 2026-12-24T11:30Z.
+        let now_ms = 1_798_111_800_000;
+        assert_eq!(campaign.waits_ms("Europe/Berlin", now_ms), Ok(0), "12:30");
+        assert_eq!(
+            campaign.waits_ms("Asia/Tokyo", now_ms),
+            Ok(12 * 3_600_000 + 1_800_000),
+            "20:30, until 9:00"
+        );
+        assert_eq!(
+            campaign.waits_ms("America/New_York", now_ms),
+            Ok(2 * 3_600_000 + 1_800_000),
+            "6:30"
+        );
+        assert!(campaign.waits_ms("Asia/Atlantis", now_ms).is_err());
+    }
+}

@@ -1,0 +1,454 @@
+use std::collections::BTreeMap;
+
+use routing::documents::Needed;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Document, Secret, id_of};
+use crate::mapping::Mapping;
+
+/// An account by which customers write who are not connected: with a messaging service, a gateway for text messages, or a mail server. Its name is
+/// part of the address at which kaiwa is told of messages: `/v1/channels/ten_…/NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChannelAccount {
+    /// What rules, capacities and reports call it: `line`, say.
+    #[schema(min_length = 1, max_length = 64, example = "line")]
+    pub channel: String,
+    /// A messaging service that calls over HTTP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpService>,
+    /// Mail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mail: Option<MailBox>,
+    /// Notifications in browsers, for customers who have left the page of their chat.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub push: Option<PushService>,
+    /// Nothing is sent as long as this is so. What comes is taken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
+}
+
+/// How a service calls, and is called. Texts marked as expressions are CEL.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HttpService {
+    /// Documents of the kind `secret`, by the names that expressions know: `secrets.token`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, String>,
+    /// How it proves that a call is its own.
+    pub signature: Signature,
+    /// Expression over `query`, `body` and `secrets`: what is answered to a call that only asks whether this address is right; none or an empty text for
+    /// all others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub hello: Option<String>,
+    /// Customers are known by their telephone numbers, which services write in several ways: the code of the country of those without one, `81`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 3)]
+    pub country: Option<String>,
+    /// What customers say.
+    pub receive: Receives,
+    /// What became of answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receipts: Option<Receipts>,
+    /// How they are answered.
+    pub send: Sends,
+    /// How long after their last message a customer may be answered, in hours; always, if it is not said.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 720)]
+    pub window_hours: Option<u16>,
+}
+
+/// How a service proves that a call is its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Signature {
+    /// The header that has it; `?name`: a parameter of the address.
+    #[schema(min_length = 1, max_length = 64, example = "x-line-signature")]
+    pub header: String,
+    /// Of what.
+    #[serde(default)]
+    pub by: SignedBy,
+    /// How it is written.
+    #[serde(default)]
+    pub written: Written,
+    /// What stands before it: `sha256=`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schema(max_length = 16)]
+    pub prefix: String,
+    /// Expression over `headers`: what is signed before the body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub before: Option<String>,
+    /// Which of the secrets it is made with.
+    #[schema(min_length = 1, max_length = 64)]
+    pub secret: String,
+}
+
+/// What a signature is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SignedBy {
+    /// HMAC-SHA-256 of the body.
+    #[default]
+    HmacSha256,
+    /// HMAC-SHA-1 of the body.
+    HmacSha1,
+    /// The secret itself.
+    Secret,
+}
+
+/// How bytes are written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Written {
+    /// `6b61…`
+    #[default]
+    Hex,
+    /// `a2Fp…`
+    Base64,
+}
+
+/// What customers say. `body` is what was sent, JSON or a form, or the parameters of the address; one call may have several messages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Receives {
+    /// Expressions that give lists, each over the items of the one before: `["body.entry", "item.changes", "item.value.messages"]`. The last items are the
+    /// messages, `event` below; those around them are `outer`, from the outside in. None: the call is one message.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 4)]
+    pub events: Vec<String>,
+    /// Whether it is a message of a customer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub when: Option<String>,
+    /// What the service calls it: it may come twice.
+    #[schema(max_length = 2048)]
+    pub id: String,
+    /// Who writes: where they are answered.
+    #[schema(max_length = 2048)]
+    pub from: String,
+    /// What they say.
+    #[schema(max_length = 2048)]
+    pub text: String,
+    /// How they are called.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub name: Option<String>,
+    /// Where a picture or a file is that comes with it; fetched with the headers of `send`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub file: Option<String>,
+    /// Hosts that files are fetched from, `.example.org` with all below it: an address may be one that a customer wrote.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 16)]
+    pub file_from: Vec<String>,
+}
+
+/// What became of answers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Receipts {
+    /// As of [`Receives`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 4)]
+    pub events: Vec<String>,
+    /// Whether it is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub when: Option<String>,
+    /// What the service called the answer when it took it.
+    #[schema(max_length = 2048)]
+    pub id: String,
+    /// To whom it went.
+    #[schema(max_length = 2048)]
+    pub to: String,
+    /// `delivered`, `read` or `failed`; anything else says nothing.
+    #[schema(max_length = 2048)]
+    pub state: String,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub why: Option<String>,
+}
+
+/// How customers are answered: expressions over `to`, `text`, `choices` (answers to choose among), `key` (the same for a repeat), `secrets`; of text
+/// messages `part`: its `number`, `of` how many, its `header`, whether it has letters of `seven_bits` alone; and where an agent sends a file, `file`:
+/// its `name`, its `media_type` and the `url` where it can be fetched for a week. `file` is empty otherwise. If neither `url` nor `body` asks for it,
+/// the customer is sent the address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Sends {
+    /// Where to.
+    #[schema(max_length = 2048, example = "'https://api.line.me/v2/bot/message/push'")]
+    pub url: String,
+    /// By name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// A map, sent as JSON.
+    #[schema(max_length = 2048)]
+    pub body: String,
+    /// How it goes: as JSON, as a form, or as parameters of the address.
+    #[serde(default)]
+    pub how: SentAs,
+    /// Over `answer`: whether the service has taken it; left out: when it answers 2xx.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub taken: Option<String>,
+    /// Over `answer` and `key`: what it calls it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub id: Option<String>,
+    /// The service drops a repeat with the same `key`. Otherwise what may have been sent, when a server died in that moment, is not sent again, and
+    /// the agent is told.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeats: bool,
+    /// It carries text messages: they are cut here, as the network wants them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub text_messages: bool,
+    /// So many answers to choose among, of so many characters each; others are written into the text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub choices_max: Option<(u8, u8)>,
+    /// Characters of one message; longer ones are sent in parts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 20, maximum = 8000)]
+    pub length_max: Option<u16>,
+}
+
+/// How an answer goes to a service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SentAs {
+    /// POST, with a JSON object.
+    #[default]
+    Json,
+    /// POST, with a form.
+    Form,
+    /// GET, with parameters.
+    Query,
+}
+
+/// A mailbox: mail comes in by LMTP (`node.lmtp_listen`), and answers go out by SMTP.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MailBox {
+    /// Its address. The mail server must also bring what is written to `NAME+anything@HOST`.
+    #[schema(min_length = 3, max_length = 254, example = "support@shop.example")]
+    pub address: String,
+    /// The name that customers see.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schema(max_length = 64)]
+    pub name: String,
+    /// The server for what goes out: `smtp://HOST:PORT` (with STARTTLS if it can), `smtps://HOST:PORT`.
+    #[schema(min_length = 8, max_length = 500, example = "smtp://127.0.0.1:25")]
+    pub smtp: String,
+    /// Where mail is fetched from, when no mail server can bring it: the folder INBOX at `imaps://HOST` or, within your own network, `imap://HOST:PORT`.
+    /// What has been taken is marked as read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 500, example = "imaps://mail.example")]
+    pub imap: Option<String>,
+    /// Who signs in at both; by IMAP it is the address unless given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 254)]
+    pub user: Option<String>,
+    /// With which document of the kind `secret`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+    /// Chats go on by mail: who has left the page, and an address (attribute `email`), is answered from here.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub goes_on_with_chats: bool,
+    /// Signs what goes out (RFC 6376), where the mail server does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dkim: Option<Dkim>,
+}
+
+/// Notifications in browsers (Web Push). Widgets whose `notifies` names this account offer them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PushService {
+    /// The document of the kind `secret` with the private key, as `npx web-push generate-vapid-keys` writes it. Another one ends all notifications that
+    /// customers have agreed to.
+    pub key: String,
+    /// Where makers of browsers reach you if something is wrong.
+    #[schema(
+        pattern = "^(mailto:|https://).+",
+        max_length = 254,
+        example = "mailto:web@shop.example"
+    )]
+    pub contact: String,
+    /// What stands above a notification.
+    #[schema(min_length = 1, max_length = 64, example = "Example Shop")]
+    pub title: String,
+    /// The service worker of your pages that has the line `importScripts("https://YOUR-ADDRESS/web/worker.js")`.
+    #[serde(default = "worker")]
+    #[schema(pattern = "^/", max_length = 200)]
+    pub worker: String,
+    /// So begin the addresses of browsers' makers. A browser says where its notifications go, and nothing is sent anywhere else.
+    #[serde(default = "makers")]
+    #[schema(min_items = 1, max_items = 32)]
+    pub services: Vec<String>,
+}
+
+fn worker() -> String {
+    "/kaiwa-worker.js".to_owned()
+}
+
+fn makers() -> Vec<String> {
+    let known = [
+        "https://fcm.googleapis.com/",
+        "https://updates.push.services.mozilla.com/",
+        "https://web.push.apple.com/",
+        "https://*.notify.windows.com/",
+    ];
+    known.map(str::to_owned).into()
+}
+
+/// How mail is signed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Dkim {
+    /// The domain: `shop.example`.
+    #[schema(min_length = 1, max_length = 254)]
+    pub domain: String,
+    /// Below `_domainkey` of the domain.
+    #[schema(min_length = 1, max_length = 64)]
+    pub selector: String,
+    /// The document of the kind `secret` with the private key: Ed25519, 32 bytes in Base64.
+    pub secret: String,
+}
+
+/// What expressions may look at.
+pub mod variables {
+    /// Before a call is taken apart.
+    pub const CALL: [&str; 4] = ["body", "query", "headers", "secrets"];
+    /// Of each item.
+    pub const ITEM: [&str; 3] = ["body", "item", "outer"];
+    /// Of a message or a receipt.
+    pub const EVENT: [&str; 3] = ["event", "outer", "body"];
+    /// Of what goes out.
+    pub const SEND: [&str; 7] = ["to", "text", "choices", "key", "secrets", "part", "file"];
+    /// Of what comes back.
+    pub const ANSWER: [&str; 2] = ["answer", "key"];
+}
+
+impl HttpService {
+    /// Every expression, with where it is and what it may look at.
+    fn expressions(&self) -> Vec<(&'static str, &str, &'static [&'static str])> {
+        use variables::{ANSWER, CALL, EVENT, ITEM, SEND};
+        let receives = &self.receive;
+        let mut all = vec![
+            ("http.receive.id", &*receives.id, &EVENT[..]),
+            ("http.receive.from", &receives.from, &EVENT),
+            ("http.receive.text", &receives.text, &EVENT),
+            ("http.send.url", &self.send.url, &SEND),
+            ("http.send.body", &self.send.body, &SEND),
+        ];
+        let optional: [(_, &Option<String>, &[&str]); 7] = [
+            ("http.hello", &self.hello, &CALL),
+            ("http.signature.before", &self.signature.before, &CALL),
+            ("http.receive.when", &receives.when, &EVENT),
+            ("http.receive.name", &receives.name, &EVENT),
+            ("http.receive.file", &receives.file, &EVENT),
+            ("http.send.taken", &self.send.taken, &ANSWER),
+            ("http.send.id", &self.send.id, &ANSWER),
+        ];
+        all.extend(
+            optional
+                .into_iter()
+                .filter_map(|(at, text, over)| Some((at, text.as_deref()?, over))),
+        );
+        all.extend(
+            receives
+                .events
+                .iter()
+                .map(|text| ("http.receive.events", &**text, &ITEM[..])),
+        );
+        all.extend(
+            self.send
+                .headers
+                .values()
+                .map(|text| ("http.send.headers", &**text, &SEND[..])),
+        );
+        if let Some(receipts) = &self.receipts {
+            let parts = [&receipts.id, &receipts.to, &receipts.state].into_iter();
+            let parts = parts.chain(&receipts.when).chain(&receipts.why);
+            all.extend(parts.map(|text| ("http.receipts", &**text, &EVENT[..])));
+            all.extend(
+                receipts
+                    .events
+                    .iter()
+                    .map(|text| ("http.receipts.events", &**text, &ITEM[..])),
+            );
+        }
+        all
+    }
+}
+
+impl ChannelAccount {
+    /// Documents of the kind `secret` that it names.
+    pub fn secrets(&self) -> impl Iterator<Item = &str> {
+        let http = self.http.iter().flat_map(|http| http.secrets.values());
+        let mail = self.mail.iter();
+        let mail = mail.flat_map(|mail| mail.password.iter().chain(mail.dkim.iter().map(|dkim| &dkim.secret)));
+        let push = self.push.iter().map(|push| &push.key);
+        http.chain(mail).chain(push).map(String::as_str)
+    }
+}
+
+impl Document for ChannelAccount {
+    const KIND: &'static str = "channel";
+
+    fn needs(&self) -> Vec<Needed> {
+        let needed = |name| Needed::Document(id_of::<Secret>(name));
+        self.secrets().map(needed).collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        match (&self.http, &self.mail, &self.push) {
+            (None, None, Some(_)) => None,
+            (Some(http), None, None) => {
+                if !http.secrets.contains_key(&http.signature.secret) {
+                    let wrong = format!("`secrets` names no `{}`", http.signature.secret);
+                    return Some(("http", wrong));
+                }
+                if http.receive.file.is_some() && http.receive.file_from.is_empty() {
+                    return Some((
+                        "http",
+                        "`receive.file_from` names the hosts that files come from".to_owned(),
+                    ));
+                }
+                http.expressions().into_iter().find_map(|(at, text, over)| {
+                    let wrong = Mapping::new(text, over).err()?;
+                    Some(("http", format!("{at}: {wrong}")))
+                })
+            }
+            (None, Some(mail), None) => {
+                let is_address = mail
+                    .address
+                    .split_once('@')
+                    .is_some_and(|(name, host)| !name.is_empty() && !host.is_empty());
+                if !is_address {
+                    return Some(("mail", format!("`{}` is no address of a mailbox", mail.address)));
+                }
+                let wrong = mail
+                    .imap
+                    .as_ref()
+                    .is_some_and(|url| !url.starts_with("imap://") && !url.starts_with("imaps://"));
+                if wrong {
+                    return Some(("mail", "imap is written imaps://HOST or imap://HOST:PORT".to_owned()));
+                }
+                let known = ["smtp://", "smtps://"]
+                    .iter()
+                    .any(|scheme| mail.smtp.starts_with(scheme));
+                (!known).then(|| {
+                    (
+                        "mail",
+                        "smtp is written smtp://HOST:PORT or smtps://HOST:PORT".to_owned(),
+                    )
+                })
+            }
+            _ => Some(("channel", "it has one of `http`, `mail` and `push`".to_owned())),
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Expressions over JSON: what the document of a channel says of the messages of its provider. They are CEL, like those of rules.
+
+use std::collections::HashMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use cel::objects::{Key, Map};
+use cel::{Context, Program};
+use serde_json::{Number, Value};
+
+use crate::rules::{RuleError, compile_over, without_values};
+
+/// One expression.
+#[derive(Debug)]
+pub struct Mapping(Program);
+
+impl Mapping {
+    /// Over these variables.
+    ///
+    /// # Errors
+    /// It is no such expression: where, and what would be right.
+    pub fn new(text: &str, variables: &[&str]) -> Result<Self, RuleError> {
+        compile_over(text, variables).map(Self)
+    }
+
+    /// Whether what it gives depends on a variable.
+    pub fn uses(&self, name: &str) -> bool {
+        self.0.references().has_variable(name)
+    }
+
+    /// What it gives.
+    ///
+    /// # Errors
+    /// Something in it is not there, or of another kind; in words without values, which are customers' data.
+    pub fn of(&self, values: &[(&str, &Value)]) -> Result<Value, String> {
+        let mut context = Context::default();
+        for (name, value) in values {
+            context.add_variable_from_value(*name, into(value));
+        }
+        // The interpreter is not ours.
+        let result = catch_unwind(AssertUnwindSafe(|| self.0.execute(&context)));
+        let result = result.map_err(|_| "the interpreter panicked".to_owned())?;
+        Ok(out_of(&result.map_err(|error| without_values(&error))?))
+    }
+
+    /// A text that it gives; numbers are written, and nothing is none.
+    ///
+    /// # Errors
+    /// As [`Self::of`].
+    pub fn text(&self, values: &[(&str, &Value)]) -> Result<Option<String>, String> {
+        Ok(match self.of(values)? {
+            Value::String(text) => Some(text),
+            Value::Null => None,
+            other => Some(other.to_string()),
+        })
+    }
+}
+
+fn into(value: &Value) -> cel::Value {
+    match value {
+        Value::Null => cel::Value::Null,
+        Value::Bool(truth) => cel::Value::Bool(*truth),
+        Value::Number(number) => match (number.as_i64(), number.as_u64()) {
+            (Some(number), _) => cel::Value::Int(number),
+            (None, Some(number)) => cel::Value::UInt(number),
+            (None, None) => cel::Value::Float(number.as_f64().unwrap_or_default()),
+        },
+        Value::String(text) => text.clone().into(),
+        Value::Array(all) => cel::Value::List(Arc::new(all.iter().map(into).collect())),
+        Value::Object(all) => {
+            let all = all.iter().map(|(key, value)| (Key::from(key.clone()), into(value)));
+            cel::Value::Map(Map {
+                map: Arc::new(all.collect::<HashMap<_, _>>()),
+            })
+        }
+    }
+}
+
+fn out_of(value: &cel::Value) -> Value {
+    match value {
+        cel::Value::Bool(truth) => Value::Bool(*truth),
+        cel::Value::Int(number) => (*number).into(),
+        cel::Value::UInt(number) => (*number).into(),
+        cel::Value::Float(number) => Number::from_f64(*number).map_or(Value::Null, Value::Number),
+        cel::Value::String(text) => Value::String(text.to_string()),
+        cel::Value::List(all) => Value::Array(all.iter().map(out_of).collect()),
+        cel::Value::Map(all) => {
+            let name = |key: &Key| match key {
+                Key::String(text) => text.to_string(),
+                Key::Int(number) => number.to_string(),
+                Key::Uint(number) => number.to_string(),
+                Key::Bool(truth) => truth.to_string(),
+            };
+            Value::Object(all.map.iter().map(|(key, value)| (name(key), out_of(value))).collect())
+        }
+        _ => Value::Null,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn json_goes_in_and_comes_out() {
+        let event = json!({ "from": { "id": 81_900_000_001_u64 }, "kinds": ["text", "photo"], "text": "納期は？" });
+        let of = |text: &str| Mapping::new(text, &["event"]).unwrap().of(&[("event", &event)]);
+        assert_eq!(of("event"), Ok(event.clone()));
+        assert_eq!(of("string(event.from.id)"), Ok(json!("81900000001")));
+        assert_eq!(
+            of("{'to': event.from.id, 'messages': event.kinds.map(k, {'type': k})}"),
+            Ok(json!({ "to": 81_900_000_001_u64, "messages": [{ "type": "text" }, { "type": "photo" }] }))
+        );
+        assert_eq!(of("has(event.photo) ? 1 : 0"), Ok(json!(0)));
+        assert!(of("event.photo").is_err());
+        let unknown = Mapping::new("even.text", &["event"]).unwrap_err().to_string();
+        assert!(unknown.contains("did you mean `event`?"), "{unknown}");
+    }
+}

@@ -1,0 +1,270 @@
+//! Who and what stands beside a conversation: people who take part by channels, and what other systems know of the customer.
+
+use axum::extract::State;
+use policy::documents::{ChannelAccount, Document};
+use protocol::access::Action;
+use routing::channels::{OUTSIDER_ATTRIBUTES, Outsider, Reach};
+use routing::command::Command;
+use routing::ids::{Channel, ConversationId};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::act::Act;
+use super::admin::webhooks::{WebhookState, statuses};
+use super::caller::{Caller, Staff};
+use super::input::{Asked, At, Given};
+use super::model::conversation::ReceiptBody;
+use super::problem::Problem;
+use super::{ApiState, Reply, files};
+use crate::channels::{named, text_message};
+use crate::query::{Answer, Query};
+use crate::requests::documents_of;
+use crate::systems::{self, Card};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<ApiState> {
+    OpenApiRouter::new()
+        .routes(routes!(accounts))
+        .routes(routes!(outsider))
+        .routes(routes!(system))
+        .routes(routes!(note))
+        .routes(routes!(parts))
+}
+
+/// An account by which people can be written to.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ChannelName {
+    /// Its name.
+    pub name: String,
+    /// What rules, capacities and reports call its channel.
+    pub channel: String,
+    /// It is a mailbox.
+    pub mail: bool,
+    /// It carries text messages.
+    pub text_messages: bool,
+    /// How what is answered goes out.
+    pub state: WebhookState,
+    /// What its service or mail server said last, where something is wrong.
+    pub answer: Option<String>,
+}
+
+/// Accounts of channels.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ChannelNames {
+    /// By name.
+    pub channels: Vec<ChannelName>,
+}
+
+/// The accounts by which staff can write to people who are not connected, and whether answers go out.
+#[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelNames)))]
+pub async fn accounts(State(state): State<ApiState>, Staff(identity): Staff) -> Reply<ChannelNames> {
+    let all = documents_of(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
+    let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
+    let channels = all.into_iter().filter_map(|document| {
+        let goes = go.iter().find(|one| one.name == document.document.name)?;
+        let said: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
+        said.push.is_none().then(|| ChannelName {
+            name: document.document.name,
+            mail: said.mail.is_some(),
+            text_messages: said.http.is_some_and(|http| http.send.text_messages),
+            channel: said.channel,
+            state: goes.state,
+            answer: goes.answer.clone(),
+        })
+    });
+    let channels = channels.collect();
+    Ok(axum::Json(ChannelNames { channels }))
+}
+
+/// Somebody who is neither the customer nor staff.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OutsiderBody {
+    /// What they are called in the conversation.
+    #[schema(min_length = 1, max_length = 32, example = "driver")]
+    pub name: String,
+    /// Where they are told what is said, and from where they answer. Left out: they take part no longer.
+    pub at: Option<OutsiderAt>,
+}
+
+/// Where somebody is reached.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OutsiderAt {
+    /// A document of the kind `channel`.
+    #[schema(min_length = 1, max_length = 64, example = "sms")]
+    pub account: String,
+    /// Theirs there.
+    #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
+    pub address: String,
+}
+
+/// Has somebody take part by a channel who is neither the customer nor staff: a courier, a seller. They are sent all that is said from then on, and what they
+/// answer is said to all. For staff, as long as it is open.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/outsiders", tag = "participants", request_body = OutsiderBody,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn outsider(
+    State(state): State<ApiState>,
+    Act(on, OutsiderBody { name, at }): Act<OutsiderBody>,
+) -> Reply<ReceiptBody> {
+    on.permitted(Action::BringIn).await?;
+    let tenant = on.identity.tenant;
+    let value = match at {
+        None => None,
+        Some(OutsiderAt { account, address }) => {
+            files::can_be_told(&state, tenant).await?;
+            let said: Option<ChannelAccount> = state.document(tenant, &account).await?;
+            let said = said.filter(|said| said.push.is_none()).ok_or_else(|| {
+                let detail = format!("there is no account `{account}` that writes to people");
+                Problem::not_found("unknown_channel", detail).at("/at/account")
+            })?;
+            let address = match said.http {
+                Some(_) => state
+                    .channels
+                    .service(&state, tenant, &account)
+                    .await?
+                    .one_form(address),
+                None => address,
+            };
+            let channel = Channel(said.channel);
+            let question = Query::CustomerAt {
+                channel: channel.clone(),
+                address: address.clone(),
+            };
+            let known = match state.ask(tenant, question).await? {
+                Answer::Customers(found) => found.into_iter().next(),
+                _ => return Err(Problem::internal()),
+            };
+            let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
+            let reach = Reach {
+                account: account.into(),
+                address: address.into(),
+            };
+            let outsider = Outsider {
+                name: &name,
+                reach,
+                customer,
+                since: 0,
+            };
+            Some(outsider.value())
+        }
+    };
+    let command = Command::SetAttributes {
+        conversation: on.conversation,
+        attributes: [(format!("{OUTSIDER_ATTRIBUTES}{name}"), value)].into(),
+    };
+    on.submit(command).await
+}
+
+/// Which system.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, default)]
+pub struct SystemAsked {
+    /// A document of the kind `system`.
+    pub name: String,
+}
+
+/// What another system shows of a customer.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct SystemShown {
+    /// As it has them; none: it does not know the customer.
+    pub cards: Vec<Card>,
+    /// Notes can be written into it.
+    pub takes_notes: bool,
+    /// Who the customer is rests on what they typed themselves: anybody can give anybody's address.
+    pub unconfirmed: bool,
+}
+
+/// A note for another system.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SystemNote {
+    /// A document of the kind `system`.
+    #[schema(min_length = 1, max_length = 64, example = "shop")]
+    pub system: String,
+    /// What it says.
+    #[schema(min_length = 1, max_length = 4000)]
+    pub text: String,
+}
+
+/// What a note came to.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Noted {}
+
+/// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `system_away` when it does not answer: nothing else waits for it.
+#[utoipa::path(
+    get, path = "/v1/conversations/{conversation}/system", tag = "customers",
+    params(("conversation" = String, Path, description = "`conv_…`"), SystemAsked),
+    responses((status = 200, body = SystemShown))
+)]
+pub async fn system(
+    State(state): State<ApiState>,
+    Staff(identity): Staff,
+    At(conversation): At<ConversationId>,
+    Asked(SystemAsked { name }): Asked<SystemAsked>,
+) -> Reply<SystemShown> {
+    let view = state.to_read(&identity, conversation).await?;
+    let system = systems::find(&state, identity.tenant, &name).await?;
+    let (customer, unconfirmed) = systems::customer(&state, identity.tenant, &view).await?;
+    Ok(axum::Json(SystemShown {
+        cards: system.cards(&customer).await?,
+        takes_notes: system.takes_notes(),
+        unconfirmed,
+    }))
+}
+
+/// Writes a note on a conversation's customer into another system.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/system/notes", tag = "customers", request_body = SystemNote,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = Noted))
+)]
+pub async fn note(
+    State(state): State<ApiState>,
+    Staff(identity): Staff,
+    At(conversation): At<ConversationId>,
+    Given(SystemNote { system, text }): Given<SystemNote>,
+) -> Reply<Noted> {
+    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
+    let system = systems::find(&state, identity.tenant, &system).await?;
+    let (customer, _) = systems::customer(&state, identity.tenant, &view).await?;
+    let agent = identity.agent();
+    let agent = agent.and_then(|agent| state.backend.agent_name(identity.tenant, agent));
+    system
+        .note(&customer, (&text, &agent.unwrap_or_default()), conversation)
+        .await?;
+    Ok(axum::Json(Noted {}))
+}
+
+/// A text that somebody writes.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TextBody {
+    /// It.
+    #[schema(max_length = 8000)]
+    pub text: String,
+}
+
+/// How it goes.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Parts {
+    /// Text messages that the network counts.
+    pub parts: usize,
+    /// Characters that the last one still has room for.
+    pub room: usize,
+}
+
+/// In how many text messages a text goes, before it is sent.
+#[utoipa::path(
+    post, path = "/v1/text-messages/parts", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
+)]
+pub async fn parts(_: Caller, Given(TextBody { text }): Given<TextBody>) -> Reply<Parts> {
+    let (parts, room) = text_message::measure(&text);
+    Ok(axum::Json(Parts { parts, room }))
+}

@@ -1,0 +1,289 @@
+//! Messages to customers who have not written first. Whoever calls has the list of those who are to get one; here it is decided, for each, whether they
+//! want it, what time it is where they are, and whether agents could take the answers. Nothing is kept that could be forgotten: what cannot leave now is
+//! refused, with the time after which it can.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use policy::documents::{Campaign, ChannelAccount, Document, Secret};
+use protocol::access::{Identity, Who};
+use protocol::attribute::{Attribute, Attributes};
+use protocol::frames::Text;
+use routing::channels::{CAMPAIGN, Reach, SUBJECT};
+use routing::command::{Command, Value};
+use routing::customers::Known;
+use routing::ids::{Channel, TenantId};
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::caller::{Administrator, RequestKey};
+use super::input::{At, Given};
+use super::model::conversation::ReceiptBody;
+use super::problem::Problem;
+use super::{ApiState, Reply, files};
+use crate::channels::{Account, named, secrets_of, service::Service};
+use crate::customers::Profile;
+use crate::query::{Answer, Query, Room};
+use crate::requests::{Start, documents_of};
+use crate::wall_clock::now_ms;
+
+/// How long an agent has a conversation, as long as nothing has been observed.
+const HANDLE_MS: u64 = 300_000;
+/// When agents who are all busy are asked for again.
+const BUSY_MS: u64 = 5_000;
+const MINUTE_MS: u64 = 60_000;
+
+/// The routes of this file, for API keys.
+pub fn routes() -> OpenApiRouter<ApiState> {
+    OpenApiRouter::new().routes(routes!(send))
+}
+
+/// Who gets the message of a campaign.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Recipient {
+    /// Where they are reached by the campaign's account.
+    #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
+    pub address: String,
+    /// What stands in the text for `{name}`, `{when}` and the like.
+    #[serde(default)]
+    #[schema(example = json!({"name": "Hana", "when": "tomorrow"}))]
+    pub values: BTreeMap<String, String>,
+    /// Where they are; the campaign's zone unless given.
+    #[serde(default)]
+    #[schema(max_length = 64, example = "Asia/Tokyo")]
+    pub time_zone: Option<String>,
+}
+
+fn later(code: &'static str, detail: impl Into<String>, after_ms: u64) -> Problem {
+    let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, code, detail);
+    Problem {
+        retry_after_ms: Some(after_ms.max(1)),
+        ..problem
+    }
+}
+
+fn unknown(name: &str) -> Problem {
+    Problem::not_found(
+        "unknown_campaign",
+        format!("there is no campaign `{name}` of this tenant"),
+    )
+}
+
+/// Writes to a customer who has not written first. Refused for good with `no_consent`; with 429 and `Retry-After` as long as it is night where they are
+/// (`outside_hours`), the queue that has the answers is closed (`queue_closed`) or has no room for them (`agents_busy`), or the last message left a moment
+/// ago (`too_fast`).
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = Recipient,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its document")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn send(
+    State(state): State<ApiState>,
+    admin: Administrator,
+    At((tenant, name)): At<(TenantId, String)>,
+    key: RequestKey,
+    Given(to): Given<Recipient>,
+) -> Reply<ReceiptBody> {
+    let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
+    let text = filled_in(&campaign.text, &to.values)?;
+    let (channel, address) = reached(&state, tenant, &campaign.account, to.address).await?;
+    let question = Query::CustomerAt {
+        channel: channel.clone(),
+        address: address.clone(),
+    };
+    let known = match state.ask(tenant, question).await? {
+        Answer::Customers(found) => found.into_iter().next(),
+        _ => return Err(Problem::internal()),
+    };
+    if !wants(&campaign, known.as_ref()) {
+        let detail = "they have not agreed to these messages, or want no more of them";
+        return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
+    }
+    let zone = to.time_zone.as_deref().unwrap_or(&campaign.time_zone);
+    let waits_ms = campaign.waits_ms(zone, now_ms());
+    match waits_ms.map_err(|wrong| Problem::invalid("invalid_value", "/time_zone", wrong))? {
+        0 => {}
+        wait_ms => {
+            let detail = format!("in {zone} messages leave from {} to {}", campaign.from, campaign.until);
+            return Err(later("outside_hours", detail, wait_ms));
+        }
+    }
+    let room = match state.ask(tenant, Query::Room(campaign.queue)).await? {
+        Answer::Room(Some(room)) => room,
+        _ => return Err(Problem::internal()),
+    };
+    let pace_ms = pace_ms(&campaign, &room)?;
+    files::can_be_told(&state, tenant).await?;
+    let identity = admin.within(tenant);
+    let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
+    let attributes: Attributes = to
+        .values
+        .into_iter()
+        .map(|(name, value)| (name, Attribute::Text(value)))
+        .collect();
+    let mut start = Start::new(&identity, customer, channel, attributes, None)?;
+    start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
+    if let Some(subject) = campaign.subject {
+        start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
+    }
+    let command = Command::BeginOutbound {
+        to: Reach {
+            account: campaign.account.into(),
+            address: address.into(),
+        },
+        conversation: start.conversation,
+        channel: start.channel,
+        customer: start.customer,
+        attributes: start.attributes,
+        queue: campaign.queue,
+        body: Text::plain(&text).into(),
+        answers_ms: u64::from(campaign.answers_hours) * 60 * MINUTE_MS,
+        pace_ms,
+    };
+    let sent = state.act(&identity, key, command).await;
+    sent.map_err(|problem| match problem.code {
+        "not_due" => later("too_fast", "the agents who have the answers could not keep up", pace_ms),
+        _ => problem,
+    })
+}
+
+/// The channel, and an address as it is known here.
+async fn reached(
+    state: &ApiState,
+    tenant: TenantId,
+    account: &str,
+    address: String,
+) -> Result<(Channel, String), Problem> {
+    let said: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
+    let channel = Channel(said.channel.clone());
+    if said.http.is_none() {
+        return Ok((channel, address));
+    }
+    let mut secrets = secrets_of(state, tenant, said.secrets()).await?;
+    let account = Account::read(account, said, |secret| {
+        Ok::<Option<Secret>, Problem>(secrets.remove(secret))
+    })?;
+    let service = Service::new(&account).map_err(|why| Problem::unprocessable("channel_unusable", why))?;
+    Ok((channel, service.one_form(address)))
+}
+
+fn filled_in(text: &str, values: &BTreeMap<String, String>) -> Result<String, Problem> {
+    let mut filled = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('{') {
+        let (name, after) = after.split_once('}').unwrap_or((after, ""));
+        let value = values.get(name).ok_or_else(|| {
+            let wrong = format!("the text has {{{name}}}, and there is no such value");
+            Problem::invalid("invalid_value", "/values", wrong)
+        })?;
+        filled = filled + before + value;
+        rest = after;
+    }
+    Ok(filled + rest)
+}
+
+fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
+    let Some(field) = &campaign.consent else { return true };
+    known.is_some_and(|known| known.fields.get(field) == Some(&Value::Bool(true)))
+}
+
+/// So long after this message the next may leave: the answers to come are no more than the free agents could serve.
+fn pace_ms(campaign: &Campaign, room: &Room) -> Result<u64, Problem> {
+    if !room.open {
+        return Err(later(
+            "queue_closed",
+            "nobody would be there for the answers",
+            MINUTE_MS,
+        ));
+    }
+    if room.waiting > 0 || room.free == 0 {
+        let detail = "customers wait for the agents who would have the answers";
+        return Err(later("agents_busy", detail, BUSY_MS));
+    }
+    let handle_ms = if room.handle_ms == 0 { HANDLE_MS } else { room.handle_ms };
+    let answers = u64::from(campaign.answers_percent);
+    let by_agents = handle_ms * answers / (100 * u64::from(room.free));
+    Ok(by_agents.max(MINUTE_MS / u64::from(campaign.per_minute_max)))
+}
+
+/// A customer has written STOP to an account: they get no more of what it sends to those who agreed. Whether that is all it sends; otherwise somebody has to
+/// read what they wrote.
+pub(crate) async fn want_no_more(state: &ApiState, customer: &Identity, account: &str) -> Result<bool, Problem> {
+    let tenant = customer.tenant;
+    let Who::Customer(known) = &customer.who else {
+        return Ok(false);
+    };
+    let all = documents_of(&*state.backend, tenant, Campaign::KIND).await?;
+    let all = all.iter().filter_map(|document| document.body.as_deref());
+    let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
+    let (fields, others): (Vec<_>, Vec<_>) = all
+        .filter(|campaign| campaign.account == account)
+        .map(|campaign| campaign.consent)
+        .partition(Option::is_some);
+    if fields.is_empty() {
+        return Ok(false);
+    }
+    let fields = fields
+        .into_iter()
+        .flatten()
+        .map(|field| (field, Some(Value::Bool(false))));
+    let command = Command::LearnOfCustomers {
+        news: vec![(known.clone(), Known::Fields(fields.collect()))],
+        by: customer.principal(),
+    };
+    state.act(customer, RequestKey::own(), command).await.map(drop)?;
+    Ok(others.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn campaign() -> Campaign {
+        let said = serde_json::json!({
+            "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
+            "answers_percent": 20,
+        });
+        serde_json::from_value(said).unwrap()
+    }
+
+    #[test]
+    fn as_many_leave_as_free_agents_could_answer() {
+        let room = |free, waiting| Room {
+            open: true,
+            waiting,
+            free,
+            handle_ms: 600_000,
+        };
+        // 40 places, ten minutes each, one answer to five messages: 20 messages a minute.
+        assert_eq!(pace_ms(&campaign(), &room(40, 0)).unwrap(), 3_000);
+        assert_eq!(
+            pace_ms(&campaign(), &room(4_000, 0)).unwrap(),
+            1_000,
+            "60 a minute at most"
+        );
+        for (busy, code) in [
+            (room(0, 0), "agents_busy"),
+            (room(9, 1), "agents_busy"),
+            (Room::default(), "queue_closed"),
+        ] {
+            let problem = pace_ms(&campaign(), &busy).unwrap_err();
+            assert_eq!((problem.status, problem.code), (429, code));
+            assert!(problem.retry_after_ms.is_some());
+        }
+    }
+
+    #[test]
+    fn a_text_says_what_is_given() {
+        let values = BTreeMap::from([("name".to_owned(), "{Hana}".to_owned())]);
+        assert_eq!(
+            filled_in("Hello, {name}: {name}!", &values).unwrap(),
+            "Hello, {Hana}: {Hana}!"
+        );
+        assert_eq!(filled_in("{when}", &values).unwrap_err().status, 422);
+    }
+}

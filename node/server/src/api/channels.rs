@@ -1,0 +1,206 @@
+//! Where messaging services say what their customers write. See [`crate::channels`].
+
+use axum::body::Bytes;
+use axum::extract::{RawQuery, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use encoding_rs::{Encoding, UTF_8};
+use percent_encoding::percent_decode_str;
+use protocol::attribute::Attribute;
+use routing::channels::{Fate, Sent, provider_id};
+use routing::ids::{CustomerId, TenantId};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::ApiState;
+use super::input::At;
+use super::problem::Problem;
+use crate::channels::service::{Call, Receipt, Service};
+use crate::channels::{is_hopeless, note_fate, receive};
+use crate::metrics;
+use crate::query::{Answer, Query};
+use crate::wall_clock::now_ms;
+
+/// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
+const ANSWER_UNTIL: &str = "answer_until_ms";
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<ApiState> {
+    OpenApiRouter::new().routes(routes!(call)).routes(routes!(try_out))
+}
+
+/// For the messaging service of a channel: what its customers say, and what became of answers. It is told that all is well when all of it is on disk at a
+/// majority of servers; otherwise it has to come again.
+#[utoipa::path(
+    post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    request_body(content = Vec<u8>, content_type = "application/json"),
+    responses((status = 200, description = "Taken", body = String))
+)]
+pub async fn call(
+    State(state): State<ApiState>,
+    at: At<(TenantId, String)>,
+    query: RawQuery,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    take(&state, at, query, &headers, &body).await
+}
+
+/// The same for services that call with parameters alone, or only ask whether the address is right.
+#[utoipa::path(
+    get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    responses((status = 200, description = "Taken", body = String))
+)]
+pub async fn try_out(
+    State(state): State<ApiState>,
+    at: At<(TenantId, String)>,
+    query: RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    take(&state, at, query, &headers, &[]).await
+}
+
+async fn take(
+    state: &ApiState,
+    At((tenant, name)): At<(TenantId, String)>,
+    RawQuery(query): RawQuery,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> Result<Response, Problem> {
+    let service = state.channels.service(state, tenant, &name).await?;
+    let query = parameters(&query.unwrap_or_default());
+    let call = Call {
+        query: &query,
+        headers,
+        body,
+    };
+    let Some(said) = service.read(&call) else {
+        metrics::auth_failure("channel");
+        let detail = "this call is not signed by the channel's service";
+        tracing::info!(%tenant, channel = name, detail, "a call is refused");
+        return Err(Problem::new(StatusCode::UNAUTHORIZED, "bad_signature", detail));
+    };
+    if let Some(hello) = said.hello {
+        return Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], hello).into_response());
+    }
+    let window_ms = service.window_hours.map(|hours| i64::from(hours) * 3_600_000);
+    for (mut came, file) in said.came {
+        if let Some(window_ms) = window_ms {
+            let until_ms = i64::try_from(now_ms()).unwrap_or_default() + window_ms;
+            came.attributes
+                .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
+        }
+        if let Some(url) = file {
+            match service.fetch(&url).await {
+                Ok(content) => came.files.push((called(&url, &came.id, &content), content)),
+                Err(why) => {
+                    tracing::warn!(%tenant, channel = name, why, "a file that came with a message could not be had")
+                }
+            }
+        }
+        let taken = receive(state, tenant, (&name, &service.channel), came).await;
+        metrics::channel_received(taken.is_ok());
+        match taken {
+            // It would be refused for ever, and hold up what came with it.
+            Err(problem) if is_hopeless(&problem) => {
+                tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is refused");
+            }
+            Err(problem) => {
+                tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is not taken now, and has to come again");
+                return Err(problem);
+            }
+            Ok(_) => {}
+        }
+    }
+    if said.of_nobody > 0 {
+        let count = said.of_nobody;
+        tracing::warn!(%tenant, channel = name, count, "messages are lost: `receive.from` does not say who wrote them");
+        (0..count).for_each(|_| metrics::channel_received(false));
+    }
+    for receipt in said.receipts {
+        note(state, tenant, (&name, &service), receipt).await?;
+    }
+    // Without a word: a gateway for text messages would send it to the customer.
+    Ok(StatusCode::OK.into_response())
+}
+
+/// Parameters of an address. Gateways for text messages write each in the alphabet that `charset` names.
+fn parameters(query: &str) -> Vec<(String, String)> {
+    let parts = query.split('&').filter(|part| !part.is_empty());
+    let parts = parts.map(|part| part.split_once('=').unwrap_or((part, "")));
+    let bytes = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Vec<u8>>();
+    let all: Vec<_> = parts.map(|(name, value)| (bytes(name), bytes(value))).collect();
+    let charset = all.iter().find(|(name, _)| name == b"charset");
+    let encoding = charset
+        .and_then(|(_, label)| Encoding::for_label(label))
+        .unwrap_or(UTF_8);
+    // Only what somebody wrote: the rest is numbers and keys.
+    let decoded = |(name, value): (Vec<u8>, Vec<u8>)| {
+        let encoding = if name == b"text" { encoding } else { UTF_8 };
+        let value = encoding.decode_without_bom_handling(&value).0.into_owned();
+        (String::from_utf8_lossy(&name).into_owned(), value)
+    };
+    all.into_iter().map(decoded).collect()
+}
+
+fn called(url: &str, id: &str, content: &[u8]) -> String {
+    let last = url.split(['?', '#']).next().and_then(|path| path.rsplit('/').next());
+    match (last.filter(|last| last.contains('.')), infer::get(content)) {
+        (Some(last), _) => last.to_owned(),
+        (None, Some(kind)) => format!("{id}.{}", kind.extension()),
+        (None, None) => id.to_owned(),
+    }
+}
+
+async fn note(
+    state: &ApiState,
+    tenant: TenantId,
+    (name, service): (&str, &Service),
+    receipt: Receipt,
+) -> Result<(), Problem> {
+    let fate = match receipt.state.as_str() {
+        "delivered" => Fate::Delivered,
+        "read" => Fate::Read,
+        "failed" => Fate::Failed(receipt.why),
+        _ => return Ok(()),
+    };
+    let question = Query::CustomerAt {
+        channel: routing::ids::Channel(service.channel.clone()),
+        address: receipt.to.clone(),
+    };
+    let known = match state.ask(tenant, question).await? {
+        Answer::Customers(found) => found.into_iter().next(),
+        _ => return Err(Problem::internal()),
+    };
+    let customer = known.map_or_else(
+        || CustomerId(format!("{}:{}", service.channel, receipt.to)),
+        |known| known.customer,
+    );
+    let sent = Sent::Known {
+        customer,
+        id: provider_id(name, &receipt.id),
+    };
+    note_fate(state, (tenant, name), sent, fate).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_read_in_its_alphabet() {
+        let text = |query: &str| parameters(query).remove(0).1;
+        assert_eq!(
+            text("text=%7D%0D%67%1F%30%6F%FF%1F&charset=UTF-16BE&from=%2B81"),
+            "納期は？"
+        );
+        assert_eq!(text("text=Gr%FC%DFe+aus&charset=windows-1252"), "Grüße aus");
+        assert_eq!(text("text=%E7%B4%8D&charset=UTF-8"), "納");
+        assert_eq!(
+            parameters("a=%2B81&&b"),
+            [("a".to_owned(), "+81".to_owned()), ("b".to_owned(), String::new())]
+        );
+    }
+}

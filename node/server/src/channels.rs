@@ -1,0 +1,391 @@
+//! Channels: customers who are not connected, and write by an account with a messaging service, a gateway or a mail server. What they say comes to
+//! any node ([`receive`]); what they are answered goes out from the one that leads their tenant's shard ([`out`]), as webhooks do.
+//!
+//! A channel of the usual shape, signed calls over HTTP both ways, is a document ([`service`]); an unusual one is a file here.
+
+pub(crate) mod imap;
+pub(crate) mod letterbox;
+pub(crate) mod lmtp;
+pub mod mail;
+pub mod out;
+pub mod push;
+pub(crate) mod request;
+pub mod service;
+pub mod text_message;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use policy::documents::{ChannelAccount, Secret};
+use policy::rules::Wishes;
+use protocol::access::{Identity, Who};
+use protocol::attribute::{Attribute, Attributes};
+use protocol::frames::Text;
+use routing::channels::{Fate, Reach, SUBJECT, Sent, outsiders, provider_id};
+use routing::command::Command;
+use routing::customers::Known;
+use routing::event::EntryKind;
+use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
+use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
+use serde_json::Value;
+
+use self::service::Service;
+use crate::api::ApiState;
+use crate::api::caller::RequestKey;
+use crate::api::campaigns;
+use crate::api::files;
+use crate::api::problem::Problem;
+use crate::lately::Lately;
+use crate::limits::ENTRIES_PAGE_MAX;
+use crate::query::{Answer, Query, is_full};
+use crate::requests::{self, Start};
+
+/// Messages that are more than a text (`web/rich.js`).
+pub const RICH: &str = "application/vnd.kaiwa.rich+json";
+
+/// Something that a customer said.
+#[derive(Clone, Debug, Default)]
+pub struct Came {
+    /// What the provider calls it.
+    pub id: String,
+    /// Who wrote.
+    pub from: String,
+    /// What.
+    pub text: String,
+    /// How they are called.
+    pub name: Option<String>,
+    /// The conversation that it answers, as far as it says so.
+    pub thread: Option<ConversationId>,
+    /// Goes on with what was closed a short time ago.
+    pub goes_on: bool,
+    /// What rules look at.
+    pub attributes: Attributes,
+    /// With their names.
+    pub files: Vec<(String, Bytes)>,
+}
+
+/// As much of a text as there is room for; whole characters.
+fn fit(text: &str, most: usize) -> &str {
+    &text[..text.floor_char_boundary(most)]
+}
+
+/// Has the log take what a customer said: it is on disk at a majority when this is done. A repeat changes nothing.
+///
+/// # Errors
+/// It was not taken, or nobody knows: it has to come again.
+pub async fn receive(
+    state: &ApiState,
+    tenant: TenantId,
+    (account, channel): (&str, &str),
+    came: Came,
+) -> Result<ConversationId, Problem> {
+    files::can_be_told(state, tenant).await?;
+    let channel = Channel(channel.to_owned());
+    let address = came.from.clone();
+    let question = Query::CustomerAt {
+        channel: channel.clone(),
+        address: address.clone(),
+    };
+    let known = match state.ask(tenant, question).await? {
+        Answer::Customers(found) => found.into_iter().next(),
+        _ => return Err(Problem::internal()),
+    };
+    let is_known = known.is_some();
+    // Of whom nothing is known: it follows from the address, so that two messages at once are one customer's.
+    let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
+    let identity = Identity {
+        tenant,
+        who: Who::Customer(customer.clone()),
+        signed: Arc::default(),
+    };
+    let mut attributes = came.attributes;
+    let name = came.name.as_deref().unwrap_or(&address);
+    attributes.insert(
+        "name".to_owned(),
+        Attribute::Text(fit(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
+    );
+    let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
+    let classification = state.classify(&identity, &mut start, &Wishes::default()).await?;
+    let text = match came.text.trim() {
+        "" => "–",
+        text => fit(text, BODY_MAX_BYTES),
+    };
+    let from = Reach {
+        account: account.into(),
+        address: address.as_str().into(),
+    };
+    // Before the message is taken: it comes again when this fails.
+    let stops = says_stop(&start.attributes, &came.text) && campaigns::want_no_more(state, &identity, account).await?;
+    let says_more = came.text.trim().lines().count() > 1;
+    let command = Command::Receive {
+        from: from.clone(),
+        provider: provider_id(account, &came.id),
+        thread: came.thread,
+        goes_on: came.goes_on,
+        stops: stops && !says_more,
+        conversation: start.conversation,
+        channel: channel.clone(),
+        customer: customer.clone(),
+        attributes: start.attributes,
+        classification,
+        body: Text::plain(text).into(),
+    };
+    let RequestKey { instance, number } = RequestKey::own();
+    let key = Some(identity.key(instance, number));
+    let receipt = requests::submit(&*state.backend, &identity, key, command).await?;
+    let conversation = receipt.conversation.ok_or_else(Problem::internal)?;
+    let there = match receipt.repeated && !came.files.is_empty() {
+        true => files_in(state, tenant, conversation).await?,
+        false => Vec::new(),
+    };
+    // Customers see what is in their conversation, and others' addresses are not theirs to know.
+    let is_beside = !came.files.is_empty() && takes_part(state, tenant, conversation, &from).await?;
+    for (name, content) in came.files {
+        if there.contains(&(content.len() as u64)) || (is_beside && name == mail::ORIGINAL) {
+            continue;
+        }
+        match files::keep(state, &identity, conversation, &name, content).await {
+            Ok(()) => {}
+            // The words are there, and a repeat brings what is missing.
+            Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
+            Err(problem) => {
+                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "a file that came with a message was not kept");
+            }
+        }
+    }
+    if !is_known && !receipt.repeated {
+        let known = Known::Address {
+            channel,
+            address,
+            theirs: true,
+        };
+        let by = identity.principal();
+        let news = vec![(customer, known)];
+        let learnt = state
+            .act(&identity, RequestKey::own(), Command::LearnOfCustomers { news, by })
+            .await;
+        if let Err(problem) = learnt {
+            tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
+        }
+    }
+    Ok(conversation)
+}
+
+/// Has the log note what somebody tells of a message that went out; `by` is their name. What is not known here any more was long ago, or somebody else's.
+pub(crate) async fn note_fate(
+    state: &ApiState,
+    (tenant, by): (TenantId, &str),
+    sent: Sent,
+    fate: Fate,
+) -> Result<(), Problem> {
+    let identity = Identity {
+        tenant,
+        who: Who::Admin(by.to_owned()),
+        signed: Arc::default(),
+    };
+    let command = Command::Fate { sent, fate: fate.fit() };
+    match state.act(&identity, RequestKey::own(), command).await {
+        Err(problem) if problem.retry_after_ms.is_none() => Ok(()),
+        done => done.map(drop),
+    }
+}
+
+/// Whether a message would be refused for ever: for what it is, and not for how the tenant is set up, which somebody can mend while it comes again.
+pub(crate) fn is_hopeless(problem: &Problem) -> bool {
+    matches!(problem.code, "invalid_value" | "too_large")
+}
+
+/// Whether somebody asks for no more messages, in the words that networks tell their customers. Of a mail, its subject or first line says so: below stands
+/// what it answers.
+fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
+    const WORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
+    let is_stop = |text: &str| {
+        let said = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();
+        WORDS.contains(&said.as_str())
+    };
+    match attributes.get(SUBJECT) {
+        Some(routing::command::Value::Text(subject)) => {
+            let first = text.lines().find(|line| !line.trim().is_empty());
+            is_stop(subject) || first.is_some_and(is_stop)
+        }
+        _ => is_stop(text),
+    }
+}
+
+/// Whether somebody takes part in a conversation whose customer is another.
+async fn takes_part(
+    state: &ApiState,
+    tenant: TenantId,
+    conversation: ConversationId,
+    from: &Reach,
+) -> Result<bool, Problem> {
+    match state.ask(tenant, Query::Conversation(conversation)).await? {
+        Answer::Conversation(Some(view)) => Ok(outsiders(&view.attributes).any(|one| one.reach == *from)),
+        _ => Ok(false),
+    }
+}
+
+/// The sizes of files that a conversation has.
+async fn files_in(state: &ApiState, tenant: TenantId, conversation: ConversationId) -> Result<Vec<u64>, Problem> {
+    let (mut after, mut found) = (0, Vec::new());
+    loop {
+        let limit = ENTRIES_PAGE_MAX;
+        let question = Query::Entries {
+            conversation,
+            after,
+            limit,
+        };
+        let Answer::Entries(page) = state.ask(tenant, question).await? else {
+            return Err(Problem::internal());
+        };
+        found.extend(page.iter().filter_map(|entry| match entry.kind {
+            EntryKind::File { bytes, .. } => Some(bytes),
+            _ => None,
+        }));
+        match page.last().filter(|_| is_full(&page, limit)) {
+            Some(last) => after = last.seq,
+            None => return Ok(found),
+        }
+    }
+}
+
+/// Who writes from an address of whom nothing is known.
+pub(crate) fn named(channel: &str, address: &str) -> CustomerId {
+    let name = format!("{channel}:{address}");
+    CustomerId(match name.len() <= CUSTOMER_MAX_BYTES {
+        true => name,
+        // Longer than any provider's; the same for the same.
+        false => format!("{channel}:{:016x}", provider_id(channel, address)),
+    })
+}
+
+/// What is said in a message: its text, and answers to choose among. What a channel cannot show is written out.
+pub fn parts(body: &Text) -> (String, Vec<String>) {
+    let said: Option<Value> = (body.media_type == RICH)
+        .then(|| serde_json::from_str(&body.text).ok())
+        .flatten();
+    let Some(said) = said else {
+        return (body.text.clone(), Vec::new());
+    };
+    let word = |value: &Value| value.as_str().map(str::to_owned);
+    let list = |name: &str| said[name].as_array().cloned().unwrap_or_default();
+    let cards = list("cards").into_iter().map(|card| {
+        let parts = ["title", "text", "link"].map(|part| word(&card[part]));
+        parts.into_iter().flatten().collect::<Vec<_>>().join("\n")
+    });
+    let questions = list("form")
+        .into_iter()
+        .filter_map(|field| word(&field["label"]).or_else(|| word(&field["name"])));
+    let text = word(&said["text"]).into_iter().chain(cards).chain(questions);
+    (
+        text.collect::<Vec<_>>().join("\n\n"),
+        list("choices").iter().filter_map(word).collect(),
+    )
+}
+
+/// An account with what its secrets are.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// Its name.
+    pub name: String,
+    /// As it is set.
+    pub said: ChannelAccount,
+    /// By the names of their documents.
+    pub secrets: BTreeMap<String, String>,
+}
+
+impl Account {
+    /// Made of documents, each as it is now.
+    ///
+    /// # Errors
+    /// Those of `find`.
+    pub fn read<E>(
+        name: &str,
+        said: ChannelAccount,
+        mut find: impl FnMut(&str) -> Result<Option<Secret>, E>,
+    ) -> Result<Self, E> {
+        let mut secrets = BTreeMap::new();
+        for secret in said.secrets() {
+            if let Some(found) = find(secret)? {
+                secrets.insert(secret.to_owned(), found.value);
+            }
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            said,
+            secrets,
+        })
+    }
+}
+
+/// Accounts that were called a moment ago.
+pub type Channels = Lately<Service>;
+
+impl Channels {
+    /// The service of an account.
+    ///
+    /// # Errors
+    /// There is none of this name that is called over HTTP.
+    pub async fn service(&self, state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<Service>, Problem> {
+        let at = (tenant, name.to_owned());
+        if let Some(service) = self.find(&at) {
+            return Ok(service);
+        }
+        let unknown = || {
+            let detail = format!("there is no channel `{name}` of this tenant that is called over HTTP");
+            Problem::not_found("unknown_channel", detail)
+        };
+        if !state.backend.directory().tenants.contains_key(&tenant) {
+            return Err(unknown());
+        }
+        let said: ChannelAccount = state.document(tenant, name).await?.ok_or_else(unknown)?;
+        let mut secrets = secrets_of(state, tenant, said.secrets()).await?;
+        let account = Account::read(name, said, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
+        let service = Service::new(&account).map_err(|why| {
+            tracing::warn!(%tenant, channel = name, why, "a channel cannot be used as it is set");
+            unknown()
+        })?;
+        Ok(self.keep(at, service))
+    }
+}
+
+/// What these documents of the kind `secret` say, by their names.
+pub(crate) async fn secrets_of(
+    state: &ApiState,
+    tenant: TenantId,
+    names: impl Iterator<Item = &str>,
+) -> Result<HashMap<String, Secret>, Problem> {
+    let mut secrets = HashMap::new();
+    for name in names {
+        if let Some(found) = state.document(tenant, name).await? {
+            secrets.insert(name.to_owned(), found);
+        }
+    }
+    Ok(secrets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_channel_cannot_show_is_written_out() {
+        let rich = Text {
+            text: r#"{"text": "Which?", "choices": ["Blue", "Red"], "cards": [{"title": "Mug", "text": "€ 9"}]}"#
+                .to_owned(),
+            media_type: RICH.to_owned(),
+        };
+        let blue_or_red = vec!["Blue".to_owned(), "Red".to_owned()];
+        assert_eq!(parts(&rich), ("Which?\n\nMug\n€ 9".to_owned(), blue_or_red));
+        assert_eq!(parts(&Text::plain("{}")), ("{}".to_owned(), Vec::new()));
+    }
+
+    #[test]
+    fn an_address_is_always_the_same_customer() {
+        assert_eq!(named("line", "U1").0, "line:U1");
+        let long = "x".repeat(200);
+        assert_eq!(named("line", &long), named("line", &long));
+        assert!(named("line", &long).0.len() <= CUSTOMER_MAX_BYTES);
+    }
+}

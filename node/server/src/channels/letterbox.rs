@@ -1,0 +1,128 @@
+//! Where mail comes in, whoever brings it: [`super::lmtp`] or [`super::imap`].
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use policy::documents::{ChannelAccount, Document, MailBox};
+use routing::channels::{Fate, Sent};
+use routing::ids::TenantId;
+
+use super::mail::{Mail, read, untagged};
+use super::{is_hopeless, note_fate, receive};
+use crate::api::ApiState;
+use crate::limits::MADE_KEPT_FOR;
+use crate::metrics;
+use crate::requests::documents_of;
+
+/// A mailbox, and whose it is.
+#[derive(Clone, Debug)]
+pub(crate) struct MailBoxOf {
+    pub tenant: TenantId,
+    /// The name of its document.
+    pub account: String,
+    pub channel: String,
+    pub said: MailBox,
+}
+
+pub(crate) type ByAddress = Arc<HashMap<String, MailBoxOf>>;
+
+/// Which mailboxes there are.
+#[derive(Default)]
+pub(crate) struct Boxes(Mutex<Option<(Instant, ByAddress)>>);
+
+impl Boxes {
+    /// By address. Those that cannot be read now are not known to be missing.
+    pub(crate) async fn all(&self, state: &ApiState) -> Option<ByAddress> {
+        let known = self.0.lock().clone();
+        if let Some((_, boxes)) = known.filter(|(since, _)| since.elapsed() < MADE_KEPT_FOR) {
+            return Some(boxes);
+        }
+        let mut boxes = HashMap::new();
+        let mut tenants: Vec<TenantId> = state.backend.directory().tenants.keys().copied().collect();
+        tenants.sort_unstable();
+        for tenant in tenants {
+            for document in documents_of(&*state.backend, tenant, ChannelAccount::KIND).await.ok()? {
+                let said = document
+                    .body
+                    .as_deref()
+                    .and_then(|said| serde_json::from_str::<ChannelAccount>(said).ok());
+                if let Some((said, mail)) = said.and_then(|said| Some((said.channel, said.mail?))) {
+                    let address = mail.address.to_lowercase();
+                    let one = MailBoxOf {
+                        tenant,
+                        account: document.document.name,
+                        channel: said,
+                        said: mail,
+                    };
+                    // Whoever had it first keeps it: mail must not go to another tenant because a file was copied.
+                    match boxes.entry(address) {
+                        Entry::Vacant(free) => _ = free.insert(one),
+                        Entry::Occupied(taken) => tracing::warn!(
+                            address = taken.key(), tenant = %taken.get().tenant, other = %tenant,
+                            "two documents have this address of a mailbox: the first one gets its mail"
+                        ),
+                    }
+                }
+            }
+        }
+        let boxes = Arc::new(boxes);
+        *self.0.lock() = Some((Instant::now(), Arc::clone(&boxes)));
+        Some(boxes)
+    }
+}
+
+/// Whether a mail was taken.
+pub(super) enum Taken {
+    /// It is on disk at a majority.
+    Yes,
+    /// It never will be: why.
+    Never(String),
+    /// It has to come again: why.
+    Later(String),
+}
+
+/// A mail to an address of a mailbox, from the envelope's `sender`.
+pub(super) async fn take(state: &ApiState, to: &MailBoxOf, (address, sender): (&str, &str), mail: &[u8]) -> Taken {
+    let MailBoxOf {
+        tenant,
+        account,
+        channel,
+        ..
+    } = to;
+    let (mailbox, thread) = untagged(address);
+    let said = match read(mail, sender, (&mailbox, thread)) {
+        Some(Mail::Said(came)) => {
+            let taken = receive(state, *tenant, (account, channel), *came).await;
+            taken.map(drop)
+        }
+        Some(Mail::Bounced(conversation, seq, why)) => {
+            let sent = Sent::Entry { conversation, seq };
+            note_fate(state, (*tenant, "mail"), sent, Fate::Failed(why)).await
+        }
+        Some(Mail::Nothing) => {
+            tracing::info!(%tenant, account, "a mail of our own, or a report that says nothing new, is not taken as a customer's");
+            Ok(())
+        }
+        None => {
+            tracing::info!(%tenant, account, "a mail cannot be read, and nobody would see it");
+            return Taken::Never("this is no mail".to_owned());
+        }
+    };
+    metrics::channel_received(said.is_ok());
+    match said {
+        Ok(()) => Taken::Yes,
+        Err(problem) => {
+            let why = problem.detail.to_string();
+            // The same would be said of it for ever.
+            if is_hopeless(&problem) {
+                tracing::warn!(%tenant, account, why, "a mail is refused");
+                return Taken::Never(why);
+            }
+            tracing::warn!(%tenant, account, why, "a mail was not taken, and comes again");
+            Taken::Later(why)
+        }
+    }
+}

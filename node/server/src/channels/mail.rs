@@ -1,0 +1,474 @@
+//! Mail: what is read of one that came, and how one is written.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use encoding_rs::{Encoding, ISO_2022_JP, SHIFT_JIS};
+use lettre::address::Envelope;
+use lettre::message::dkim::{DkimConfig, DkimSigningAlgorithm, DkimSigningKey};
+use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
+use lettre::transport::smtp::authentication::Credentials;
+use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use mail_parser::{Addr, MessageParser, MimeHeaders};
+use protocol::attribute::{Attribute, Attributes};
+use routing::channels::{AUTOMATIC, SUBJECT};
+use routing::command::Value;
+use routing::ids::{ConversationId, Seq, TenantId};
+
+use super::out::{Going, SentFile, Took, written_out};
+use super::{Account, Came};
+use crate::actors::supervisor::LeaderContext;
+use crate::webhooks::pages::Pages;
+
+/// The file with all that a mail said, its headers too. It is for staff, and goes to nobody else.
+pub const ORIGINAL: &str = "mail.eml";
+/// Attribute with what the last mail calls itself.
+const MAIL_ID: &str = "mail_id";
+/// What stands before the subject of an answer, or of a mail passed on, by the language of the program.
+const ANSWERS: [&str; 14] = [
+    "re", "fw", "fwd", "aw", "wg", "sv", "vs", "antw", "tr", "rv", "res", "enc", "返信", "転送",
+];
+/// Parts of a mail that become files.
+const FILES_MAX: usize = 20;
+/// Of an address, in bytes (RFC 5321, 4.5.3.1.1).
+const LOCAL_PART_MAX: usize = 64;
+
+/// What a mail is.
+#[derive(Clone, Debug)]
+pub enum Mail {
+    /// Somebody, or some program (`automatic` among the attributes), writes.
+    Said(Box<Came>),
+    /// One of ours did not arrive: which, and why.
+    Bounced(ConversationId, Seq, String),
+    /// One of ours, or a report without news: of a delay, or that somebody has read.
+    Nothing,
+}
+
+/// The id of a mail of ours, from which its answers are known.
+pub fn message_id(conversation: ConversationId, seq: Seq, host: &str) -> String {
+    format!("<{seq}.{:032x}@{host}>", conversation.0)
+}
+
+/// The entry that an id of ours is about.
+fn ours(text: &str, host: &str) -> Option<(ConversationId, Seq)> {
+    let end = format!("@{host}");
+    text.match_indices(&end).find_map(|(at, _)| {
+        let before = &text[..at];
+        let id = before.rsplit(|c: char| !c.is_ascii_hexdigit() && c != '.').next()?;
+        let (seq, id) = id.split_once('.')?;
+        let id = (id.len() == 32).then(|| u128::from_str_radix(id, 16).ok()).flatten()?;
+        Some((ConversationId(id), seq.parse().ok()?))
+    })
+}
+
+/// The mailbox and the conversation of an address that somebody answers: `support+<conversation>@shop.example`.
+pub fn untagged(address: &str) -> (String, Option<ConversationId>) {
+    let address = address.trim().to_lowercase();
+    let Some((name, host)) = address.split_once('@') else {
+        return (address, None);
+    };
+    match name.split_once('+') {
+        Some((name, tag)) => {
+            let thread = (tag.len() == 32).then(|| u128::from_str_radix(tag, 16).ok()).flatten();
+            (format!("{name}@{host}"), thread.map(ConversationId))
+        }
+        None => (address, None),
+    }
+}
+
+/// Reads a mail that came to `address` from `sender` (the envelope's: empty for what no program may answer).
+pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<ConversationId>)) -> Option<Mail> {
+    let host = address.split_once('@').map_or(address, |(_, host)| host);
+    let mail = MessageParser::default().parse(raw)?;
+    let header = |name: &str| header_of(raw, name).unwrap_or_default();
+    let text = mail
+        .body_text(0)
+        .map(|text| text.replace("\r\n", "\n"))
+        .unwrap_or_default();
+    let refers = [header("in-reply-to"), header("references")].join(" ");
+    let is_report = header("content-type").to_lowercase().contains("report");
+    if sender.is_empty() && is_report {
+        // The mail that did not arrive comes with it, in whole or by its head.
+        let whole = String::from_utf8_lossy(raw);
+        let has_failed = whole
+            .lines()
+            .any(|line| line.to_lowercase().replace(' ', "") == "action:failed");
+        if !has_failed {
+            return Some(Mail::Nothing);
+        }
+        let (conversation, seq) = ours(&whole, host)?;
+        let why = whole.lines().find_map(|line| line.strip_prefix("Diagnostic-Code:"));
+        let why = why
+            .map_or("the mail came back", |why| why.rsplit(';').next().unwrap_or(why))
+            .trim();
+        return Some(Mail::Bounced(conversation, seq, why.to_owned()));
+    }
+    // Forms on pages write in their own name, and name the customer for the answer.
+    let answer_to = ["reply-to", "from"].into_iter().map(header).find(|to| to.contains('@'));
+    let of = |address: Option<&Addr<'_>>| address.and_then(Addr::address).map(str::to_lowercase);
+    let first = |to: Option<&mail_parser::Address<'_>>| of(to.and_then(|to| to.first()));
+    let from_address = first(mail.reply_to()).or_else(|| first(mail.from()));
+    let from_address = from_address.unwrap_or_else(|| sender.to_lowercase());
+    if untagged(&from_address).0 == address {
+        return Some(Mail::Nothing);
+    }
+    let subject = header("subject");
+    let subject = topic(&subject);
+    let id = header("message-id");
+    let mut attributes = Attributes::new();
+    let mut set = |name: &str, value: &str| {
+        let value = super::fit(value, routing::limits::ATTRIBUTE_VALUE_MAX_BYTES);
+        attributes.insert(name.to_owned(), Attribute::Text(value.to_owned()));
+    };
+    set(SUBJECT, subject);
+    if !id.is_empty() {
+        set(MAIL_ID, &id);
+    }
+    // Said of each, since it counts for the conversation until the next.
+    let automatic = automatic(sender, &header).map_or(Attribute::Bool(false), |why| Attribute::Text(why.to_owned()));
+    attributes.insert(AUTOMATIC.to_owned(), automatic);
+    let name = answer_to.and_then(|from| name_in(&from));
+    let files = mail.attachments().take(FILES_MAX).map(|part| {
+        let name = part.attachment_name().unwrap_or("file").to_owned();
+        (name, Bytes::copy_from_slice(part.contents()))
+    });
+    let original = (ORIGINAL.to_owned(), Bytes::copy_from_slice(raw));
+    Some(Mail::Said(Box::new(Came {
+        id: if id.is_empty() {
+            crc32fast::hash(raw).to_string()
+        } else {
+            id
+        },
+        from: from_address,
+        text,
+        name,
+        thread: thread.or_else(|| ours(&refers, host).map(|(conversation, _)| conversation)),
+        goes_on: false,
+        attributes,
+        files: files.chain([original]).collect(),
+    })))
+}
+
+/// A subject without what programs put before it in answers.
+fn topic(subject: &str) -> &str {
+    let mut rest = subject.trim();
+    while let Some((before, after)) = rest.split_once([':', '：']) {
+        if !ANSWERS.contains(&before.trim().to_lowercase().as_str()) {
+            break;
+        }
+        rest = after.trim_start();
+    }
+    rest
+}
+
+/// Whether a program wrote it (RFC 3834, and what is used beside it): why.
+fn automatic(sender: &str, header: &impl Fn(&str) -> String) -> Option<&'static str> {
+    let is = |name: &str, words: &[&str]| {
+        let value = header(name).to_lowercase();
+        words.iter().any(|word| value.contains(word))
+    };
+    let submitted = header("auto-submitted").to_lowercase();
+    match () {
+        () if !submitted.is_empty() && !submitted.starts_with("no") => Some("auto-reply"),
+        () if !header("x-autoreply").is_empty() || !header("x-autorespond").is_empty() => Some("auto-reply"),
+        () if !header("list-id").is_empty() || is("precedence", &["list"]) => Some("list"),
+        () if is("precedence", &["bulk", "junk", "auto_reply"]) => Some("bulk"),
+        () if sender.is_empty() => Some("bounce"),
+        () => None,
+    }
+}
+
+/// A header as people read it: folded lines are one, words in other alphabets are decoded, also those that were cut inside a character, and raw ones.
+pub fn header_of(raw: &[u8], name: &str) -> Option<String> {
+    let mut lines = raw
+        .split(|byte| *byte == b'\n')
+        .map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    let mut value: Option<Vec<u8>> = None;
+    for line in lines.by_ref().take_while(|line| !line.is_empty()) {
+        match (&mut value, line.first()) {
+            (Some(value), Some(b' ' | b'\t')) => value.extend_from_slice(line),
+            (Some(_), _) => break,
+            (None, _) => {
+                let colon = line.iter().position(|byte| *byte == b':');
+                let is_it = colon.is_some_and(|at| line[..at].eq_ignore_ascii_case(name.as_bytes()));
+                value = colon.filter(|_| is_it).map(|at| line[at + 1..].to_vec());
+            }
+        }
+    }
+    Some(decoded(&value?).trim().to_owned())
+}
+
+/// Encoded words (RFC 2047). Neighbours of one alphabet are put together before they are decoded.
+fn decoded(value: &[u8]) -> String {
+    // Japanese programs of long ago write it as it is.
+    let text = match std::str::from_utf8(value) {
+        Ok(text) if text.contains("\x1b$") => ISO_2022_JP.decode(value).0.into_owned(),
+        Ok(text) => text.to_owned(),
+        Err(_) => SHIFT_JIS.decode(value).0.into_owned(),
+    };
+    let (mut out, mut rest) = (String::new(), text.as_str());
+    let mut last: Option<(&'static Encoding, Vec<u8>)> = None;
+    while let Some(begin) = rest.find("=?") {
+        let between = &rest[..begin];
+        let mut parts = rest[begin + 2..].splitn(4, '?');
+        let (charset, how, word, after) = (parts.next(), parts.next(), parts.next(), parts.next());
+        let found = charset
+            .zip(how)
+            .zip(word)
+            .zip(after)
+            .and_then(|(((charset, how), word), after)| {
+                let charset = charset.split('*').next().unwrap_or(charset);
+                let encoding = Encoding::for_label(charset.as_bytes())?;
+                let bytes = match how {
+                    "B" | "b" => STANDARD
+                        .decode(
+                            word.trim_end_matches('=').to_owned()
+                                + &"=".repeat((4 - word.trim_end_matches('=').len() % 4) % 4),
+                        )
+                        .ok()?,
+                    "Q" | "q" => unquoted(word),
+                    _ => return None,
+                };
+                Some((encoding, bytes, after.strip_prefix('=')?))
+            });
+        let Some((encoding, bytes, after)) = found else {
+            flush(&mut last, &mut out);
+            out.push_str(&rest[..begin + 2]);
+            rest = &rest[begin + 2..];
+            continue;
+        };
+        match &mut last {
+            // White space between two words is none (6.2).
+            Some((known, all)) if *known == encoding && between.trim().is_empty() => all.extend(bytes),
+            _ => {
+                let is_neighbour = last.is_some() && between.trim().is_empty();
+                flush(&mut last, &mut out);
+                out.push_str(if is_neighbour { "" } else { between });
+                last = Some((encoding, bytes));
+            }
+        }
+        rest = after;
+    }
+    flush(&mut last, &mut out);
+    out.push_str(rest);
+    out
+}
+
+fn flush(last: &mut Option<(&'static Encoding, Vec<u8>)>, out: &mut String) {
+    if let Some((encoding, bytes)) = last.take() {
+        out.push_str(&encoding.decode(&bytes).0);
+    }
+}
+
+fn unquoted(word: &str) -> Vec<u8> {
+    let (mut bytes, mut rest) = (Vec::new(), word.as_bytes());
+    while let Some((first, after)) = rest.split_first() {
+        let code = after
+            .get(..2)
+            .and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok());
+        match (first, code) {
+            (b'=', Some(byte)) => {
+                bytes.push(byte);
+                rest = &after[2..];
+                continue;
+            }
+            (b'_', _) => bytes.push(b' '),
+            (other, _) => bytes.push(*other),
+        }
+        rest = after;
+    }
+    bytes
+}
+
+/// The name before an address.
+fn name_in(from: &str) -> Option<String> {
+    let (name, _) = from.rsplit_once('<')?;
+    let name = name.trim().trim_matches('"').trim();
+    (!name.is_empty()).then(|| name.to_owned())
+}
+
+/// Sends what agents answer.
+pub struct Mailer {
+    smtp: AsyncSmtpTransport<Tokio1Executor>,
+    address: String,
+    name: String,
+    dkim: Option<DkimConfig>,
+}
+
+impl Mailer {
+    /// # Errors
+    /// A server's address, or a key, is not one.
+    pub fn new(account: &Account) -> anyhow::Result<Self> {
+        let said = account
+            .said
+            .mail
+            .as_ref()
+            .ok_or_else(|| anyhow::anyhow!("it is no mailbox"))?;
+        let secret = |name: &String| account.secrets.get(name).cloned().unwrap_or_default();
+        // STARTTLS where the server has it, unless it is on this machine.
+        let is_near = ["//127.", "//localhost", "//[::1]"]
+            .iter()
+            .any(|near| said.smtp.contains(near));
+        let url = match said.smtp.starts_with("smtp://") && !is_near && !said.smtp.contains('?') {
+            true => format!("{}?tls=opportunistic", said.smtp),
+            false => said.smtp.clone(),
+        };
+        let mut smtp = AsyncSmtpTransport::<Tokio1Executor>::from_url(&url)?;
+        if let (Some(user), Some(password)) = (&said.user, &said.password) {
+            smtp = smtp.credentials(Credentials::new(user.clone(), secret(password)));
+        }
+        let dkim = said.dkim.as_ref().map(|dkim| {
+            let key = secret(&dkim.secret);
+            let how = match key.contains("RSA PRIVATE KEY") {
+                true => DkimSigningAlgorithm::Rsa,
+                false => DkimSigningAlgorithm::Ed25519,
+            };
+            let key = DkimSigningKey::new(key.trim(), how)?;
+            Ok::<_, anyhow::Error>(DkimConfig::default_config(
+                dkim.selector.clone(),
+                dkim.domain.clone(),
+                key,
+            ))
+        });
+        Ok(Self {
+            smtp: smtp.build(),
+            address: said.address.to_lowercase(),
+            name: said.name.clone(),
+            dkim: dkim.transpose()?,
+        })
+    }
+
+    /// Sends a message as a person's mail: their subject, in their thread.
+    pub(super) async fn send(
+        &self,
+        going: &Going,
+        leader: &Arc<LeaderContext>,
+        tenant: TenantId,
+        pages: &Pages,
+    ) -> Took {
+        let word = |name: &str| {
+            let state = leader.state.read();
+            let view = state.tenant(tenant)?.conversation(going.conversation)?;
+            match view.attributes.get(name) {
+                Some(Value::Text(text)) => Some(text.clone()),
+                _ => None,
+            }
+        };
+        let file = match &going.file {
+            Some(SentFile { file, name, .. }) => match pages.file(*file) {
+                Ok(Some(content)) => Some((name.clone(), content)),
+                _ => return Took::Refused(format!("{name} is not kept where mail can take it from")),
+            },
+            None => None,
+        };
+        // Who is not the customer has never seen the mail that this answers.
+        let answers = word(MAIL_ID).filter(|_| going.outsider.is_none());
+        let written = self.write(going, (word(SUBJECT), answers), file);
+        let mail = match written {
+            Ok(mail) => mail,
+            Err(why) => return Took::Refused(why),
+        };
+        // Whether the server is there is asked first: what goes wrong after that may have left.
+        match self.smtp.test_connection().await {
+            Ok(true) => {}
+            Ok(false) => return Took::Later("the mail server does not answer".to_owned(), 0),
+            Err(error) => return Took::Later(error.to_string(), 0),
+        }
+        match self.smtp.send(mail).await {
+            Ok(_) => Took::Taken(None),
+            Err(error) if error.is_permanent() => Took::Refused(error.to_string()),
+            Err(error) if error.is_transient() => Took::Later(error.to_string(), 0),
+            Err(error) => Took::Unknown(error.to_string()),
+        }
+    }
+
+    fn write(
+        &self,
+        going: &Going,
+        (subject, answers): (Option<String>, Option<String>),
+        file: Option<(String, Vec<u8>)>,
+    ) -> Result<Message, String> {
+        let (local, host) = self.address.split_once('@').ok_or("the mailbox has no address")?;
+        let named = |address: &str, name: &str| -> Result<Mailbox, String> {
+            let address = reachable(address).ok_or_else(|| format!("`{address}` cannot be reached by mail"))?;
+            Ok(Mailbox::new((!name.is_empty()).then(|| name.to_owned()), address))
+        };
+        let tagged = format!("{local}+{:032x}@{host}", going.conversation.0);
+        let subject = subject
+            .filter(|subject| !subject.is_empty())
+            .unwrap_or_else(|| self.name.clone());
+        let has_room = tagged.find('@').is_some_and(|at| at <= LOCAL_PART_MAX);
+        let to = named(&going.to.address, "")?;
+        // Said here and not left to be read out of the headers: an address in quotation marks would be lost there. What does not arrive comes back with the
+        // conversation's tag.
+        let back = if has_room { &tagged } else { &self.address };
+        let envelope = Envelope::new(Some(named(back, "")?.email), vec![to.email.clone()]);
+        let mut mail = Message::builder()
+            .envelope(envelope.map_err(|error| error.to_string())?)
+            .from(named(&self.address, &self.name)?)
+            .to(to)
+            .subject(if going.is_unasked {
+                subject
+            } else {
+                format!("Re: {subject}")
+            })
+            .message_id(Some(message_id(going.conversation, going.seq, host)));
+        let headers = [
+            // RFC 3834: no program answers it.
+            (going.is_automatic, "Auto-Submitted", "auto-replied".to_owned()),
+            // RFC 2369: mail programs have a button for it.
+            (
+                going.is_unasked,
+                "List-Unsubscribe",
+                format!("<mailto:{back}?subject=STOP>"),
+            ),
+            // As a list's: who is away does not tell all the others.
+            (going.outsider.is_some(), "Precedence", "list".to_owned()),
+        ];
+        for (_, name, value) in headers.into_iter().filter(|(is_so, ..)| *is_so) {
+            let name = HeaderName::new_from_ascii_str(name);
+            mail = mail.raw_header(HeaderValue::new(name, value));
+        }
+        if has_room {
+            mail = mail.reply_to(named(&tagged, &self.name)?);
+        }
+        if let Some(answers) = answers {
+            mail = mail.in_reply_to(answers.clone()).references(answers);
+        }
+        let text = written_out(&going.text, &going.choices) + "\n";
+        let mut mail = match file {
+            None => mail.singlepart(SinglePart::plain(text)),
+            Some((name, content)) => {
+                let kind = infer::get(&content).map_or("application/octet-stream", |kind| kind.mime_type());
+                let kind = ContentType::parse(kind).map_err(|error| error.to_string())?;
+                let file = Attachment::new(name.clone()).body(content, kind);
+                mail.multipart(
+                    MultiPart::mixed()
+                        .singlepart(SinglePart::plain(format!("{name}\n")))
+                        .singlepart(file),
+                )
+            }
+        }
+        .map_err(|error| error.to_string())?;
+        if let Some(dkim) = &self.dkim {
+            mail.sign(dkim);
+        }
+        Ok(mail)
+    }
+}
+
+/// An address as mail servers take it. Some of those that Japanese telephone companies gave away have dots where none may stand: in quotation marks they may.
+fn reachable(address: &str) -> Option<Address> {
+    let plain = address.parse::<Address>().ok();
+    plain.or_else(|| {
+        let (local, host) = address.rsplit_once('@')?;
+        let quoted = format!("\"{}\"", local.trim_matches('"').replace(['"', '\\'], ""));
+        Address::new(quoted, host).ok()
+    })
+}
+
+#[cfg(test)]
+mod tests;

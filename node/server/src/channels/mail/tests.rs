@@ -1,0 +1,221 @@
+use policy::documents::{ChannelAccount, MailBox};
+use routing::channels::Reach;
+
+use super::*;
+
+const MAILBOX: &str = "support@shop.example";
+
+fn said(raw: &[u8]) -> Came {
+    match read(raw, "hana@mail.example", (MAILBOX, None)) {
+        Some(Mail::Said(came)) => *came,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn text_of(came: &Came, name: &str) -> Option<String> {
+    match came.attributes.get(name) {
+        Some(Attribute::Text(text)) => Some(text.clone()),
+        _ => None,
+    }
+}
+
+#[test]
+fn mail_from_japan_is_read_as_it_was_written() {
+    // ISO-2022-JP with what its standard does not have and every program writes.
+    let text = b"\x1b$B|b66\x1b(B \x1b$B-j\x1b(B \x1b$B-!\x1b(B \x1b(IC=D\x1b(B";
+    let word = format!("=?ISO-2022-JP?B?{}?=", STANDARD.encode(text));
+    let head = format!(
+        "From: {word} <Hana@mail.example>\r\nSubject: Re: {word}\r\nMessage-ID: <1@mail.example>\r\nContent-Type: text/plain; charset=ISO-2022-JP\r\n\r\n"
+    );
+    let came = said(&[head.as_bytes(), text, b"\r\n"].concat());
+    let right = "髙橋 ㈱ ① ﾃｽﾄ";
+    assert_eq!(came.text.trim(), right);
+    assert_eq!(came.name.as_deref(), Some(right));
+    assert_eq!(text_of(&came, SUBJECT).as_deref(), Some(right));
+    assert_eq!(came.from, "hana@mail.example");
+    // Bytes as they came stay with it.
+    let (name, original) = came.files.last().unwrap();
+    assert_eq!(name, "mail.eml");
+    assert!(original.ends_with(&[text, &b"\r\n"[..]].concat()));
+}
+
+#[test]
+fn subjects_are_read_raw_and_cut_inside_a_character() {
+    let raw = [b"Subject: ".to_vec(), SHIFT_JIS.encode("納期の件").0.into_owned()].concat();
+    let raw = [&raw[..], b"\r\n\r\nhello"].concat();
+    assert_eq!(header_of(&raw, "subject").as_deref(), Some("納期の件"));
+    let raw = [&b"Subject: "[..], b"\x1b$B|b66\x1b(B", b"\r\n\r\nhello"].concat();
+    assert_eq!(header_of(&raw, "subject").as_deref(), Some("髙橋"));
+    let name = "高橋はな子".as_bytes();
+    let (one, other) = name.split_at(7);
+    let words = [one, other].map(|part| format!("=?utf-8?B?{}?=", STANDARD.encode(part)));
+    let raw = format!("From: {}\r\n {} <a@b.example>\r\n\r\n", words[0], words[1]);
+    let from = header_of(raw.as_bytes(), "from").unwrap();
+    assert_eq!(name_in(&from).as_deref(), Some("高橋はな子"));
+    let raw = b"Subject: =?iso-8859-1?Q?Gr=FC=DFe_aus?= Bern =?nonsense?= 100 =?\r\n\r\n";
+    assert_eq!(
+        header_of(raw, "subject").as_deref(),
+        Some("Grüße aus Bern =?nonsense?= 100 =?")
+    );
+}
+
+#[test]
+fn a_subject_is_about_the_same_thing_in_an_answer() {
+    for subject in [
+        "Order 7",
+        "Re: Order 7",
+        "AW: RE: Order 7",
+        "返信：Order 7",
+        "Fwd: Re: Order 7",
+    ] {
+        assert_eq!(topic(subject), "Order 7");
+    }
+    assert_eq!(topic("Order: 7"), "Order: 7");
+}
+
+#[test]
+fn an_answer_finds_its_conversation() {
+    let id = ConversationId(0x0193_0000_0000_7000_8000_0000_0000_002a);
+    let known = message_id(id, 7, "shop.example");
+    let raw = format!("From: a@b.example\r\nReferences: <other@b.example>\r\n {known}\r\n\r\nyes");
+    assert_eq!(said(raw.as_bytes()).thread, Some(id));
+    // Somebody else's writing before it is no id.
+    let raw = "From: a@b.example\r\nIn-Reply-To: <\u{e9}@shop.example>\r\n\r\nyes";
+    assert_eq!(said(raw.as_bytes()).thread, None);
+    let tagged = format!("Support+{:032x}@Shop.example", id.0);
+    assert_eq!(untagged(&tagged), (MAILBOX.to_owned(), Some(id)));
+    assert_eq!(untagged("support+news@shop.example"), (MAILBOX.to_owned(), None));
+}
+
+#[test]
+fn a_form_names_its_customer() {
+    let raw =
+        format!("From: Shop <{MAILBOX}>\r\nReply-To: Hana <hana@mail.example>\r\nSubject: A question\r\n\r\nhello");
+    let came = said(raw.as_bytes());
+    assert_eq!((&*came.from, came.name.as_deref()), ("hana@mail.example", Some("Hana")));
+}
+
+#[test]
+fn programs_are_told_from_people() {
+    let why = |head: &str, sender: &str| {
+        let raw = format!("From: a@b.example\r\n{head}\r\n\r\nhello");
+        match read(raw.as_bytes(), sender, (MAILBOX, None)) {
+            Some(Mail::Said(came)) => text_of(&came, AUTOMATIC),
+            other => panic!("{other:?}"),
+        }
+    };
+    let from = "a@b.example";
+    assert_eq!(why("Subject: hello", from), None);
+    assert_eq!(why("Auto-Submitted: no", from), None);
+    assert_eq!(
+        why("Auto-Submitted: auto-replied (vacation)", from).as_deref(),
+        Some("auto-reply")
+    );
+    assert_eq!(why("List-Id: <news.b.example>", from).as_deref(), Some("list"));
+    assert_eq!(why("Precedence: bulk", from).as_deref(), Some("bulk"));
+    assert_eq!(why("Subject: hello", "").as_deref(), Some("bounce"));
+    let ours = format!("From: Shop <{MAILBOX}>\r\n\r\nhello");
+    assert!(matches!(
+        read(ours.as_bytes(), from, (MAILBOX, None)),
+        Some(Mail::Nothing)
+    ));
+}
+
+#[test]
+fn what_did_not_arrive_is_told_from_what_customers_write() {
+    let id = ConversationId(42);
+    let raw = format!(
+        "From: MAILER-DAEMON@mx.example\r\nContent-Type: multipart/report; report-type=delivery-status; boundary=B\r\n\r\n\
+         --B\r\n\r\nI'm sorry\r\n--B\r\nContent-Type: message/delivery-status\r\n\r\nReporting-MTA: dns; mx.example\r\n\r\n\
+         Final-Recipient: rfc822; a@b.example\r\nAction: failed\r\nStatus: 5.1.1\r\nDiagnostic-Code: smtp; 550 5.1.1 no such user\r\n\r\n\
+         --B\r\nContent-Type: text/rfc822-headers\r\n\r\nSubject: Re: hello\r\nMessage-ID: {}\r\n\r\n--B--\r\n",
+        message_id(id, 3, "shop.example")
+    );
+    match read(raw.as_bytes(), "", (MAILBOX, None)) {
+        Some(Mail::Bounced(conversation, seq, why)) => {
+            assert_eq!((conversation, seq, &*why), (id, 3, "550 5.1.1 no such user"));
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn html_becomes_text_and_attachments_become_files() {
+    let raw = b"From: a@b.example\r\nContent-Type: multipart/mixed; boundary=B\r\n\r\n--B\r\nContent-Type: text/html; charset=utf-8\r\n\r\n\
+        <p>Where is <b>it</b>?</p><script>steal()</script>\r\n--B\r\nContent-Type: text/csv\r\nContent-Disposition: attachment; filename=\"order.csv\"\r\n\r\n1,2\r\n--B--\r\n";
+    let came = said(raw);
+    assert_eq!(came.text.trim(), "Where is it?");
+    assert_eq!(came.files[0], ("order.csv".to_owned(), Bytes::from_static(b"1,2")));
+}
+
+fn mailer() -> Mailer {
+    let mail = MailBox {
+        address: "Support@shop.example".to_owned(),
+        name: "山田商店".to_owned(),
+        smtp: "smtp://127.0.0.1:25".to_owned(),
+        imap: None,
+        user: None,
+        password: None,
+        dkim: None,
+        goes_on_with_chats: false,
+    };
+    let said = ChannelAccount {
+        channel: "email".to_owned(),
+        http: None,
+        mail: Some(mail),
+        push: None,
+        paused: false,
+    };
+    let account = Account {
+        name: "mail".to_owned(),
+        said,
+        secrets: Default::default(),
+    };
+    Mailer::new(&account).unwrap()
+}
+
+fn going(to: &str) -> Going {
+    Going {
+        conversation: ConversationId(42),
+        seq: 3,
+        to: Reach {
+            account: "mail".into(),
+            address: to.into(),
+        },
+        text: "明日です。".to_owned(),
+        choices: Vec::new(),
+        file: None,
+        is_automatic: false,
+        is_unasked: false,
+        outsider: None,
+    }
+}
+
+#[tokio::test]
+async fn an_answer_looks_as_a_persons_and_comes_back_to_its_conversation() {
+    let about = (Some("納期".to_owned()), Some("<1@mail.example>".to_owned()));
+    let mail = mailer().write(&going("hana@mail.example"), about, None).unwrap();
+    let raw = mail.formatted();
+    let header = |name: &str| header_of(&raw, name);
+    assert_eq!(header("subject").as_deref(), Some("Re: 納期"));
+    assert_eq!(header("in-reply-to").as_deref(), Some("<1@mail.example>"));
+    assert_eq!(header("auto-submitted"), None);
+    let back = format!("support+{:032x}@shop.example", 42);
+    assert!(header("reply-to").unwrap().contains(&back));
+    assert_eq!(mail.envelope().from().unwrap().to_string(), back);
+    let answer = format!(
+        "From: hana@mail.example\r\nIn-Reply-To: {}\r\n\r\nthanks",
+        header("message-id").unwrap()
+    );
+    assert_eq!(said(answer.as_bytes()).thread, Some(ConversationId(42)));
+}
+
+#[tokio::test]
+async fn addresses_that_only_telephone_companies_gave_away_are_reached() {
+    let mail = mailer()
+        .write(&going("taro..yamada.@docomo.ne.jp"), (None, None), None)
+        .unwrap();
+    let to: Vec<String> = mail.envelope().to().iter().map(ToString::to_string).collect();
+    assert_eq!(to, ["\"taro..yamada.\"@docomo.ne.jp"]);
+    assert!(mailer().write(&going("no address"), (None, None), None).is_err());
+}

@@ -1,0 +1,132 @@
+//! Text messages go in parts of 140 bytes (3GPP TS 23.038 and 23.040). Gateways that cut them do it inside a character now and then, and count
+//! otherwise than the network: so it is done here.
+
+/// Letters of seven bits, beside those of ASCII that are the same there.
+const SEVEN_BITS: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆæßÉ !\"#¤%&'()*+,-./0123456789:;<=>?¡ABCDEFGHIJKLMNOPQRSTUVWXYZÄÖÑÜ§¿abcdefghijklmnopqrstuvwxyzäöñüà";
+/// Those that take two places.
+const TWICE: &str = "^{}\\[~]|€\u{c}";
+
+/// One of them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// What it says.
+    pub text: String,
+    /// What puts it together with the others: a header of text messages, as characters. Empty: it is alone.
+    pub header: String,
+    /// All parts have letters of seven bits alone.
+    pub seven_bits: bool,
+}
+
+/// Whole characters in each. `reference` is the same for all parts, and another one for the next message.
+pub fn parts(text: &str, reference: u8) -> Vec<Part> {
+    let places = |c: char| match SEVEN_BITS.contains(c) {
+        true => Some(1),
+        false => TWICE.contains(c).then_some(2),
+    };
+    let seven_bits = text.chars().all(|c| places(c).is_some());
+    let size = |c: char| match seven_bits {
+        true => places(c).unwrap_or(2),
+        false => c.len_utf16(),
+    };
+    let (alone, each) = if seven_bits { (160, 153) } else { (70, 67) };
+    let whole: usize = text.chars().map(size).sum();
+    let most = if whole <= alone { alone } else { each };
+    let mut texts = vec![(String::new(), 0)];
+    for c in text.chars() {
+        match texts.last_mut() {
+            Some((part, taken)) if *taken + size(c) <= most => {
+                part.push(c);
+                *taken += size(c);
+            }
+            _ => texts.push((c.to_string(), size(c))),
+        }
+    }
+    let of = texts.len();
+    let header = |number: usize| match of {
+        1 => String::new(),
+        // Below 128, each is one byte also as a character.
+        _ => ['\u{5}', '\0', '\u{3}', char::from(reference & 0x7f)]
+            .into_iter()
+            .chain([of, number].map(|n| char::from(n.min(127) as u8)))
+            .collect(),
+    };
+    let parts = texts.into_iter().zip(1..);
+    parts
+        .map(|((text, _), number)| Part {
+            text,
+            header: header(number),
+            seven_bits,
+        })
+        .collect()
+}
+
+/// How many parts there would be, and how many more places the last one has.
+pub fn measure(text: &str) -> (usize, usize) {
+    let parts = self::parts(text, 0);
+    let (last, is_alone) = (parts.last(), parts.len() == 1);
+    let room = last.map_or(0, |part| {
+        let (most, taken) = match part.seven_bits {
+            true => (if is_alone { 160 } else { 153 }, places(&part.text)),
+            false => (if is_alone { 70 } else { 67 }, part.text.encode_utf16().count()),
+        };
+        most - taken.min(most)
+    });
+    (parts.len(), room)
+}
+
+/// Of letters of seven bits.
+fn places(text: &str) -> usize {
+    text.chars().map(|c| if TWICE.contains(c) { 2 } else { 1 }).sum()
+}
+
+/// A number as `+` and its country begin it, whatever a gateway makes of it: `090…`, `81…` and `+81…` are one customer.
+pub fn number(given: &str, country: &str) -> String {
+    let digits: String = given.chars().filter(char::is_ascii_digit).collect();
+    match digits.as_str() {
+        "" => given.to_owned(),
+        _ if given.trim_start().starts_with('+') || digits.starts_with(country) => format!("+{digits}"),
+        all => match (all.strip_prefix("00"), all.strip_prefix('0')) {
+            (Some(abroad), _) => format!("+{abroad}"),
+            (_, Some(near)) => format!("+{country}{near}"),
+            _ => format!("+{country}{all}"),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lengths(text: &str) -> Vec<usize> {
+        parts(text, 7).iter().map(|part| part.text.chars().count()).collect()
+    }
+
+    #[test]
+    fn a_character_is_never_cut() {
+        let letters = "a".repeat(152);
+        // € takes two places, and there is one left.
+        assert_eq!(lengths(&format!("{letters}€{letters}")), [152, 152, 1]);
+        assert_eq!(lengths(&"a".repeat(160)), [160]);
+        assert_eq!(lengths(&"a".repeat(161)), [153, 8]);
+        assert_eq!(lengths(&"納".repeat(70)), [70]);
+        assert_eq!(lengths(&format!("{}😀{}", "納".repeat(66), "期".repeat(10))), [66, 11]);
+        assert_eq!(lengths(""), [0]);
+    }
+
+    #[test]
+    fn parts_say_where_they_belong() {
+        let all = parts(&"a".repeat(200), 200);
+        assert_eq!(all[1].header.as_bytes(), [5, 0, 3, 200 & 0x7f, 2, 2]);
+        assert!(all[0].seven_bits);
+        assert_eq!(parts("hello", 7)[0].header, "");
+    }
+
+    #[test]
+    fn a_number_has_one_form() {
+        for given in ["+81 90-0000-0001", "09000000001", "819000000001", "00819000000001"] {
+            assert_eq!(number(given, "81"), "+819000000001");
+        }
+        assert_eq!(number("2025550123", "1"), "+12025550123");
+        assert_eq!(number("Bank", "81"), "Bank");
+    }
+}

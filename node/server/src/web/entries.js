@@ -1,0 +1,77 @@
+// How an entry of a conversation looks to staff.
+
+import { clock, element, make, shownFile } from "/web/parts.js";
+import { parted } from "/web/quoted.js";
+import { plain } from "/web/rich.js";
+
+/** What a conversation knows of how far its messages came, by who said so; each tells more than the one after it. */
+const CURSORS = { customer: "read", device: "delivered", provider: "sent" };
+
+export function cameTo(known, { role }, seq) {
+  const how = CURSORS[role];
+  if (how) known[how] = Math.max(known[how] ?? 0, seq);
+}
+
+export const writerOf = ({ kind, author, agent }) => (["note", "whisper"].includes(kind) ? agent : author?.agent);
+
+export class Entries {
+  /** `names` has functions `agent`, `queue` and `customer`; `api()` gives files. */
+  constructor(say, names, api) {
+    Object.assign(this, { say, names, api });
+    const { agent, queue } = names;
+    const { events, roles } = say;
+    const plainly = (word) => word?.replaceAll("_", " ");
+    const withRole = (text, role) => `${text} (${roles[role] ?? role})`;
+    this.events = {
+      joined: (one) => events.joined(agent(one.agent)),
+      left: (one) => events.left(agent(one.agent), plainly(one.reason)),
+      moved: (one) => events.moved(queue(one.queue)),
+      paused: events.paused,
+      resumed: events.resumed,
+      closed: ({ outcome }) => events.closed(plainly(outcome)),
+      reopened: events.reopened,
+      participant_joined: (one) => withRole(events.joined(agent(one.agent)), one.as_role),
+      participant_left: (one) => withRole(events.left(agent(one.agent)), one.as_role),
+      scheduled: ({ at_ms, agent: who }) => events.scheduled(clock(at_ms, say.code), who && agent(who)),
+      callback_requested: ({ contact }) => events.callback(contact),
+      identified: ({ was }) => events.identified(was),
+      rated: ({ rating, comment }) => events.rated(rating, comment),
+      undelivered: ({ why }) => events.undelivered(why),
+      outsider: ({ name, joined }) => events.outsider(name, joined),
+    };
+  }
+
+  /** How far a message of an agent came. */
+  came({ seq, content }, known = {}) {
+    if (["note", "whisper"].includes(content.kind) || !writerOf(content)) return undefined;
+    return Object.values(CURSORS).find((how) => known[how] >= seq);
+  }
+
+  /** What of its look may change: how far it came, and the names that are learned later. */
+  key(entry, known) {
+    const { content } = entry;
+    const who = writerOf(content) ?? content.agent;
+    return [this.came(entry, known), who && this.names.agent(who), content.queue && this.names.queue(content.queue), this.names.customer(known)].join();
+  }
+
+  make(entry, known = {}) {
+    const { say, names } = this;
+    const { at_ms, content } = entry;
+    const { kind, body } = content;
+    const at = clock(at_ms, say.code);
+    const isFile = kind === "file";
+    const isBad = kind === "undelivered" ? " error" : "";
+    if (!body && !isFile) return element("li", `entry event${isBad}`, `${this.events[kind]?.(content) ?? kind} · ${at}`);
+    const among = kind === "note" || kind === "whisper"; // not for the customer
+    const agent = writerOf(content);
+    const [said, old] = body ? (agent ? [plain(body), ""] : parted(plain(body))) : [];
+    const item = element("li", `entry${among ? " note" : ""}${agent ? " mine" : ""}`, said);
+    if (old) item.append(make("details", {}, element("summary", "", say.quoted), old));
+    if (isFile) item.append(shownFile(this.api(), content));
+    const label = among && (kind === "note" ? say.note_by : say.whispers)(names.agent(agent));
+    const came = this.came(entry, known);
+    const other = content.author?.name ?? names.customer(known);
+    item.append(element("small", "", `${label || (agent ? names.agent(agent) : other)} · ${at}${came ? ` · ${say[came]}` : ""}`));
+    return item;
+  }
+}

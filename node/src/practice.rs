@@ -1,0 +1,256 @@
+//! A new agent practises: at the real desk, with simulated customers, on a tenant of their own. Nothing of it is in anybody's figures.
+
+mod customer;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use client::Client;
+use policy::documents::{CustomerField, Disposition, Document, Macro, Tag};
+use policy::tenant_file::TenantFile;
+use protocol::token::{KeyAlgorithm, Role, SigningKey, TenantKey};
+use rand::Rng;
+use serde::Deserialize;
+use server::login::secret;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+pub(crate) use self::customer::Outcome;
+use self::customer::Told;
+use crate::cli::tenant;
+use crate::mint::Mint;
+
+/// Customers to practise with; the file is an example for people, too.
+const CUSTOMERS: &str = include_str!("../../ops/practice.toml");
+/// A tenant whose canned answers, tags and so on there are, unless another is named.
+const SAMPLE: &str = include_str!("../../ops/demo-tenant.toml");
+const KID: &str = "practice";
+/// Sees what becomes of the customers.
+const COACH: &str = "the coach";
+/// What of another tenant is there, too.
+const KINDS: [&str; 4] = [Macro::KIND, Disposition::KIND, Tag::KIND, CustomerField::KIND];
+
+/// What somebody comes with.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Customer {
+    name: String,
+    begins: String,
+    #[serde(default)]
+    tells: Vec<Tells>,
+    #[serde(default)]
+    wants: Vec<String>,
+    belongs_to: Option<String>,
+    #[serde(default = "a_minute", deserialize_with = "duration")]
+    patience: Duration,
+    thanks: String,
+}
+
+/// What somebody says when they are asked for it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Tells {
+    asked: Vec<String>,
+    says: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Customers {
+    customer: Vec<Customer>,
+}
+
+fn a_minute() -> Duration {
+    Duration::from_secs(60)
+}
+
+fn duration<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+    let text = String::deserialize(from)?;
+    let ms = policy::toml_input::duration_ms(&text);
+    let ms = ms.ok_or_else(|| serde::de::Error::custom("a duration is written like 30s, 5m or 1h30m"))?;
+    Ok(Duration::from_millis(ms))
+}
+
+/// Customers of a file; without one those that come with the program.
+pub(crate) fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
+    let Customers { customer: all } = toml::from_str(text.unwrap_or(CUSTOMERS))?;
+    anyhow::ensure!(!all.is_empty(), "there is no [[customer]]");
+    let lost = all.iter().find(|one| one.wants.is_empty() && one.belongs_to.is_none());
+    if let Some(lost) = lost {
+        anyhow::bail!("nothing helps {}: they need `wants` or `belongs_to`", lost.name);
+    }
+    Ok(all)
+}
+
+/// Who practises, and with whom.
+pub(crate) struct Wanted {
+    /// The agent's name.
+    pub agent: String,
+    /// Customers at the same time.
+    pub at_once: u16,
+    /// Who comes, in this order.
+    pub customers: Vec<Customer>,
+    /// The tenant whose canned answers, tags, ways to end and fields of customers there are.
+    pub like: Option<TenantFile>,
+}
+
+/// Everything is there, and nobody has come yet.
+pub(crate) struct Lesson {
+    urls: Vec<String>,
+    mint: Mint,
+    wanted: Wanted,
+}
+
+/// The tenant of a practice. Only the agent's own queue is served: whom they move is gone.
+fn file(wanted: &Wanted, key: TenantKey) -> Result<TenantFile> {
+    let like = match &wanted.like {
+        Some(like) => like.clone(),
+        None => TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?,
+    };
+    let elsewhere: BTreeSet<&str> = wanted
+        .customers
+        .iter()
+        .filter_map(|one| one.belongs_to.as_deref())
+        .chain(like.queues.iter().map(|queue| queue.name.as_str()))
+        .filter(|name| *name != "practice")
+        .collect();
+    let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
+    let mut text = format!(
+        "[tenant]\nname = {}\n[[queue]]\nname = \"practice\"\noffer_timeout = \"30s\"\nwrap_up = {{ manual_longest = \"3m\" }}\n",
+        quoted(&format!("Practice: {}", wanted.agent))
+    );
+    for name in elsewhere {
+        text += &format!("[[queue]]\nname = {}\n", quoted(name));
+    }
+    let agent = |name: &str, more: &str| {
+        format!(
+            "[[agent]]\nname = {}\nchannels = {{ web_chat = {{ concurrent_max = {} }} }}\n{more}\n",
+            quoted(name),
+            wanted.at_once
+        )
+    };
+    text += &agent(&wanted.agent, "queues = [\"practice\"]");
+    text += &agent(COACH, "supervisor = true");
+    text += "[fallback]\nqueues = [\"practice\"]\n";
+    let mut file = TenantFile::parse("practice", &text, [])?;
+    let documents = like.documents.into_iter();
+    file.documents = documents
+        .filter(|written| KINDS.contains(&written.document.kind.as_str()))
+        .collect();
+    file.keys = vec![key];
+    Ok(file)
+}
+
+impl Lesson {
+    /// Makes the tenant. `urls`: where the nodes' API is reached.
+    pub(crate) async fn prepare(admin: (&str, &str), urls: Vec<String>, wanted: Wanted) -> Result<Self> {
+        let material = secret();
+        let key = TenantKey {
+            kid: KID.to_owned(),
+            algorithm: KeyAlgorithm::Hs256,
+            material: material.clone(),
+        };
+        let file = file(&wanted, key)?;
+        let tenant = tenant::load_file(admin.0, admin.1, &file)
+            .await
+            .context("the tenant for the practice was not made")?;
+        let mint = Mint {
+            tenant,
+            kid: KID.to_owned(),
+            key: SigningKey::Hs256(material),
+        };
+        Ok(Self { urls, mint, wanted })
+    }
+
+    /// The agent's desk, signed in.
+    pub(crate) fn desk(&self) -> Result<String> {
+        let url = self.urls.first().context("no node is known")?;
+        let token = self.mint.token(Role::Agent, &self.wanted.agent)?;
+        Ok(format!("{}/desk#token={token}", url.trim_end_matches('/')))
+    }
+
+    /// Lets customers come as soon as the agent is available, until all have gone. `tell` hears how it went for each.
+    pub(crate) async fn give(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
+        let coach = self.mint.token(Role::Supervisor, COACH)?;
+        let told = Arc::new(Told::new(self.urls.clone(), coach));
+        told.until_somebody_is_there().await;
+        let (mut waiting, mut there, mut all) = (VecDeque::from(self.wanted.customers), JoinSet::new(), Vec::new());
+        loop {
+            while there.len() < usize::from(self.wanted.at_once)
+                && let Some(customer) = waiting.pop_front()
+            {
+                let number = rand::rng().random_range(100..1_000);
+                let token = self
+                    .mint
+                    .token(Role::Customer, &format!("{} {number}", customer.name))?;
+                let (client, events) = Client::connect(self.urls.clone(), token, rand::rng().random_range(1..1 << 53));
+                let told = Arc::clone(&told);
+                // The first comes at once.
+                let pause = Duration::from_secs(if there.is_empty() && all.is_empty() {
+                    1
+                } else {
+                    rand::rng().random_range(5..15)
+                });
+                there.spawn(async move {
+                    sleep(pause).await;
+                    customer::come(customer, client, events, &told).await
+                });
+            }
+            let Some(outcome) = there.join_next().await else {
+                return Ok(all);
+            };
+            if let Some(outcome) = outcome? {
+                tell(&outcome);
+                all.push(outcome);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wanted(customers: Vec<Customer>) -> Wanted {
+        Wanted {
+            agent: "Mia \"the quick\"".to_owned(),
+            at_once: 2,
+            customers,
+            like: None,
+        }
+    }
+
+    #[test]
+    fn the_practice_has_what_the_shop_has_and_one_queue_that_is_served() {
+        let key = TenantKey {
+            kid: KID.to_owned(),
+            algorithm: KeyAlgorithm::Hs256,
+            material: secret(),
+        };
+        let file = file(&wanted(customers(None).unwrap()), key).unwrap();
+        let served = |name: &str| {
+            let place = file.queues.iter().position(|queue| queue.name == name).unwrap() as u128 + 1;
+            file.agents
+                .iter()
+                .any(|agent| agent.queues.keys().any(|queue| queue.0 == place))
+        };
+        assert!(served("practice") && !served("billing"));
+        let kinds: BTreeSet<&str> = file.documents.iter().map(|one| one.document.kind.as_str()).collect();
+        assert!(kinds.contains("macro") && !kinds.contains("widget"), "{kinds:?}");
+    }
+
+    #[test]
+    fn whom_nothing_helps_is_a_mistake() {
+        let one = "[[customer]]\nname = \"Ann\"\nbegins = \"Hm.\"\nthanks = \"?\"\n";
+        assert!(
+            customers(Some(one))
+                .unwrap_err()
+                .to_string()
+                .contains("nothing helps Ann")
+        );
+        let one = customers(Some(&format!("{one}wants = [\"yes\"]\npatience = \"5s\""))).unwrap();
+        assert_eq!(one[0].patience, Duration::from_secs(5));
+    }
+}

@@ -1,0 +1,243 @@
+//! A simulated customer: asks, answers what they are asked, is helped or not, and says in the end how it was.
+
+use std::time::{Duration, Instant};
+
+use client::{Client, ClientEvent, ClientEvents};
+use protocol::frames::{EntryContent, Party, ServerFrame};
+use rand::Rng;
+use routing::event::Phase;
+use routing::ids::ConversationId;
+use serde_json::Value;
+use tokio::time::sleep_until;
+
+use super::Customer;
+
+/// Whoever is helped waits so long to be said goodbye to.
+const GOODBYE: Duration = Duration::from_secs(20);
+/// An answer that comes later costs a star; twice as late, two.
+const SLOW: Duration = Duration::from_secs(45);
+/// So many answers that do not help cost a star, or (one more than twice as many) the customer.
+const WRONG_MAX: u32 = 2;
+/// Until somebody has finished typing.
+const TYPING_MS: std::ops::Range<u64> = 1_500..4_000;
+const ASKED_EVERY: Duration = Duration::from_secs(1);
+
+/// How it went with one customer.
+#[derive(Clone, Debug)]
+pub(crate) struct Outcome {
+    /// Who.
+    pub name: String,
+    /// From their first word to the first of the agent.
+    pub first_reply: Option<Duration>,
+    /// Until they were gone.
+    pub took: Duration,
+    /// They have what they wanted.
+    pub helped: bool,
+    /// 1 to 5.
+    pub rating: u8,
+    /// In their words.
+    pub comment: String,
+}
+
+/// What the coach sees.
+pub(super) struct Told {
+    http: reqwest::Client,
+    urls: Vec<String>,
+    token: String,
+}
+
+impl Told {
+    pub(super) fn new(urls: Vec<String>, token: String) -> Self {
+        let http = reqwest::Client::builder()
+            .timeout(Duration::from_secs(5))
+            .no_proxy()
+            .build();
+        Self {
+            http: http.unwrap_or_default(),
+            urls,
+            token,
+        }
+    }
+
+    async fn ask(&self, path: &str) -> Option<Value> {
+        for url in &self.urls {
+            let url = format!("{}{path}", url.trim_end_matches('/'));
+            let answer = self.http.get(url).bearer_auth(&self.token).send().await;
+            if let Ok(answer) = answer
+                && answer.status().is_success()
+            {
+                return answer.json().await.ok();
+            }
+        }
+        None
+    }
+
+    pub(super) async fn until_somebody_is_there(&self) {
+        loop {
+            let live = self.ask("/v1/reports/live").await.unwrap_or_default();
+            if live["agents"]["available"].as_u64() > Some(0) {
+                return;
+            }
+            tokio::time::sleep(ASKED_EVERY).await;
+        }
+    }
+
+    /// The name of the queue in which a conversation waits.
+    async fn queue_of(&self, conversation: ConversationId) -> Option<String> {
+        let seen = self.ask(&format!("/v1/conversations/{conversation}")).await?;
+        let live = self.ask("/v1/reports/live").await?;
+        let mut queues = live["queues"].as_array()?.iter().map(|queue| &queue["row"]);
+        let queue = queues.find(|queue| queue["queue"] == seen["queue"])?;
+        queue["name"].as_str().map(str::to_owned)
+    }
+}
+
+/// A chat as its customer has it.
+struct Chat<'a> {
+    customer: &'a Customer,
+    client: &'a Client,
+    conversation: ConversationId,
+    began: Instant,
+    first_reply: Option<Duration>,
+    /// Since when they wait for an answer.
+    asked: Option<Instant>,
+    slowest: Duration,
+    wrong: u32,
+    helped: bool,
+    had_agent: bool,
+}
+
+/// Comes, and gives how it went; `None`: they could not come at all.
+pub(super) async fn come(customer: Customer, client: Client, mut events: ClientEvents, told: &Told) -> Option<Outcome> {
+    let started = client.start(Default::default(), Some(&customer.begins)).await.ok()?;
+    let began = Instant::now();
+    let mut chat = Chat {
+        customer: &customer,
+        client: &client,
+        conversation: started.conversation?,
+        began,
+        first_reply: None,
+        asked: Some(began),
+        slowest: Duration::ZERO,
+        wrong: 0,
+        helped: false,
+        had_agent: false,
+    };
+    let (closed, why) = chat.go(&mut events, told).await;
+    if !closed {
+        let _ = client.close_conversation(chat.conversation).await;
+    }
+    let (rating, comment) = chat.judge(why);
+    let _ = client.rate(chat.conversation, rating, Some(comment.clone())).await;
+    let outcome = Outcome {
+        name: customer.name.clone(),
+        first_reply: chat.first_reply,
+        took: chat.began.elapsed(),
+        helped: chat.helped,
+        rating,
+        comment,
+    };
+    client.close();
+    Some(outcome)
+}
+
+impl Chat<'_> {
+    /// Until it is over: whether it is closed already, and why they went if nobody helped them.
+    async fn go(&mut self, events: &mut ClientEvents, told: &Told) -> (bool, &'static str) {
+        loop {
+            let patience = match (self.helped, self.first_reply) {
+                (true, _) => GOODBYE,
+                (false, None) => self.customer.patience,
+                (false, Some(_)) => 2 * self.customer.patience,
+            };
+            let leaves_at = self
+                .asked
+                .map_or_else(|| self.began + Duration::from_secs(3_600), |asked| asked + patience);
+            let event = tokio::select! {
+                event = events.recv() => event,
+                () = sleep_until(leaves_at.into()) => {
+                    return (false, if self.first_reply.is_none() { "Nobody answered me." } else { "I was left waiting." });
+                }
+            };
+            match event {
+                None | Some(ClientEvent::Refused { .. }) => return (false, "The chat broke off."),
+                Some(ClientEvent::Frame(ServerFrame::Entry(entry))) if entry.conversation == self.conversation => {
+                    match entry.content {
+                        EntryContent::Message {
+                            author: Party::Agent { .. },
+                            body,
+                        } => {
+                            self.client.read(self.conversation, entry.seq);
+                            self.heard(&body.text).await;
+                            if self.wrong > 2 * WRONG_MAX {
+                                return (false, "Nobody understood what I wanted.");
+                            }
+                        }
+                        EntryContent::Closed { .. } => return (true, "I was not helped, and the chat was closed."),
+                        _ => {}
+                    }
+                }
+                Some(ClientEvent::Frame(ServerFrame::Conversation(now))) if now.conversation == self.conversation => {
+                    if now.phase == Phase::Closed {
+                        return (true, "I was not helped, and the chat was closed.");
+                    }
+                    self.had_agent |= now.phase == Phase::Assigned;
+                    if self.had_agent && now.phase == Phase::Waiting && !self.helped {
+                        let queue = told.queue_of(self.conversation).await;
+                        self.helped = queue.is_some() && queue == self.customer.belongs_to;
+                        return (false, "I was sent to people who could not help me.");
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    async fn heard(&mut self, text: &str) {
+        let took = self.asked.take().map_or(Duration::ZERO, |asked| asked.elapsed());
+        self.slowest = self.slowest.max(took);
+        self.first_reply.get_or_insert_with(|| self.began.elapsed());
+        let text = text.to_lowercase();
+        let has = |words: &[String]| words.iter().any(|word| text.contains(&word.to_lowercase()));
+        let answer = if self.helped {
+            self.asked = Some(Instant::now());
+            return;
+        } else if has(&self.customer.wants) {
+            self.helped = true;
+            &self.customer.thanks
+        } else if let Some(tells) = self.customer.tells.iter().find(|tells| has(&tells.asked)) {
+            &tells.says
+        } else if text.contains('?') || text.contains('？') || self.first_reply == Some(took) {
+            // A greeting helps nobody, and harms nobody.
+            "So, can you help me?"
+        } else {
+            self.wrong += 1;
+            "That does not help me."
+        };
+        self.client.typing(self.conversation, true);
+        let typing = Duration::from_millis(rand::rng().random_range(TYPING_MS));
+        tokio::time::sleep(typing).await;
+        let _ = self.client.message(self.conversation, answer).await;
+        self.asked = Some(Instant::now());
+    }
+
+    fn judge(&self, why: &str) -> (u8, String) {
+        if !self.helped {
+            return (if self.first_reply.is_some() { 2 } else { 1 }, why.to_owned());
+        }
+        let mut faults = Vec::new();
+        let mut rating = 5;
+        if self.slowest > SLOW {
+            rating -= if self.slowest > 2 * SLOW { 2 } else { 1 };
+            faults.push(format!("I had to wait {} s for an answer.", self.slowest.as_secs()));
+        }
+        if self.wrong >= WRONG_MAX {
+            rating -= 1;
+            faults.push("It took you a while to understand me.".to_owned());
+        }
+        match faults.is_empty() {
+            true => (rating, "Quick and friendly.".to_owned()),
+            false => (rating, faults.join(" ")),
+        }
+    }
+}

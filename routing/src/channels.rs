@@ -1,0 +1,149 @@
+//! Customers who are not connected: what comes from them by a channel's account, and what becomes of what is sent to them.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::Value;
+use crate::ids::{ConversationId, CustomerId, Seq};
+use crate::limits::REMARK_MAX_BYTES;
+
+/// Attribute with what a message is about, where its channel has such a thing: those about something else are another conversation.
+pub const SUBJECT: &str = "subject";
+
+/// Attribute of what a program wrote: why it is taken for that; otherwise false.
+pub const AUTOMATIC: &str = "automatic";
+
+/// Attribute with the address that a customer of the chat left.
+pub const EMAIL: &str = "email";
+
+/// Attribute of what began with a message to a customer who had not written: the name of its campaign.
+pub const CAMPAIGN: &str = "staff.campaign";
+
+/// Attribute of a customer's chat with the address of their browser, for notifications when they have left the page.
+pub const PUSH: &str = "push";
+
+/// So begin the names of attributes that tell who else takes part by a channel; the rest is what they are called.
+pub const OUTSIDER_ATTRIBUTES: &str = "staff.outsider.";
+
+/// Somebody who is neither the customer nor staff, and takes part by a channel: a courier, a seller.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outsider<'a> {
+    /// What they are called in the conversation.
+    pub name: &'a str,
+    /// Where they are told what is said.
+    pub reach: Reach,
+    /// Who they are when they write themselves.
+    pub customer: CustomerId,
+    /// They are told what was said after this. The state fills it in.
+    pub since: Seq,
+}
+
+impl Outsider<'_> {
+    /// The value of their attribute.
+    pub fn value(&self) -> Value {
+        let Reach { account, address } = &self.reach;
+        Value::Text(format!("{}\n{account}\n{address}\n{}", self.since, self.customer.0))
+    }
+
+    /// Whether they are the same, whenever they came.
+    pub(crate) fn is(&self, other: &Outsider<'_>) -> bool {
+        (self.name, &self.reach, &self.customer) == (other.name, &other.reach, &other.customer)
+    }
+}
+
+/// Those of a conversation, as its attributes tell.
+pub fn outsiders(attributes: &BTreeMap<String, Value>) -> impl Iterator<Item = Outsider<'_>> {
+    let from = (Bound::Included(OUTSIDER_ATTRIBUTES), Bound::Unbounded);
+    let all = attributes.range::<str, _>(from);
+    all.map_while(|(name, value)| Some((name.strip_prefix(OUTSIDER_ATTRIBUTES)?, value)))
+        .filter_map(|(name, value)| {
+            let Value::Text(text) = value else { return None };
+            let mut parts = text.splitn(4, '\n');
+            let since = parts.next()?.parse().ok()?;
+            let (account, address, customer) = (parts.next()?, parts.next()?, parts.next()?);
+            Some(Outsider {
+                name,
+                reach: Reach {
+                    account: account.into(),
+                    address: address.into(),
+                },
+                customer: CustomerId(customer.to_owned()),
+                since,
+            })
+        })
+}
+
+/// Where a customer was last heard from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Reach {
+    /// The account: a document of the kind `channel`.
+    pub account: Arc<str>,
+    /// Theirs there.
+    pub address: Arc<str>,
+}
+
+/// What a provider calls a message, as a number ([`provider_id`]).
+pub type ProviderId = u64;
+
+/// Of what a provider calls a message at one of its accounts.
+pub fn provider_id(account: &str, id: &str) -> ProviderId {
+    xxhash_rust::xxh3::xxh3_64_with_seed(id.as_bytes(), xxhash_rust::xxh3::xxh3_64(account.as_bytes()))
+}
+
+/// Which message that was sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub enum Sent {
+    Entry {
+        conversation: ConversationId,
+        seq: Seq,
+    },
+    /// As its provider calls it, to whom it went.
+    Known {
+        customer: CustomerId,
+        id: ProviderId,
+    },
+}
+
+/// What became of it. Each says more than the one before; a failure is final.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Fate {
+    /// The provider has taken it, and calls it this.
+    Taken(Option<ProviderId>),
+    /// The customer's device has it.
+    Delivered,
+    /// They have read it.
+    Read,
+    /// They will not get it: why.
+    Failed(String),
+    /// Somebody who takes part beside them will not: who, and why.
+    Missed(String),
+}
+
+impl Fate {
+    /// With as much of a reason as there is room for.
+    #[must_use]
+    pub fn fit(mut self) -> Self {
+        if let Self::Failed(why) | Self::Missed(why) = &mut self {
+            why.truncate(why.floor_char_boundary(REMARK_MAX_BYTES));
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_reason_is_cut_between_characters() {
+        let Fate::Failed(why) = Fate::Failed("届".repeat(REMARK_MAX_BYTES)).fit() else {
+            unreachable!("it stays what it was")
+        };
+        assert!(why.len() <= REMARK_MAX_BYTES && why.len() > REMARK_MAX_BYTES - 3);
+        assert_eq!(Fate::Failed("no".to_owned()).fit(), Fate::Failed("no".to_owned()));
+    }
+}

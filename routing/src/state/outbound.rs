@@ -1,0 +1,73 @@
+//! Messages to customers who have not written first. Until they answer, nobody has anything to do with them: they are closed from the start, and an answer
+//! reopens them.
+
+use std::sync::Arc;
+
+use super::arrive::{self, Newcomer};
+use super::conversation::{Alarm, Stage};
+use super::draft::Draft;
+use super::{talk, valid};
+use crate::channels::Reach;
+use crate::command::Body;
+use crate::event::{Event, Receipt};
+use crate::ids::{Millis, QueueId};
+use crate::limits;
+use crate::rejection::Rejection;
+
+/// What is said, and how fast.
+pub(crate) struct Outbound<'a> {
+    pub to: &'a Reach,
+    /// Whose agents have the answers.
+    pub queue: QueueId,
+    pub body: &'a Body,
+    /// For so long an answer belongs to it.
+    pub answers_ms: u64,
+    /// So long after it the next may leave that the same queue answers for; 0: somebody has asked for this one, and the others do not matter.
+    pub pace_ms: u64,
+}
+
+/// When the next may leave for which this queue answers.
+pub(crate) type Pace = (QueueId, Millis);
+
+pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
+    arrive::valid_newcomer(d, &who)?;
+    valid::name("account", &said.to.account)?;
+    valid::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    valid::body(said.body)?;
+    valid::duration("answers_ms", said.answers_ms)?;
+    valid::duration("pace_ms", said.pace_ms)?;
+    d.queue(said.queue)?;
+    let at_ms = d.at_ms;
+    let paces = &d.kept().since_3.outbound;
+    let is_one_of_many = said.pace_ms > 0;
+    if let Some(due_ms) = (paces.get(&said.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
+        return Err(Rejection::NotDue { due_ms, at_ms });
+    }
+    let until_ms = at_ms.saturating_add(said.answers_ms);
+    let id = who.id;
+    let mut row = arrive::newcomer_row(d, &who);
+    row.queue = Some(said.queue);
+    row.stage = Stage::Closed { until_ms };
+    row.ended_at_ms = Some(at_ms);
+    row.set_alarm(Alarm::Archive, until_ms);
+    row.more_mut(|more| more.reach = Some(said.to.clone()));
+    d.put_conversation(row);
+    d.tell(Event::Started {
+        conversation: id,
+        customer: who.customer.clone(),
+        channel: who.channel.clone(),
+        queue: None,
+    });
+    talk::system_says_this(d, id, said.body.clone())?;
+    d.changes.outbound = is_one_of_many.then(|| (said.queue, at_ms.saturating_add(said.pace_ms)));
+    Ok(Receipt {
+        seq: Some(d.conversation(id)?.last_seq),
+        ..d.receipt_for(id)
+    })
+}
+
+impl super::Tenant {
+    pub(crate) fn note_pace(&mut self, (queue, next_ms): Pace) {
+        Arc::make_mut(&mut self.kept.since_3).outbound.insert(queue, next_ms);
+    }
+}

@@ -1,0 +1,141 @@
+//! What comes from customers, and what is known of them.
+
+use routing::channels::{Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
+use routing::command::{Command, Value};
+use routing::customers::Known;
+use routing::ids::{Channel, CustomerId};
+use routing::settings::Classification;
+
+use super::parse::{Fallible, Names, Words, attributes, body, parts, principal};
+
+/// `receive c1 hana@line id=7 queues=support text` goes on or begins `c1`.
+pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(words.next("conversation")?);
+    let (customer, account) = words
+        .next("customer@account")?
+        .split_once('@')
+        .ok_or("customer@account")?;
+    let queues = parts(words.key("queues")).map(|queue| names.queue(queue)).collect();
+    Ok(Command::Receive {
+        from: Reach {
+            account: account.into(),
+            address: customer.into(),
+        },
+        provider: words.number("id", 0)?,
+        thread: words.key("thread").map(|name| names.conversation(name)),
+        goes_on: words.flag("goes_on"),
+        stops: words.flag("stops"),
+        conversation,
+        channel: Channel(account.to_owned()),
+        customer: CustomerId(customer.to_owned()),
+        attributes: attributes(words),
+        classification: Classification {
+            queues,
+            priority: 5,
+            ..Classification::default()
+        },
+        body: body(words.next("text")?),
+    })
+}
+
+/// `write_first c1 hana@line queue=support answers=1d pace=10s text`
+pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(words.next("conversation")?);
+    let (customer, account) = words
+        .next("customer@account")?
+        .split_once('@')
+        .ok_or("customer@account")?;
+    Ok(Command::BeginOutbound {
+        to: Reach {
+            account: account.into(),
+            address: customer.into(),
+        },
+        conversation,
+        channel: Channel(account.to_owned()),
+        customer: CustomerId(customer.to_owned()),
+        attributes: attributes(words),
+        queue: names.queue(words.key("queue").ok_or("queue")?),
+        answers_ms: words.duration("answers", 86_400_000)?,
+        pace_ms: words.duration("pace", 0)?,
+        body: body(words.next("text")?),
+    })
+}
+
+/// `outsider c1 driver ken@line` takes part in `c1`; without the address they do not any more.
+pub(super) fn outsider(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(words.next("conversation")?);
+    let name = words.next("name")?;
+    let value = words
+        .more()
+        .and_then(|at| at.split_once('@'))
+        .map(|(address, account)| {
+            let reach = Reach {
+                account: account.into(),
+                address: address.into(),
+            };
+            let customer = CustomerId(address.to_owned());
+            let outsider = Outsider {
+                name,
+                reach,
+                customer,
+                since: 0,
+            };
+            outsider.value()
+        });
+    Ok(Command::SetAttributes {
+        conversation,
+        attributes: [(format!("{OUTSIDER_ATTRIBUTES}{name}"), value)].into(),
+    })
+}
+
+/// `fate c1 7 delivered`: what became of an answer.
+pub(super) fn fate(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let sent = Sent::Entry {
+        conversation: names.conversation(words.next("conversation")?),
+        seq: words.next("seq")?.parse()?,
+    };
+    let sent = match words.key("known") {
+        Some(id) => Sent::Known {
+            customer: CustomerId(id.to_owned()),
+            id: words.number("id", 0)?,
+        },
+        None => sent,
+    };
+    let fate = match words.next("fate")? {
+        "taken" => Fate::Taken(words.key("as").map(str::parse).transpose()?),
+        "delivered" => Fate::Delivered,
+        "read" => Fate::Read,
+        "missed" => Fate::Missed("driver: away".to_owned()),
+        why => Fate::Failed(why.to_owned()),
+    };
+    Ok(Command::Fate { sent, fate })
+}
+
+/// `customer hana field=plan@gold`, `customer hana address=email@hana@example.org`, `customer hana other=guest`; `not` takes the last two back.
+pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let customer = CustomerId(words.next("customer")?.to_owned());
+    let by = principal(names, words.key("by").unwrap_or("admin@root"));
+    let two = |text: &str| {
+        let (one, other) = text.split_once('@').unwrap_or((text, ""));
+        (one.to_owned(), other.to_owned())
+    };
+    let (field, address, other) = (words.key("field"), words.key("address"), words.key("other"));
+    let so = !words.flag("not");
+    let known = match (field.map(two), address.map(two)) {
+        (Some((name, value)), _) => {
+            let value = (!value.is_empty()).then_some(Value::Text(value));
+            Known::Fields([(name, value)].into())
+        }
+        (None, Some((channel, address))) => Known::Address {
+            channel: Channel(channel),
+            address,
+            theirs: so,
+        },
+        _ => Known::Other {
+            other: CustomerId(other.unwrap_or_default().to_owned()),
+            merged: so,
+        },
+    };
+    let news = vec![(customer, known)];
+    Ok(Command::LearnOfCustomers { news, by })
+}

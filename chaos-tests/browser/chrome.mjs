@@ -39,13 +39,64 @@ export async function end(child, within_ms = 15000) {
   clearTimeout(late);
 }
 
+/** In a page: texts that are cut off, and controls that something lies over. What can be scrolled to counts as seen. */
+function faults() {
+  const all = (root) => [...root.querySelectorAll("*")].flatMap((one) => [one, ...(one.shadowRoot ? all(one.shadowRoot) : [])]);
+  const modal = all(document).findLast((one) => one.matches("dialog:modal"));
+  const seen = all(modal ?? document).filter((one) => one.checkVisibility({ visibilityProperty: true, opacityProperty: true }));
+  const name = (one) => `${one.tagName.toLowerCase()}#${one.id}.${one.className} "${(one.innerText ?? "").slice(0, 30)}"`;
+  const parent = (one) => one.assignedSlot ?? one.parentElement ?? one.getRootNode().host;
+  const found = [];
+  for (const one of seen) {
+    const text = [...one.childNodes].find((node) => node.nodeType === 3 && node.data.trim());
+    if (!text || one.matches("option, title, style, script")) continue;
+    const range = document.createRange();
+    range.selectNodeContents(text);
+    const { left, right } = range.getBoundingClientRect();
+    let [from, to] = [0, innerWidth];
+    for (let around = one; around; around = parent(around)) {
+      const { overflowX, textOverflow } = getComputedStyle(around);
+      if (overflowX === "auto" || overflowX === "scroll" || textOverflow === "ellipsis") {
+        [from, to] = [-Infinity, Infinity];
+        break;
+      }
+      if (overflowX === "visible") continue;
+      const box = around.getBoundingClientRect();
+      [from, to] = [Math.max(from, box.left), Math.min(to, box.right)];
+    }
+    if (left < from - 1 || right > to + 1) found.push(`cut off: ${name(one)}`);
+  }
+  const pen = document.createElement("canvas").getContext("2d");
+  for (const one of seen.filter((one) => one.matches("input[placeholder]"))) {
+    const { font, paddingLeft, paddingRight } = getComputedStyle(one);
+    pen.font = font;
+    if (pen.measureText(one.placeholder).width > one.clientWidth - parseFloat(paddingLeft) - parseFloat(paddingRight) + 1) found.push(`cut off: "${one.placeholder}"`);
+  }
+  for (const one of seen.filter((one) => one.matches("button, a, input, select, textarea"))) {
+    const { x, y, width, height } = one.getBoundingClientRect();
+    const at = [x + width / 2, y + height / 2];
+    const root = one.getRootNode();
+    const top = root.elementFromPoint(...at);
+    const inside = at[0] > 0 && at[1] > 0 && at[0] < innerWidth && at[1] < innerHeight;
+    // A panel of the widget lies over the page of the shop by intention; and whatever is scrolled away is under something.
+    let shown = inside && width > 0;
+    for (let around = parent(one); around && shown; around = parent(around)) {
+      const box = around.getBoundingClientRect();
+      if (getComputedStyle(around).overflowY !== "visible") shown = at[1] > box.top && at[1] < box.bottom && at[0] > box.left && at[0] < box.right;
+    }
+    if (shown && top && top.tagName !== "KAIWA-WIDGET" && !one.contains(top) && !top.contains(one)) found.push(`${name(top)} lies over ${name(one)}`);
+  }
+  return found;
+}
+
 export class Chrome {
-  static async start(binary) {
+  /** `flags`: more of them, `--lang=ja` say. */
+  static async start(binary, flags = []) {
     const chrome = new Chrome();
     chrome.profile = mkdtempSync(join(tmpdir(), "kaiwa-browser-"));
-    const flags = ["--headless=new", "--remote-debugging-pipe", `--user-data-dir=${chrome.profile}`, "--no-first-run",
-      "--disable-background-networking", "--disable-component-update", "--disable-sync", "--window-size=1200,900", ...(process.getuid?.() === 0 ? ["--no-sandbox"] : [])];
-    chrome.process = spawn(binary, [...flags, "about:blank"], {
+    const all = ["--headless=new", "--remote-debugging-pipe", `--user-data-dir=${chrome.profile}`, "--no-first-run",
+      "--disable-background-networking", "--disable-component-update", "--disable-sync", "--window-size=1200,900", ...flags, ...(process.getuid?.() === 0 ? ["--no-sandbox"] : [])];
+    chrome.process = spawn(binary, [...all, "about:blank"], {
       stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
       detached: true, // a process group of its own, which can be stopped as one
     });
@@ -90,7 +141,10 @@ export class Chrome {
   /** A new tab, in front of the others. */
   async open(url) {
     const { targetId } = await this.ask("Target.createTarget", { url });
-    return new Tab(this, targetId);
+    const tab = new Tab(this, targetId);
+    // Until then it is an empty page, where nothing can be asked.
+    await until("the tab is there", 10000, async () => (await tab.run("location.href").catch(() => "about:blank")) !== "about:blank" || url === "about:blank");
+    return tab;
   }
 
   /** The whole browser stands still for so long, as when a laptop is shut. */
@@ -146,16 +200,25 @@ class Tab {
 
   /** A click with the mouse on what `find`, an expression, gives; it must be there soon, and nothing may lie over it. */
   async click(find) {
-    const place = `(() => {
-      const found = ${find};
-      if (!found?.checkVisibility() || found.disabled) return null;
-      found.scrollIntoView({ block: "nearest", inline: "nearest" });
-      const { x, y, width, height } = found.getBoundingClientRect();
-      const at = [x + width / 2, y + height / 2];
-      const top = found.getRootNode().elementFromPoint(...at);
-      return top && (found.contains(top) || top.contains(found)) ? at : null;
+    // What still moves is not hit: nobody clicks within a twentieth of a second either.
+    const place = `(async () => {
+      const before = where();
+      await new Promise((done) => setTimeout(done, 50));
+      const now = where();
+      return now && String(now) === String(before) ? now : null;
+      function where() {
+        const found = ${find};
+        if (!found?.checkVisibility() || found.disabled) return null;
+        found.scrollIntoView({ block: "nearest", inline: "nearest" });
+        const { x, y, width, height } = found.getBoundingClientRect();
+        const at = [x + width / 2, y + height / 2];
+        const top = found.getRootNode().elementFromPoint(...at);
+        return top && (found.contains(top) || top.contains(found)) ? at : null;
+      }
     })()`;
-    const { found: [x, y] } = await until(`a click on ${find}`, 20000, () => this.run(place));
+    const { found: [x, y] } = await until(`a click on ${find}`, 20000, () => this.run(place).catch((error) => {
+      if (!error.message.includes("context was destroyed")) throw error; // another page has come meanwhile
+    }));
     this.clicks = (this.clicks ?? 0) + 1;
     await this.attached(async (ask) => {
       for (const type of ["mousePressed", "mouseReleased"]) {
@@ -189,8 +252,8 @@ class Tab {
     return this.chrome.ask("Target.activateTarget", { targetId: this.target });
   }
 
-  /** Looks at the page as it is now: light, dark, and on a phone. Nothing may stick out at its sides, and, where the package `axe-core` is
-   *  installed, it must find nothing serious. With `path` there are three pictures. */
+  /** Looks at the page as it is now: light, dark, and on a phone. Nothing may stick out at its sides, be cut off or lie over something else, and,
+   *  where the package `axe-core` is installed, it must find nothing serious. With `path` there are three pictures. */
   async look(path) {
     const looks = { light: [1200, 900], dark: [1200, 900], phone: [360, 780] };
     await this.front(); // of others there are no pictures
@@ -204,6 +267,8 @@ class Tab {
         if (path) writeFileSync(`${path}-${look}.png`, Buffer.from((await ask("Page.captureScreenshot")).data, "base64"));
         const wide = await run("document.documentElement.scrollWidth - innerWidth");
         if (wide > 0) throw new Error(`${look}: the page is ${wide} px wider than the window`);
+        const wrong = await run(`(${faults})()`);
+        if (wrong?.length) throw new Error(`${look}: ${wrong.join("\n")}`);
         if (AXE) {
           await run(AXE);
           const found = await run(`axe.run({ resultTypes: ["violations"] }).then(({ violations }) => violations

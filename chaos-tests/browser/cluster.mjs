@@ -42,7 +42,7 @@ export class Cluster {
       if (this.process.exitCode !== null) throw new Error(`the demo has ended:\n${text}`);
       return token("supervisor");
     });
-    [this.agent, this.supervisor] = [token("agent"), token("supervisor")];
+    [this.customer, this.agent, this.supervisor] = ["customer", "agent", "supervisor"].map(token);
     const said = (pattern) => pattern.exec(text)?.[1];
     this.admin = { url: said(/ admin (http\S+)/), key: said(/admin key +(\S+)/), tenant: said(/tenant +(ten_\S+)/) };
     this.pids = new Map([...text.matchAll(/ node (\d+) .* pid (\d+)/g)].map(([, node, pid]) => [Number(node), Number(pid)]));

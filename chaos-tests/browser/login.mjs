@@ -38,7 +38,8 @@ try {
   const issuer = `http://127.0.0.1:${(await freePorts()) + 50}`;
   const account = (id) => ({ accountId: id, claims: () => ({ sub: id, name: id, groups: ["support"] }) });
   const provider = new Provider(issuer, {
-    clients: [{ client_id: "kaiwa", client_secret: "a secret: 100 %", redirect_uris: [`${api}/v1/login/back`] }],
+    clients: [{ client_id: "kaiwa", client_secret: "a secret: 100 %", redirect_uris: [`${api}/v1/login/back`], grant_types: ["authorization_code", "refresh_token"] }],
+    issueRefreshToken: () => true, // as most do for a whole working day
     claims: { openid: ["sub"], profile: ["name", "groups"] },
     scopes: ["openid", "profile", "email"],
     findAccount: (_, id) => account(id),
@@ -52,7 +53,6 @@ try {
   mia = await chrome.open(`${api}/v1/login?tenant=${tenant}`);
   const found = (what, script) => until(what, 20000, () => mia.run(script).catch(() => false));
   await found("the provider asks who it is", `Boolean(document.querySelector("input[name=login]"))`);
-  await mia.look(options.shots && join(options.shots, "login-provider"));
   await mia.run(`document.querySelector("input[name=login]").value = ${JSON.stringify(agent)};
     document.querySelector("input[name=password]").value = "any";
     document.querySelector("form").submit()`);
@@ -62,6 +62,14 @@ try {
     && document.body.innerText.includes(${JSON.stringify(agent)})`);
   if ((await mia.run("location.href")).includes("token")) throw new Error("the token is left in the address");
   await mia.look(options.shots && join(options.shots, "login-desk"));
+
+  // The desk gets the next token before this one ends; each is the last for the one after it.
+  const tokens = await mia.run(`(async () => {
+    const next = () => fetch("/v1/login/renew", { method: "POST" }).then((answer) => answer.json());
+    return [sessionStorage.getItem("kaiwa:/desk:token"), await next(), await next()].map((one) => one.token ?? JSON.parse(one).token);
+  })()`);
+  const lives = tokens.map((token) => JSON.parse(atob(token.split(".")[1]))).map(({ exp, nbf, sub }) => `${sub} ${exp - nbf}`);
+  if (lives.some((life) => life !== `${agent} 900`)) throw new Error(`these tokens are not for a quarter of an hour: ${lives}`);
 
   // They leave the company: its directory says so.
   const scim = async (path, method = "GET", body) => {

@@ -41,6 +41,7 @@ try {
   chrome = await Chrome.start(options.browser);
   const node = (await cluster.state()).seen.nodes[0].api;
   const desk = await chrome.open(`${node}/desk#token=${cluster.agent}`);
+  const colleague = await chrome.open(`${node}/desk#token=${cluster.supervisor}`);
   const says = (text) => desk.run(`document.querySelector("#talk").innerText.includes(${JSON.stringify(text)})`);
   await task("agent", desk, "begin to work", () => desk.click(button("Sign in")), async () => (await cluster.presence()) === "available");
 
@@ -69,6 +70,19 @@ try {
     await desk.type("A gift, it seems.");
     await desk.click(button("Note"));
   }, () => says("Note by You"));
+  await task("agent", desk, "ask a colleague", async () => {
+    await desk.type("What does it weigh, @");
+    await until("who there is", 5000, () => desk.run(`document.querySelector("#choices li")?.checkVisibility()`));
+    await desk.type("hana");
+    await desk.press("Enter");
+    await desk.press("Enter");
+  }, () => colleague.run(`document.querySelector("#news").innerText.includes("What does it weigh")`));
+  await task("colleague", colleague, "look, and answer", async () => {
+    await colleague.click(button("Look", "#news"));
+    await colleague.click(`document.querySelector("#earlier textarea")`);
+    await colleague.type("Two kilograms, with the lid.");
+    await colleague.click(`document.querySelector("#earlier .primary")`);
+  }, () => says("with the lid"));
   await task("agent", desk, "put a tag on it", async () => {
     await desk.click(button("Tag"));
     await desk.click(option("press"));
@@ -98,6 +112,11 @@ try {
     await desk.click(option("answered"));
   }, () => reads("This chat has ended"));
   await task("customer", shop, "say how it was", () => shop.click(inWidget("#rating button[value='5']")), () => reads("Thank you for your rating"));
+  await task("agent", desk, "write down what it was about", async () => {
+    await desk.click(`document.querySelector("#text")`);
+    await desk.type("Wants a pot that her mother can lift.");
+    await desk.press("Enter");
+  }, () => desk.run(`document.querySelector("#person").innerText.includes("her mother can lift")`));
   await task("agent", desk, "finish the wrap-up", () => desk.click(button("Finish wrap-up")).then(() => desk.click(option("without"))), () =>
     desk.run(`document.querySelector("#list").children.length === 0`));
 
@@ -113,6 +132,12 @@ try {
   await until("the second chat", 10000, () => says("come in blue"));
   await task("agent", desk, "see what they asked before", () => desk.click(`document.querySelector(".history button")`), () =>
     desk.run(`document.querySelector("#earlier").innerText.includes("too heavy")`));
+  await desk.press("Escape");
+  await task("agent", desk, "find what somebody said", async () => {
+    await desk.press("Control+k");
+    await desk.type("HEAVY mother");
+    await desk.press("Enter");
+  }, () => desk.run(`document.querySelector("#earlier .found")?.innerText.includes("too heavy") ?? false`));
   await desk.press("Escape");
   await task("agent", desk, "hand it to another team", async () => {
     await desk.click(button("Transfer"));

@@ -37,7 +37,7 @@ def wait_for(url, seconds=30):
 class Node:
     """One node of a cluster of its own."""
 
-    def __init__(self, kaiwa, folder, number=1, more=""):
+    def __init__(self, kaiwa, folder, number=1, own="", more=""):
         self.kaiwa, self.number, self.folder = kaiwa, number, Path(folder)
         self.cluster, self.api, admin = free_ports(3)
         self.admin = f"http://127.0.0.1:{admin}"
@@ -51,6 +51,7 @@ data_dir = "{self.folder}/data-{number}"
 cluster_listen = "127.0.0.1:{self.cluster}"
 api_listen = "127.0.0.1:{self.api}"
 admin_listen = "127.0.0.1:{admin}"
+{own}
 [tls]
 insecure_plaintext = true
 [auth]

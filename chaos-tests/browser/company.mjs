@@ -1,0 +1,171 @@
+// A customer who talks to a bot and wants a person, and all who may take part beside the two: a colleague who advises, joins and takes over, and a
+// supervisor who listens, whispers and speaks. README.md beside this file says how to run it.
+
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { Chrome, end, pause, until } from "./chrome.mjs";
+import { Cluster } from "./cluster.mjs";
+
+const { values: options } = parseArgs({
+  strict: false,
+  options: {
+    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
+    browser: { type: "string", default: "/usr/bin/chromium" },
+    shots: { type: "string" },
+  },
+});
+
+const SECRET = "a secret that is long enough for everybody here";
+const channels = "channels = { web_chat = { concurrent_max = 5 } }";
+const SHOP = `
+  [tenant]
+  name = "Company"
+  [[queue]]
+  name = "front"
+  people = "people"
+  [[queue]]
+  name = "people"
+  [[agent]]
+  name = "robo"
+  queues = ["front", "people"]
+  attributes = { bot = true }
+  ${channels}
+  [[agent]]
+  name = "mia"
+  queues = ["people"]
+  ${channels}
+  [[agent]]
+  name = "ken"
+  ${channels}
+  [[agent]]
+  name = "sue"
+  supervisor = true
+  ${channels}
+  [fallback]
+  queues = ["front"]
+  [[key]]
+  kid = "company"
+  algorithm = "HS256"
+  secret = "${SECRET}"
+`;
+
+const folder = mkdtempSync(join(tmpdir(), "kaiwa-company-"));
+const cluster = new Cluster();
+let chrome;
+let bot = { stop() {} };
+
+/** A program at the API, as small as can be: takes what is offered, and answers what it can. */
+function works(nodes, token) {
+  const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+  const ask = async (path, body) => {
+    const answer = await fetch(`${nodes[0]}${path}`, { headers, ...(body ? { method: "POST", body: JSON.stringify(body) } : {}) }).catch(() => null);
+    if (!answer) nodes.push(nodes.shift()); // the next time another one
+    return answer?.ok ? answer.json() : {};
+  };
+  let goesOn = true;
+  const run = async () => {
+    await ask("/v1/me/sign-in", {});
+    while (goesOn) {
+      for (const { conversation, phase, epoch } of (await ask("/v1/me")).conversations ?? []) {
+        if (phase !== "offered") continue;
+        await ask(`/v1/conversations/${conversation}/offer/accept`, { epoch });
+        await ask(`/v1/conversations/${conversation}/messages`, { body: { text: "I am Robo. Our shop opens at ten." } });
+      }
+      await pause(200);
+    }
+  };
+  run().catch((error) => goesOn && console.error(error));
+  return { stop: () => (goesOn = false) };
+}
+
+try {
+  await cluster.start(options.kaiwa, folder);
+  const file = join(folder, "company.toml");
+  writeFileSync(file, SHOP);
+  const env = { ...process.env, KAIWA_ADMIN_KEY: cluster.admin.key, SECRET };
+  const kaiwa = (...words) => execFileSync(options.kaiwa, words, { env, encoding: "utf8" }).trim();
+  const tenant = /ten_\w+/.exec(kaiwa("tenant", "load", file, "--admin", cluster.admin.url))[0];
+  const token = (role, sub) => kaiwa("token", "issue", "--tenant", tenant, "--role", role, "--sub", sub, "--kid", "company", "--secret-env", "SECRET");
+  const api = (await cluster.state()).seen.nodes.map((node) => node.api);
+  bot = works([...api], token("agent", "robo"));
+
+  chrome = await Chrome.start(options.browser);
+  const person = async (role, name, node, page = "desk") => {
+    const tab = await chrome.open(`${node}/${page}#token=${token(role, name)}`);
+    const button = (text, among) => `[...document.querySelectorAll(${JSON.stringify(`${among} button`)})].find((one) => one.textContent.trim() === ${JSON.stringify(text)} && one.checkVisibility())`;
+    const option = (text) => `[...document.querySelectorAll("#choices li")].find((one) => one.firstChild.textContent.startsWith(${JSON.stringify(text)}))`;
+    return Object.assign(tab, {
+      sees: (text) => until(`${name} sees "${text}"`, 20000, () => tab.run(`document.querySelector("#page").innerText.includes(${JSON.stringify(text)})`)),
+      // Others may have come to the front.
+      does: (text, among = "main") => tab.front().then(() => tab.click(button(text, among))),
+      chooses: (text) => tab.click(option(text)),
+      writes: async (text, how) => {
+        await tab.front();
+        await tab.click(`document.querySelector("#text")`);
+        await tab.type(text);
+        await (how ? tab.click(button(how, "#compose")) : tab.press("Enter"));
+      },
+    });
+  };
+  const [mia, ken, sue] = [await person("agent", "mia", api[0]), await person("agent", "ken", api[1]), await person("supervisor", "sue", api[2])];
+  for (const desk of [mia, ken, sue]) await desk.does("Sign in");
+
+  const ann = await person("customer", "ann", api[1], "chat");
+  await ann.click(`document.querySelector("#start-text")`);
+  await ann.type("My parcel is torn.");
+  await ann.does("Start chat");
+  await ann.sees("I am Robo");
+  await ann.does("Talk to a person");
+  await mia.does("Accept", "#offers");
+  await mia.sees("I am Robo"); // nobody has to say anything twice
+  await mia.writes("I am sorry, Ann. I am Mia.");
+  await ann.sees("I am Mia");
+  if (await ann.run(`document.querySelector("#person").checkVisibility()`)) throw new Error("Mia is taken for a bot");
+
+  // A colleague advises unseen, then joins, then has it.
+  await mia.does("Consult");
+  await mia.chooses("ken");
+  await ken.does("Join", "#offers");
+  await ken.sees("torn");
+  await ken.writes("Offer her a new one.", "Whisper");
+  await mia.sees("Offer her a new one");
+  await mia.does("Ask in");
+  await mia.chooses("ken");
+  await ken.sees("you take part");
+  await ken.writes("Ken here, I send you a new one.");
+  await ann.sees("I send you a new one");
+
+  // A supervisor listens, whispers and speaks; the node that leads dies meanwhile.
+  await sue.front();
+  await sue.click(`document.querySelector("#all-list li")`);
+  await sue.sees("you monitor");
+  await sue.does("Whisper in");
+  await sue.writes("Well done, both.", "Whisper");
+  await mia.sees("Well done, both");
+  const state = await cluster.state();
+  const leader = state.seen.nodes.find(({ shards }) => shards.some(({ role }) => role === "leader"));
+  await cluster.kill(leader.id);
+  await sue.does("Barge in");
+  await sue.sees("you take part from above");
+  await sue.writes("Sue here: the parcel is on us.");
+  await ann.sees("the parcel is on us");
+  if (await ann.run(`/Offer her|Well done/.test(document.body.innerText)`)) throw new Error("the customer reads what is whispered");
+
+  await mia.does("Hand over", "#participants");
+  await ken.sees("assigned");
+  await ken.writes("Bye, Ann!");
+  await ann.sees("Bye, Ann!");
+  await sue.look(options.shots && join(options.shots, "company"));
+  console.log("a customer left a bot for a person; a colleague and a supervisor took part, and the leader died meanwhile");
+} catch (error) {
+  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  process.exitCode = 1;
+} finally {
+  bot.stop();
+  await chrome?.stop();
+  await end(cluster.process, 60000);
+  if (!process.exitCode) rmSync(folder, { recursive: true, force: true });
+}

@@ -1,0 +1,97 @@
+// The pages in Japanese, with names that are much too long, from right to left, and on a phone: nothing is cut off or lies over something else.
+// README.md beside this file says how to run it.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { Chrome, end, until } from "./chrome.mjs";
+import { Cluster } from "./cluster.mjs";
+
+const { values: options } = parseArgs({
+  strict: false,
+  options: {
+    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
+    browser: { type: "string", default: "/usr/bin/chromium" },
+    shots: { type: "string" },
+  },
+});
+
+// A name of a famous story, and one without a place to break it.
+const NAME = "寿限無寿限無五劫の擦り切れ海砂利水魚の水行末雲来末風来末";
+const WORD = "Donaudampfschifffahrtselektrizitätenhauptbetriebswerk";
+
+const folder = mkdtempSync(join(tmpdir(), "kaiwa-languages-"));
+const cluster = new Cluster();
+let chrome;
+
+const inWidget = (selector) => `document.querySelector("kaiwa-widget")?.shadowRoot.querySelector(${JSON.stringify(selector)})`;
+const shot = (name) => options.shots && join(options.shots, name);
+
+try {
+  await cluster.start(options.kaiwa, folder);
+  chrome = await Chrome.start(options.browser, ["--accept-lang=ja,en"]);
+  const node = (await cluster.state()).seen.nodes[0].api;
+  const desk = await chrome.open(`${node}/desk#token=${cluster.agent}`);
+  const button = (text, among = "main") =>
+    `[...document.querySelectorAll(${JSON.stringify(`${among} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
+  await desk.click(button("サインイン"));
+  await until("somebody is there", 20000, async () => (await cluster.presence()) === "available");
+
+  const shop = await chrome.open(`${cluster.page}/shop`);
+  const reads = (text) => until(text, 20000, () => shop.run(`${inWidget("#page")}?.innerText.includes(${JSON.stringify(text)}) ?? false`));
+  await until("the button", 20000, () => shop.run(`Boolean(${inWidget("#bubble")})`));
+  await shop.run(`window.kaiwa.push(["attributes", { name: ${JSON.stringify(NAME)}, company: ${JSON.stringify(WORD)} }]) ?? true`);
+  await shop.click(inWidget("#bubble"));
+  await shop.look(shot("ja-begin"));
+  await shop.click(inWidget("#start-text"));
+  await shop.type(`${NAME}と申します。${WORD}`);
+  await shop.click(inWidget("#start-form .primary"));
+  await desk.front();
+  await until("an offer", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
+  await desk.look(shot("ja-offer"));
+  await desk.press("Alt+a");
+  await until("the chat", 20000, () => desk.run(`document.querySelector("#talk").innerText.includes("申します")`));
+  await desk.click(`document.querySelector("#text")`);
+  await desk.type(`${WORD}ですね。`);
+  await desk.press("Enter");
+  await reads("ですね");
+  await desk.look(shot("ja-desk"));
+  await desk.press("Control+k");
+  await desk.look(shot("ja-palette"));
+  await desk.press("Escape");
+  await shop.look(shot("ja-chat"));
+
+  const chat = await chrome.open(`${node}/chat#token=${cluster.customer}`);
+  await chat.click(`document.querySelector("#start-text")`);
+  await chat.type("青いものはありますか？");
+  await chat.look(shot("ja-chat-begin"));
+  await chat.click(`document.querySelector("#start-form .primary")`);
+  await until("it waits", 20000, () => chat.run(`document.querySelector("#entries").innerText.includes("青いもの")`));
+  await chat.look(shot("ja-chat-waits"));
+
+  // A page of others that is read from right to left has such a widget; and a desk that somebody turns round.
+  await shop.run(`document.documentElement.dir = "rtl"; sessionStorage.clear(); location.reload()`);
+  await until("the page from right to left", 20000, () => shop.run(`(document.documentElement.dir = "rtl") && Boolean(${inWidget("#bubble")})`).catch(() => false));
+  await shop.run(`document.querySelector("kaiwa-widget").dir = "rtl"`);
+  if (!(await shop.run(`${inWidget("#panel")}.hidden`))) await shop.click(inWidget("#bubble"));
+  await shop.click(inWidget("#bubble"));
+  await reads("申します");
+  await shop.look(shot("rtl-chat"));
+  await desk.front();
+  await desk.run(`document.documentElement.dir = "rtl"`);
+  await desk.look(shot("rtl-desk"));
+
+  await shop.front();
+  await shop.click(inWidget("#end"));
+  await until("the end", 20000, () => shop.run(`${inWidget("#rating")}.checkVisibility()`));
+  await shop.look(shot("rtl-end"));
+  console.log("the pages stand Japanese, long names and the other direction");
+} catch (error) {
+  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  process.exitCode = 1;
+} finally {
+  await chrome?.stop();
+  await end(cluster.process, 60000);
+  if (!process.exitCode) rmSync(folder, { recursive: true, force: true });
+}

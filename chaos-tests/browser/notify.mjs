@@ -1,0 +1,156 @@
+// A customer asks on a site, wants to be told, and leaves: the answer comes as a notification. The site has the widget and a service worker of its own;
+// npm's web-push-testing stands for the maker of the browser, checks the signature and opens what only the browser can. README.md beside this file says
+// how to run it.
+
+import { createServer } from "node:http";
+import { createRequire } from "node:module";
+import { mkdtempSync, rmSync } from "node:fs";
+import { randomBytes } from "node:crypto";
+import { spawn } from "node:child_process";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { Chrome, end, until } from "./chrome.mjs";
+import { Cluster, freePorts } from "./cluster.mjs";
+
+const { values: options } = parseArgs({
+  strict: false, // those of away.mjs may be given to all
+  options: {
+    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
+    browser: { type: "string", default: "/usr/bin/chromium" },
+    shots: { type: "string" },
+  },
+});
+
+const maker = (() => {
+  try {
+    return createRequire(import.meta.url).resolve("web-push-testing/src/server.js");
+  } catch {
+    console.log("SKIPPED: npm's web-push-testing is not installed");
+    process.exit(0);
+  }
+})();
+const START = `
+const { resolve, dirname } = require("node:path");
+const Server = require(process.argv[1]);
+const { PushApiModel } = require(resolve(dirname(process.argv[1]), "PushApiModel.js"));
+new Server(new PushApiModel(), Number(process.argv[2])).startServer();`;
+
+const folder = mkdtempSync(join(tmpdir(), "kaiwa-notify-"));
+const cluster = new Cluster();
+let [chrome, service, site] = [];
+const soon = (what, check) => until(what, 20000, check);
+
+try {
+  await cluster.start(options.kaiwa, folder);
+  const port = await freePorts();
+  const push = `http://localhost:${port}`;
+  service = spawn("node", ["-e", START, maker, String(port)], { stdio: ["ignore", "inherit", "inherit"] });
+  const post = async (url, said, more = {}) => {
+    const answer = await fetch(url, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(said), ...more }).catch(() => null);
+    return answer?.ok ? answer.text().then((text) => (text.startsWith("{") ? JSON.parse(text) : text || true)) : null;
+  };
+  await soon("the maker's service is up", () => post(`${push}/status`, {}));
+
+  const api = (await cluster.state()).seen.nodes[0].api;
+  site = createServer(({ url }, answer) => {
+    const isWorker = url === "/kaiwa-worker.js";
+    answer.setHeader("content-type", isWorker ? "text/javascript" : "text/html");
+    const widget = `<!doctype html><html lang="en"><title>Mugs</title><h1>Mugs</h1><script async src="${api}/widget.js" data-widget="${cluster.admin.tenant}/mugs"></script>`;
+    answer.end(isWorker ? `importScripts("${api}/web/worker.js");` : widget);
+  });
+  await new Promise((done) => site.listen(0, "127.0.0.1", done));
+  const origin = `http://127.0.0.1:${site.address().port}`;
+
+  const document = async (kind, name, said) => {
+    const { url, key, tenant } = cluster.admin;
+    const headers = { authorization: `Bearer ${key}`, "content-type": "application/json" };
+    const put = await fetch(`${url}/v1/admin/tenants/${tenant}/documents/${kind}/${name}`, { method: "PUT", headers, body: JSON.stringify(said) });
+    if (!put.ok) throw new Error(await put.text());
+  };
+  await document("secret", "vapid", { value: randomBytes(32).toString("base64url") });
+  const account = { key: "vapid", contact: "mailto:web@mugs.example", title: "Mugs", services: [`${push}/notify/`] };
+  await document("channel", "push", { channel: "web_chat", push: account });
+  await document("widget", "mugs", { origins: [origin], notifies: "push" });
+
+  chrome = await Chrome.start(options.browser);
+  const registrations = [];
+  const received = chrome.received.bind(chrome);
+  chrome.received = (message) => {
+    if (message.method === "ServiceWorker.workerRegistrationUpdated") registrations.push(...message.params.registrations);
+    return received(message);
+  };
+  await chrome.ask("Browser.grantPermissions", { origin, permissions: ["notifications"] });
+  const desk = await chrome.open(`${api}/desk#token=${cluster.agent}`);
+  const button = (text, what = "body") =>
+    `[...document.querySelectorAll(${JSON.stringify(`${what} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
+  await desk.click(button("Sign in"));
+  await soon("somebody is there", async () => (await cluster.presence()) === "available");
+
+  const page = await chrome.open(`${origin}/mugs/7`);
+  const inside = (selector) => `document.querySelector("kaiwa-widget")?.shadowRoot.querySelector(${JSON.stringify(selector)})`;
+  await page.click(inside("#bubble"));
+  await page.click(inside("#start-text"));
+  await page.type("Is there a blue one?");
+  await page.click(inside("#start-form .primary"));
+  await desk.front();
+  await desk.click(button("Accept", "#offers li"));
+  // There is no maker to be reached here: the browser is given what one would give it.
+  await page.front();
+  await page.run(`PushManager.prototype.subscribe = ({ applicationServerKey }) => new Promise((done) => {
+    window.asked = { done, key: btoa(String.fromCharCode(...applicationServerKey)).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "") };
+  })`);
+  await page.look(options.shots && join(options.shots, "notify"));
+  await page.click(inside("#notify"));
+  const { found: key } = await soon("the browser is asked", () => page.run("window.asked?.key"));
+  const { data: given } = await post(`${push}/subscribe`, { userVisibleOnly: "true", applicationServerKey: key });
+  await page.run(`asked.done({ toJSON: () => (${JSON.stringify(given)}) })`);
+  await soon("it is told so", () => page.run(`${inside("#banner")}.innerText.includes("told of answers")`));
+
+  await page.run(`location.href = "about:blank"`);
+  const { conversation } = await cluster.conversation();
+  await soon("they have left", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
+  await desk.front();
+  const answer = async (text) => {
+    await desk.click(`document.querySelector("#text")`);
+    await desk.type(text);
+    await desk.press("Enter");
+  };
+  await answer("There is, with a red ribbon.");
+  const told = () => post(`${push}/get-notifications`, { clientHash: given.clientHash });
+  const { found: said } = await soon("the browser's maker has it", async () => (await told())?.data.messages[0]);
+  const shown = JSON.parse(said);
+  if (shown.body !== "There is, with a red ribbon." || shown.url !== `${origin}/mugs/7` || shown.title !== "Mugs") throw new Error(said);
+
+  // The site's own worker shows it.
+  const back = await chrome.open(`${origin}/`);
+  const notifications = `navigator.serviceWorker.ready.then((worker) => worker.getNotifications()).then((all) => all.map(({ title, body }) => title + ": " + body))`;
+  await back.attached(async (ask) => {
+    await ask("ServiceWorker.enable");
+    const { found } = await soon("the worker is known", () => registrations.find(({ scopeURL }) => scopeURL.startsWith(origin)));
+    await soon("it is shown", async () => {
+      // Chromium drops what comes while a worker starts. The same again is still one notification.
+      await ask("ServiceWorker.deliverPushMessage", { origin, registrationId: found.registrationId, data: said });
+      return (await back.run(notifications)).includes("Mugs: There is, with a red ribbon.");
+    });
+  });
+  await back.run(`location.href = "about:blank"`);
+
+  // They want no more of it: the agent is told, and the next answer finds another way or waits in the chat.
+  await soon("they have left again", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
+  await post(`${push}/expire-subscription/${given.clientHash}`, {});
+  await desk.front();
+  await answer("Shall we send it?");
+  await soon("the agent is told", () => desk.run(`document.querySelector("#entries").innerText.includes("want no notifications any more")`));
+  console.log("a customer who had left the page was told of the answer, and the agent when they wanted no more of it");
+} catch (error) {
+  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  process.exitCode = 1;
+} finally {
+  await chrome?.stop();
+  site?.closeAllConnections();
+  site?.close();
+  if (service) await end(service);
+  if (cluster.process) await end(cluster.process, 60000);
+  if (!process.exitCode) rmSync(folder, { recursive: true, force: true });
+}

@@ -1,0 +1,226 @@
+#!/usr/bin/env python3
+"""Mail through real mail servers: Postfix brings it by LMTP, and what is answered lands in a mailbox of Dovecot.
+
+Needs root, and Debian's postfix, dovecot-imapd and dovecot-lmtpd. `cargo xtask channels mail` builds the nodes and runs it.
+"""
+
+import email
+import email.policy
+import imaplib
+import os
+import shutil
+import smtplib
+import subprocess
+import sys
+from email.message import EmailMessage
+from pathlib import Path
+
+from cluster import until
+from node import free_ports
+from story import run
+
+CUSTOMER = "hana@customer.test"
+SHOP = "support@shop.test"
+FETCHED = "orders@boxes.test"
+ANSWERS = 5
+
+POSTFIX = """
+compatibility_level = 3.6
+queue_directory = {work}/spool
+data_directory = {work}/data
+command_directory = /usr/sbin
+daemon_directory = /usr/lib/postfix/sbin
+inet_interfaces = 127.0.0.1
+inet_protocols = ipv4
+myhostname = mx.test
+mydestination =
+mynetworks = 127.0.0.0/8
+alias_maps =
+maillog_file = {work}/postfix.log
+maillog_file_prefixes = {work}
+virtual_mailbox_domains = customer.test, boxes.test
+virtual_transport = lmtp:inet:127.0.0.1:{boxes}
+relay_domains = shop.test
+recipient_delimiter = +
+transport_maps = inline:{{ {{support@shop.test = lmtp:{nodes}}}, {{gone.test = error:5.1.1 nobody lives here}} }}
+minimal_backoff_time = 1s
+maximal_backoff_time = 2s
+queue_run_delay = 1s
+disable_dns_lookups = yes
+"""
+
+DOVECOT = """
+base_dir = {work}/run
+state_dir = {work}/run
+log_path = {work}/dovecot.log
+protocols = imap lmtp
+ssl = no
+disable_plaintext_auth = no
+mail_location = maildir:{work}/boxes/%u
+first_valid_uid = 1
+recipient_delimiter = +
+passdb {{
+  driver = static
+  args = nopassword=y
+}}
+userdb {{
+  driver = static
+  args = uid=mail gid=mail home={work}/boxes/%u
+}}
+service imap-login {{
+  inet_listener imap {{
+    address = 127.0.0.1
+    port = {imap}
+  }}
+  inet_listener imaps {{
+    port = 0
+  }}
+}}
+service lmtp {{
+  inet_listener lmtp {{
+    address = 127.0.0.1
+    port = {boxes}
+  }}
+}}
+"""
+
+
+class Servers:
+    """Postfix before the nodes, and Dovecot before the customer."""
+
+    missing = next((f"{program} is missing" for program in ("postfix", "dovecot") if not shutil.which(program)), None)
+    if os.geteuid() != 0:
+        missing = "Postfix begins as root"
+
+    def __init__(self, folder):
+        self.work = Path(folder)
+        self.smtp, self.imap, self.boxes = free_ports(3)
+
+    def document(self, _):
+        return f"""
+[[channel]]
+name = "mail"
+channel = "email"
+[channel.mail]
+address = "{SHOP}"
+name = "The shop"
+smtp = "smtp://127.0.0.1:{self.smtp}"
+goes_on_with_chats = true
+
+[[channel]]                     # one that no mail server brings
+name = "orders"
+channel = "email"
+[channel.mail]
+address = "{FETCHED}"
+smtp = "smtp://127.0.0.1:{self.smtp}"
+imap = "imap://127.0.0.1:{self.imap}"
+"""
+
+    def start(self, cluster):
+        self.work.chmod(0o755)
+        for name in ("postfix", "spool", "data", "boxes", "run"):
+            (self.work / name).mkdir()
+        shutil.chown(self.work / "data", "postfix")
+        shutil.chown(self.work / "boxes", "mail")
+        nodes = ", ".join(f"inet:127.0.0.1:{port}" for port in cluster.lmtp)
+        ports = {"work": self.work, "boxes": self.boxes, "imap": self.imap, "nodes": nodes}
+        (self.work / "postfix/main.cf").write_text(POSTFIX.format(**ports))
+        (self.work / "postfix/master.cf").write_text("\n".join(self.services()) + "\n")
+        (self.work / "dovecot.conf").write_text(DOVECOT.format(**ports))
+        log = open(self.work / "servers.log", "w")
+        commands = [["dovecot", "-F", "-c", self.work / "dovecot.conf"], ["postfix", "-c", self.work / "postfix", "start-fg"]]
+        self.processes = [subprocess.Popen(command, stdout=log, stderr=log) for command in commands]
+        until("Postfix takes mail", lambda: self.answers())
+
+    def services(self):
+        """As Debian has them, without a chroot, and listening on loopback alone."""
+        yield f"127.0.0.1:{self.smtp} inet n - n - - smtpd"
+        for line in Path("/usr/share/postfix/master.cf.dist").read_text().splitlines():
+            words = line.split()
+            if len(words) >= 8 and not line.startswith(("#", " ")) and words[1] != "inet":
+                words[4] = "n"
+                yield " ".join(words)
+
+    def answers(self):
+        try:
+            smtplib.SMTP("127.0.0.1", self.smtp, timeout=2).quit()
+        except (OSError, smtplib.SMTPException):
+            return False
+        return True
+
+    def stop(self):
+        # Its first process is a script, whose end is not the server's.
+        subprocess.run(["postfix", "-c", self.work / "postfix", "stop"], capture_output=True)
+        for process in self.processes:
+            process.terminate()
+            process.wait(20)
+
+    def write(self, text, subject="納期", answers=None, sender=CUSTOMER, to=SHOP):
+        mail = EmailMessage()
+        mail["From"], mail["To"], mail["Subject"] = f"花子 <{sender}>", to, subject
+        mail["Message-ID"] = f"<{abs(hash(text))}@customer.test>"
+        if answers:
+            mail.replace_header("Subject", answers["subject"])
+            mail.replace_header("To", answers["reply-to"])
+            mail["In-Reply-To"] = answers["message-id"]
+        mail.set_content(text)
+        with smtplib.SMTP("127.0.0.1", self.smtp) as server:
+            server.send_message(mail)
+
+    def came(self):
+        """What is in the customer's mailbox."""
+        with imaplib.IMAP4("127.0.0.1", self.imap) as box:
+            box.login(CUSTOMER, "x")
+            box.select()
+            numbers = box.search(None, "ALL")[1][0].split()
+            raw = [box.fetch(number.decode(), "(RFC822)")[1][0][1] for number in numbers]
+        return [email.message_from_bytes(one, policy=email.policy.default) for one in raw]
+
+
+def story(cluster, servers, say):
+    servers.write("いつ届きますか？")
+    conversation = cluster.accept()
+    heard = cluster.heard(conversation)
+    assert heard[0].strip() == "いつ届きますか？", heard
+    say(f"a mail waits in the queue, is offered and accepted: {heard[0].strip()}")
+    cluster.say(conversation, "明日です。")
+    first = until("the answer is in the customer's mailbox", servers.came)[0]
+    assert first["subject"] == "Re: 納期", first["subject"]
+    say(f"the answer is in their mailbox: {first['subject']}: {first.get_content().strip()}")
+    dead = cluster.kill_the_leader()
+    say(f"node {dead}, which led, is killed")
+    said = [f"answer {number}" for number in range(ANSWERS)]
+    for text in said:
+        servers.write(text, answers=first)
+        cluster.say(conversation, f"to {text}")
+    heard = until("all of it is heard", lambda: len(cluster.heard(conversation)) > ANSWERS and cluster.heard(conversation))
+    assert sorted(text.strip() for text in heard[1:]) == said, heard
+    came = until("all answers are in the mailbox", lambda: len(servers.came()) > ANSWERS and servers.came())
+    texts = sorted(mail.get_content().strip() for mail in came[1:])
+    assert texts == [f"to {text}" for text in said], texts
+    say(f"{ANSWERS} mails and {ANSWERS} answers meanwhile: each once, in the same conversation")
+    servers.write("And who is nobody?", subject="Another matter")
+    other = cluster.accept()
+    assert other != conversation
+    say("a mail about something else is another conversation")
+    servers.write("Can you reach me?", sender="hana@gone.test")
+    cluster.say(cluster.accept(), "We try.")
+    why = until("it comes back", lambda: cluster.undelivered())
+    assert "nobody lives here" in why, why
+    say(f"an answer that comes back is told to the agent: {why}")
+    servers.write("Where is my order?", to=FETCHED, subject="An order")
+    cluster.accept()
+    say("a mail is fetched out of a mailbox")
+    with cluster.visitor("Do you ship to Osaka?", email=CUSTOMER):
+        chat = cluster.accept()
+    until("the customer is seen to have left", lambda: not cluster.ask("GET", f"/v1/conversations/{chat}")["customer_present"])
+    before = len(servers.came())
+    cluster.say(chat, "We do.")
+    until("the answer comes by mail", lambda: len(servers.came()) > before)
+    servers.write("Great!", answers=servers.came()[-1])
+    until("what they write back is in the same conversation", lambda: [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?", "Great!"])
+    say("a chat whose customer has left goes on by mail, and back")
+
+
+if __name__ == "__main__":
+    sys.exit(run(__doc__, ["email", "web_chat"], Servers, story))

@@ -1,0 +1,94 @@
+#!/usr/bin/env python3
+"""A shop beside the conversation: orders of the customer in Vendure, and a note written into it.
+
+Needs npm's @vendure/core and sql.js (NODE_PATH). `cargo xtask channels shop` builds the nodes and runs it.
+"""
+
+import json
+import signal
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+
+from cluster import until
+from node import ROOT, free_ports
+from story import run
+
+CUSTOMER = "hana@mail.example"
+
+
+def has_shop():
+    return subprocess.run(["node", "-e", 'require("@vendure/core/package.json"); require("sql.js")'], capture_output=True).returncode == 0
+
+
+class Shop:
+    """Vendure, with a customer who has ordered."""
+
+    missing = None if has_shop() else "npm's @vendure/core or sql.js is missing"
+
+    def __init__(self, folder):
+        self.folder = folder
+        (self.port,) = free_ports(1)
+
+    def start(self, cluster):
+        script = ROOT / "chaos-tests/counterparts/shop.js"
+        log = open(self.folder / "shop.log", "w")
+        self.process = subprocess.Popen(["node", script, str(self.port), CUSTOMER], cwd=self.folder, stdout=subprocess.PIPE, stderr=log)
+        # Among its warnings.
+        self.told = next(json.loads(line) for line in self.process.stdout if line.startswith(b"{"))
+
+    def document(self, cluster):
+        text = (ROOT / "ops/systems/vendure.toml").read_text().replace("https://YOUR-SHOP", f"http://127.0.0.1:{self.port}")
+        return text.replace('value = "…"', f'value = "{self.told["key"]}"')
+
+    def stop(self):
+        self.process.send_signal(signal.SIGCONT)
+        self.process.kill()
+        self.process.wait()
+
+    def notes(self):
+        """What stands in the customer's history."""
+        query = "{ customers { items { history { items { type data } } } } }"
+        headers = {"Content-Type": "application/json", "vendure-api-key": self.told["key"]}
+        request = urllib.request.Request(f"http://127.0.0.1:{self.port}/admin-api", json.dumps({"query": query}).encode(), headers)
+        (customer,) = json.load(urllib.request.urlopen(request))["data"]["customers"]["items"]
+        return [one["data"]["note"] for one in customer["history"]["items"] if one["type"] == "CUSTOMER_NOTE"]
+
+
+def story(cluster, shop, say):
+    with cluster.visitor("Where is my mug?", email=CUSTOMER):
+        conversation = cluster.accept()
+        path = f"/v1/conversations/{conversation}/system"
+        (order,) = cluster.ask("GET", f"{path}?name=shop")["cards"]
+        assert order["title"] == shop.told["order"]["code"] and order["text"].startswith("PaymentSettled, "), order
+        say(f"the agent sees the customer's order beside the chat: {order['title']}, {order['text']}")
+        cluster.ask("POST", f"{path}/notes", {"system": "shop", "text": "wants it on Monday"})
+        until("the note is in the shop", lambda: shop.notes() == ["aiko: wants it on Monday"])
+        say("a note of the agent is in the shop")
+        dead = cluster.kill_the_leader()
+        assert cluster.ask("GET", f"{path}?name=shop")["cards"] == [order]
+        say(f"node {dead}, which led, is killed: the order is still there")
+
+        shop.process.send_signal(signal.SIGSTOP)
+        began = time.monotonic()
+        headers = {"Authorization": f"Bearer {cluster.agent}"}
+        asking = subprocess.Popen(
+            [sys.executable, "-c", "import sys, urllib.request as r, urllib.error as e\n"
+             "try: r.urlopen(r.Request(sys.argv[1], headers={'Authorization': sys.argv[2]}), timeout=30)\n"
+             "except e.HTTPError as error: print(error.code)",
+             f"http://127.0.0.1:{cluster.up[0].api}{path}?name=shop", headers["Authorization"]],
+            stdout=subprocess.PIPE, text=True)
+        slowest = 0
+        for number in range(20):
+            sent = time.monotonic()
+            cluster.say(conversation, f"message {number}")
+            slowest = max(slowest, time.monotonic() - sent)
+        assert asking.poll() is None, "the shop has answered though it stands still"
+        assert asking.communicate()[0].strip() == "502"
+        say(f"the shop stands still: its pane says so after {time.monotonic() - began:.0f} s, and no message took longer than {slowest * 1000:.0f} ms")
+
+
+if __name__ == "__main__":
+    sys.exit(run(__doc__, ["web_chat"], Shop, story))

@@ -1,0 +1,240 @@
+#!/usr/bin/env python3
+"""Text messages through the gateway Kannel, and a carrier that speaks SMPP 3.4.
+
+Needs Debian's kannel, and PyPI's smpp34. `cargo xtask channels sms` builds the nodes and runs it.
+"""
+
+import asyncio
+import importlib.util
+import shutil
+import subprocess
+import sys
+import threading
+
+from cluster import until
+from node import free_ports
+from story import run
+
+CUSTOMER = "+819000000001"
+KANNEL = """group = core
+admin-port = {admin}
+admin-port-ssl = false
+admin-password = x
+admin-allow-ip = "127.0.0.1"
+admin-interface = 127.0.0.1
+smsbox-port = {smsbox}
+smsbox-interface = 127.0.0.1
+box-allow-ip = "127.0.0.1"
+box-deny-ip = "*.*.*.*"
+
+group = smsc
+smsc = smpp
+smsc-id = carrier
+host = 127.0.0.1
+port = {carrier}
+transceiver-mode = true
+smsc-username = kaiwa
+smsc-password = secret
+system-type = VMA
+
+group = smsbox
+bearerbox-host = 127.0.0.1
+sendsms-port = {sendsms}
+sendsms-interface = 127.0.0.1
+global-sender = 110
+http-request-retry = 30
+http-queue-delay = 1
+
+group = sendsms-user
+username = kaiwa
+password = {password}
+concatenation = false
+
+group = sms-service
+keyword = default
+catch-all = true
+max-messages = 0
+get-url = "{address}/v1/channels/{tenant}/sms?key={key}&from=%p&text=%b&charset=%C&id=%I"
+"""
+
+
+class Carrier:
+    """Takes what the gateway sends, says that it was delivered, and brings what customers write."""
+
+    def __init__(self, port):
+        import smpp34
+
+        self.sent, self.gateway = [], None
+        self.refuses = 0  # so many parts from now on
+        self.loop = asyncio.new_event_loop()
+        self.server = smpp34.Server("127.0.0.1", port)
+        threading.Thread(target=self.loop.run_until_complete, args=(self.serve(),), daemon=True).start()
+
+    async def serve(self):
+        await self.server.start()
+        while True:
+            event = await self.server.next()
+            if hasattr(event, "deliver_sm"):
+                self.gateway = event
+            elif hasattr(event, "short_message") and self.refuses:
+                self.refuses -= 1
+                event.reject(0x0B)  # no such number: not to be tried again
+            elif hasattr(event, "short_message"):
+                self.sent.append((event.short_message, event.data_coding, event.destination_addr))
+                number = f"{len(self.sent):08x}"
+                event.accept(number)
+                asyncio.ensure_future(self.delivered(number, event.destination_addr))
+
+    async def delivered(self, number, customer):
+        said = f"id:{number} sub:001 dlvrd:001 submit date:2612240000 done date:2612240000 stat:DELIVRD err:000 text:"
+        await self.gateway.deliver_sm("110", said.encode(), source_addr=customer, esm_class=4)
+
+    def write(self, text, number=CUSTOMER.lstrip("+")):
+        async def brought():
+            await self.gateway.deliver_sm("110", text.encode("utf-16-be"), source_addr=number, data_coding=8)
+
+        asyncio.run_coroutine_threadsafe(brought(), self.loop).result(20)
+
+
+class Gateway:
+    """Kannel between the nodes and the carrier."""
+
+    missing = None if shutil.which("bearerbox") else "Debian's kannel is missing"
+    if importlib.util.find_spec("smpp34") is None:
+        missing = "PyPI's smpp34 is missing"
+
+    def __init__(self, folder):
+        self.folder = folder
+        names = ("admin", "smsbox", "sendsms", "carrier")
+        self.ports = dict(zip(names, free_ports(len(names))))
+
+    def document(self, cluster):
+        shipped = cluster.shipped("sms", sms_key="ours", kannel_password="geheim")
+        return shipped.replace("127.0.0.1:13013", f"127.0.0.1:{self.ports['sendsms']}")
+
+    def start(self, cluster):
+        self.carrier = Carrier(self.ports["carrier"])
+        file = self.folder / "kannel.conf"
+        said = {"address": cluster.address, "tenant": cluster.tenant, "key": "ours", "password": "geheim"}
+        file.write_text(KANNEL.format(**self.ports, **said))
+        self.processes = []
+        for box in ("bearerbox", "smsbox"):
+            log = open(self.folder / f"{box}.log", "w")
+            self.processes.append(subprocess.Popen([box, "-v", "1", file], cwd=self.folder, stdout=log, stderr=log))
+            until(f"{box} is up", lambda: self.answers("smsbox" if box == "bearerbox" else "sendsms"))
+        until("the gateway is with its carrier", lambda: self.carrier.gateway)
+
+    def answers(self, port):
+        import socket
+
+        try:
+            socket.create_connection(("127.0.0.1", self.ports[port]), timeout=1).close()
+        except OSError:
+            return False
+        return True
+
+    def stop(self):
+        for process in reversed(self.processes):
+            process.kill()  # asked to end, it waits for its carrier
+            process.wait()
+
+    def read(self):
+        """What the customer's telephone shows: parts put together by their headers."""
+        whole, parts = [], {}
+        for said, coding, _ in list(self.carrier.sent):
+            header = said[: said[0] + 1] if said[:2] == b"\x05\x00" else b""
+            text = said[len(header) :].decode("utf-16-be" if coding == 8 else "latin-1")
+            if not header:
+                whole.append(text)
+                continue
+            of = parts.setdefault(header[3], {})
+            of[header[5]] = text
+            if len(of) == header[4]:
+                del parts[header[3]]
+                whole.append("".join(of[number] for number in sorted(of)))
+        return whole
+
+
+def story(cluster, gateway, say):
+    gateway.carrier.write("納期は？")
+    conversation = cluster.accept()
+    assert cluster.heard(conversation) == ["納期は？"], cluster.heard(conversation)
+    say("a text message waits in the queue, is offered and accepted: 納期は？")
+    long = "明日の午後です。" * 20 + "😀"
+    cluster.say(conversation, long)
+    until("the answer is on the telephone", lambda: gateway.read() == [long])
+    parts = len(gateway.carrier.sent)
+    say(f"an answer of {len(long)} characters arrives in {parts} parts, and is one again")
+    until("it is known to be delivered", lambda: cluster.delivered(conversation))
+    say("the agent sees that it was delivered")
+    dead = cluster.kill_the_leader()
+    say(f"node {dead}, which led, is killed")
+    said = [f"message {number}" for number in range(5)]
+    for number, text in enumerate(said):
+        gateway.carrier.write(text, ["819000000001", "09000000001", "+819000000001"][number % 3])
+        cluster.say(conversation, f"to {text}")
+    heard = until("all of it is heard", lambda: len(cluster.heard(conversation)) > 5 and cluster.heard(conversation))
+    assert sorted(heard[1:]) == said, heard
+    until("all answers are on the telephone", lambda: len(gateway.read()) > 5)
+    assert gateway.read()[1:] == [f"to {text}" for text in said], gateway.read()
+    say("5 messages, the number written in three ways, and 5 answers meanwhile: each once, in the same conversation")
+    gateway.carrier.refuses = 1
+    cluster.say(conversation, "x" * 300)
+    why = until("the agent is told of the part that was refused", cluster.undelivered)
+    until("the other part is delivered", lambda: len(gateway.carrier.sent) > parts + 5)
+    assert cluster.delivered(conversation) < cluster.entries(conversation)[-1]["seq"]
+    say(f"the carrier refuses one of two parts, and delivers the other: failed, for good ({why})")
+    campaign(cluster, gateway, say)
+
+
+CAMPAIGN = """
+[[customer_field]]
+name = "offers"
+values = "bool"
+[[campaign]]
+name = "reminder"
+account = "sms"
+text = "Good day, {name}. Your parcel comes {when}."
+consent = "offers"
+time_zone = "UTC"
+from = "00:00"
+until = "23:59"
+queue = "support"
+per_minute_max = 6000
+"""
+
+
+def campaign(cluster, gateway, say):
+    """Three are on the list, and two want it."""
+    cluster.load(gateway.document(cluster) + CAMPAIGN)
+    numbers = [f"+81900000010{number}" for number in range(3)]
+    known = [{"customer": f"sms:{number}", "known": {"fields": {"offers": at < 2}, "add_addresses": [{"channel": "sms", "address": number}]}}
+             for at, number in enumerate(numbers)]
+    cluster.up[0].ask("POST", f"/v1/admin/tenants/{cluster.tenant}/customers", {"customers": known})
+    people = cluster.folder / "people.csv"
+    people.write_text("address,name,when\n" + "".join(f"{number.replace('+81', '0')},Hana {at},tomorrow\n" for at, number in enumerate(numbers)))
+    before = len(gateway.read())
+    node = cluster.up[0]
+    command = [node.kaiwa, "campaign", cluster.tenant, "reminder", people, "--admin", node.admin]
+    sending = subprocess.Popen(command, env=node.environment, stdout=subprocess.PIPE, text=True)
+    # The agents who would have the answers have to be there.
+    until("the list is done", lambda: cluster.ask("POST", "/v1/me/sign-in", {}) and sending.poll() is not None)
+    told = sending.communicate()[0].strip().splitlines()[-1]
+    assert told == "1 no_consent, 2 sent", told
+    until("both have it", lambda: len(gateway.read()) == before + 2)
+    assert sorted(gateway.read()[before:]) == [f"Good day, Hana {at}. Your parcel comes tomorrow." for at in range(2)]
+    gateway.carrier.write("STOP", numbers[1].lstrip("+"))
+    gateway.carrier.write("来週がいいです", numbers[0].lstrip("+"))
+    answered = cluster.accept()
+    assert cluster.heard(answered) == ["来週がいいです"], cluster.heard(answered)
+
+    def wants_none():
+        found = cluster.ask("GET", f"/v1/customers/{numbers[1].replace('+', 'sms:%2B')}")
+        return found["fields"]["offers"] is False
+
+    until("who says STOP wants no more", wants_none)
+    say("a campaign: two of three want it and get it; one answers an agent, one says STOP and is left alone")
+
+
+if __name__ == "__main__":
+    sys.exit(run(__doc__, ["sms"], Gateway, story))

@@ -1,0 +1,46 @@
+"""Runs a channel's story: real counterparts, a cluster of three nodes, and the one that leads is killed in the middle."""
+
+import argparse
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+from cluster import Cluster
+from node import ROOT
+
+SKIPPED = 77
+
+
+def run(about, channels, counterparts, story):
+    """The exit code: 77 when something is not on this machine, which is said."""
+    parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
+    given = parser.parse_args()
+    if counterparts.missing:
+        print(f"SKIPPED: {counterparts.missing}")
+        return SKIPPED
+    began = time.monotonic()
+
+    def say(what):
+        print(f"{time.monotonic() - began:5.1f} s  {what}", flush=True)
+
+    with tempfile.TemporaryDirectory() as folder:
+        folder = Path(folder)
+        others = counterparts(folder)
+        cluster = Cluster(given.kaiwa, folder)
+        with cluster.running(channels):
+            say("three nodes are up")
+            try:
+                others.start(cluster)
+                cluster.load(others.document(cluster))
+                say("the counterparts are up")
+                story(cluster, others, say)
+            except Exception:
+                traceback.print_exc()
+                for log in sorted(folder.glob("*.log")):
+                    print(f"--- the end of {log.name}\n{log.read_text(errors='replace')[-4000:]}")
+                return 1
+            finally:
+                others.stop()
+    return 0

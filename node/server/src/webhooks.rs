@@ -367,7 +367,9 @@ impl Delivering {
             return Ok(());
         };
         if let Target::Paused = target {
-            return std::future::pending().await;
+            // The next one begins only when this one has ended.
+            self.ends.cancelled().await;
+            return Ok(());
         }
 
         let mut revision = checkpoint.revision;

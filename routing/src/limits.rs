@@ -160,6 +160,8 @@ pub const MENTIONED_MAX: usize = 16;
 pub const MENTIONS_KEPT: usize = 100;
 /// Messages of a conversation that are known by what their provider calls them, each way: so late may it repeat one.
 pub const RECEIVED_KNOWN: usize = 64;
+/// For so long after its last word a conversation by a channel stays in the state, closed or not: as long as answers are tried.
+pub const REACHED_FOR_MS: u64 = 3 * 24 * 3_600_000;
 /// Who may have a read cursor in one conversation.
 pub const READERS_MAX: usize = 64;
 /// How long a reopened or resumed conversation waits for its last agent alone, in milliseconds.

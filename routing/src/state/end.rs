@@ -201,6 +201,18 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     }
 }
 
+/// It can be opened again until then. Only the state knows where people of channels are reached, and which of their messages have come: so it stays
+/// as long as an answer may still be tried, or a provider repeat itself.
+fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Rejection> {
+    let row = d.enter(id, Stage::Closed { until_ms })?;
+    let leaves_ms = match row.more().told_ms {
+        0 => until_ms,
+        told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHED_FOR_MS)),
+    };
+    row.set_alarm(Alarm::Archive, leaves_ms);
+    Ok(())
+}
+
 /// Closed at once, kept for so long.
 pub(crate) fn shut(
     d: &mut Draft<'_>,
@@ -210,9 +222,7 @@ pub(crate) fn shut(
 ) -> Result<(), Rejection> {
     announce_close(d, id, outcome)?;
     let until_ms = d.at_ms.saturating_add(kept_ms);
-    d.enter(id, Stage::Closed { until_ms })?
-        .set_alarm(Alarm::Archive, until_ms);
-    Ok(())
+    rest(d, id, until_ms)
 }
 
 fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) -> Result<(), Rejection> {
@@ -269,9 +279,7 @@ pub(crate) fn end_wrap_up(d: &mut Draft<'_>, id: ConversationId) -> Result<(), R
             epoch,
         },
     )?;
-    d.enter(id, Stage::Closed { until_ms })?
-        .set_alarm(Alarm::Archive, until_ms);
-    Ok(())
+    rest(d, id, until_ms)
 }
 
 /// By its deadline.

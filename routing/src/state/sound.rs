@@ -283,6 +283,9 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     match row.stage {
         Stage::Offered { deadline_ms, .. } => needs(Alarm::OfferDeadline, Some(deadline_ms))?,
         Stage::WrapUp { deadline_ms, .. } => needs(Alarm::WrapUpEnd, Some(deadline_ms))?,
+        Stage::Closed { until_ms } if row.more().told_ms > 0 => {
+            needs(Alarm::Archive, row.alarm(Alarm::Archive).max(Some(until_ms)))?;
+        }
         Stage::Closed { until_ms } => needs(Alarm::Archive, Some(until_ms))?,
         Stage::Scheduled => {
             let due = row.alarm(Alarm::Scheduled).is_some() || row.more().wants.is_some();

@@ -118,8 +118,9 @@ pub(crate) async fn customer(
         of("email", &["email", "mail"]),
         of("phone", &["sms", "whatsapp", "voice"]),
     ];
-    let is_their_word = sure == [None, None] && (word("email").or(word("phone"))).is_some();
     let [email, phone] = sure;
+    // A number that is known says nothing of an address that they type beside it.
+    let is_their_word = (email.is_none() && word("email").is_some()) || (phone.is_none() && word("phone").is_some());
     let or_word = |sure: Option<Value>, name: &str| sure.or_else(|| word(name)).unwrap_or_else(|| json!(""));
     let customer = json!({
         "id": view.customer.0,

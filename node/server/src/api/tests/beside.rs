@@ -112,6 +112,22 @@ async fn a_shop_shows_orders_and_takes_notes() {
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
     assert_eq!(shown, cards);
+    let known = json!({"add_addresses": [{"channel": "sms", "address": "+819011112222"}]});
+    rig.call("PATCH", "/v1/customers/ann", &supervisor(), known).await.ok();
+    let typed = json!({"attributes": {"email": "somebody.else@example.org"}});
+    rig.call(
+        "PATCH",
+        &format!("/v1/conversations/{id}/attributes"),
+        &customer("ann"),
+        typed,
+    )
+    .await
+    .ok();
+    let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
+    assert_eq!(
+        shown["unconfirmed"], true,
+        "her number is known, and the address is her word"
+    );
     let away = rig.get(&format!("{path}?name=away"), &agent("aiko")).await;
     assert_eq!(away.problem(), (502, "system_away"));
     let note = json!({"system": "shop", "text": "wants it on Monday"});

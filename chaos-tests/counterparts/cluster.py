@@ -15,11 +15,14 @@ from contextlib import contextmanager
 from node import ROOT, Node, free_ports, wait_for
 
 AGENT = "aiko"
+RICH = "application/vnd.kaiwa.rich+json"
+PICTURE = base64.b64decode("iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==")
 SHOP = """
 [tenant]
 name = "Shop"
 [[queue]]
 name = "support"
+reopen_window = "1s"            # what is closed is soon over: its answers have to leave all the same
 [[agent]]
 name = "{agent}"
 queues = ["support"]
@@ -108,7 +111,9 @@ class Cluster:
             peers = [word for node in self.nodes for word in ("--node", f"{node.number}=127.0.0.1:{node.cluster}")]
             first.run("cluster", "init", *peers)
             wait_for(f"{first.admin}/readyz")
-            first.environment["SECRET"] = secrets.token_hex(32)
+            secret = secrets.token_hex(32)
+            for node in self.nodes:
+                node.environment["SECRET"] = secret
             served = ", ".join(f"{channel} = {{ concurrent_max = 50 }}" for channel in channels)
             self.file = SHOP.format(agent=AGENT, channels=served)
             self.load("")
@@ -130,7 +135,7 @@ class Cluster:
         """The tenant, with these documents beside."""
         shop = self.folder / "shop.toml"
         shop.write_text(self.file + more)
-        self.nodes[0].run("tenant", "load", shop)
+        self.up[0].run("tenant", "load", shop)
 
     def shipped(self, name, **secrets):
         """A document of `ops/channels` as an operator fills it in, with these secrets."""
@@ -174,7 +179,7 @@ class Cluster:
         for _ in range(300):
             for node in self.up:
                 headers = {"Authorization": f"Bearer {token or self.agent}", "Content-Type": "application/json", "Idempotency-Key": key}
-                said = None if body is None else json.dumps(body).encode()
+                said = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
                 request = urllib.request.Request(f"http://127.0.0.1:{node.api}{path}", said, headers, method=method)
                 try:
                     return json.load(urllib.request.urlopen(request, timeout=5))
@@ -216,9 +221,19 @@ class Cluster:
         self.ask("POST", f"/v1/conversations/{self.last}/offer/accept", {"epoch": found["epoch"]})
         return self.last
 
-    def say(self, conversation, text):
-        """The agent answers."""
-        return self.ask("POST", f"/v1/conversations/{conversation}/messages", {"body": {"text": text}})["seq"]
+    def say(self, conversation, text, **more):
+        """The agent answers; with `more` than a text, if it is given."""
+        body = {"text": json.dumps({"text": text, **more}), "media_type": RICH} if more else {"text": text}
+        return self.ask("POST", f"/v1/conversations/{conversation}/messages", {"body": body})["seq"]
+
+    def send_file(self, conversation, name, content):
+        self.ask("POST", f"/v1/conversations/{conversation}/files?name={name}", content)
+
+    def files(self, conversation):
+        """The bytes of what the customer has sent."""
+        said = [entry["content"] for entry in self.entries(conversation)]
+        links = [self.ask("GET", f"/v1/files/{one['file']}/link") for one in said if one["kind"] == "file" and one["author"] == {"role": "customer"}]
+        return [urllib.request.urlopen(self.address + link["url"], timeout=20).read() for link in links]
 
     def entries(self, conversation):
         """All that the agent sees there."""
@@ -229,10 +244,10 @@ class Cluster:
         said = [entry["content"] for entry in self.entries(conversation)]
         return [one["body"]["text"] for one in said if one["kind"] == "message" and one["author"] == {"role": "customer"}]
 
-    def delivered(self, conversation):
-        """Up to which entry the customer's device has all."""
+    def delivered(self, conversation, to="device"):
+        """Up to which entry the customer's device has all, or their provider."""
         cursors = self.ask("GET", f"/v1/conversations/{conversation}")["read"]
-        return next((cursor["seq"] for cursor in cursors if cursor["reader"] == {"role": "device"}), 0)
+        return next((cursor["seq"] for cursor in cursors if cursor["reader"] == {"role": to}), 0)
 
     def undelivered(self):
         """Why an answer in the last conversation did not arrive."""

@@ -1,27 +1,32 @@
 #!/usr/bin/env python3
 """Mail through real mail servers: Postfix brings it by LMTP, and what is answered lands in a mailbox of Dovecot.
 
-Needs root, and Debian's postfix, dovecot-imapd and dovecot-lmtpd. `cargo xtask channels mail` builds the nodes and runs it.
+Needs root, and Debian's postfix, dovecot-imapd and dovecot-lmtpd, and PyPI's dkimpy. `cargo xtask channels mail` builds the nodes and runs it.
 """
 
+import base64
 import email
+import email.header
 import email.policy
 import imaplib
+import importlib.util
 import os
 import shutil
 import smtplib
 import subprocess
 import sys
+import time
 from email.message import EmailMessage
 from pathlib import Path
 
-from cluster import until
+from cluster import PICTURE, until
 from node import free_ports
 from story import run
 
 CUSTOMER = "hana@customer.test"
 SHOP = "support@shop.test"
 FETCHED = "orders@boxes.test"
+DOTTED = "taro..yamada.@customer.test"
 ANSWERS = 5
 
 POSTFIX = """
@@ -42,7 +47,7 @@ virtual_mailbox_domains = customer.test, boxes.test
 virtual_transport = lmtp:inet:127.0.0.1:{boxes}
 relay_domains = shop.test
 recipient_delimiter = +
-transport_maps = inline:{{ {{support@shop.test = lmtp:{nodes}}}, {{gone.test = error:5.1.1 nobody lives here}} }}
+transport_maps = inline:{{ {{support@shop.test = lmtp:inet:{nodes}}}, {{gone.test = error:5.1.1 nobody lives here}} }}
 minimal_backoff_time = 1s
 maximal_backoff_time = 2s
 queue_run_delay = 1s
@@ -88,16 +93,23 @@ service lmtp {{
 class Servers:
     """Postfix before the nodes, and Dovecot before the customer."""
 
-    missing = next((f"{program} is missing" for program in ("postfix", "dovecot") if not shutil.which(program)), None)
+    missing = next((f"{program} is missing" for program in ("postfix", "dovecot", "openssl") if not shutil.which(program)), None)
+    if importlib.util.find_spec("dkim") is None:
+        missing = "PyPI's dkimpy is missing"
     if os.geteuid() != 0:
         missing = "Postfix begins as root"
 
     def __init__(self, folder):
         self.work = Path(folder)
         self.smtp, self.imap, self.boxes = free_ports(3)
+        self.key = subprocess.check_output(["openssl", "genrsa", "-traditional", "2048"])
 
     def document(self, _):
         return f"""
+[[secret]]
+name = "dkim"
+value = '''{self.key.decode()}'''
+
 [[channel]]
 name = "mail"
 channel = "email"
@@ -106,6 +118,7 @@ address = "{SHOP}"
 name = "The shop"
 smtp = "smtp://127.0.0.1:{self.smtp}"
 goes_on_with_chats = true
+dkim = {{ domain = "shop.test", selector = "kaiwa", secret = "dkim" }}
 
 [[channel]]                     # one that no mail server brings
 name = "orders"
@@ -122,7 +135,8 @@ imap = "imap://127.0.0.1:{self.imap}"
             (self.work / name).mkdir()
         shutil.chown(self.work / "data", "postfix")
         shutil.chown(self.work / "boxes", "mail")
-        nodes = ", ".join(f"inet:127.0.0.1:{port}" for port in cluster.lmtp)
+        # Nobody listens at the first: Postfix has to go on to the next, whichever node is killed.
+        nodes = ", ".join(f"127.0.0.1:{port}" for port in [1, *cluster.lmtp])
         ports = {"work": self.work, "boxes": self.boxes, "imap": self.imap, "nodes": nodes}
         (self.work / "postfix/main.cf").write_text(POSTFIX.format(**ports))
         (self.work / "postfix/master.cf").write_text("\n".join(self.services()) + "\n")
@@ -155,7 +169,7 @@ imap = "imap://127.0.0.1:{self.imap}"
             process.terminate()
             process.wait(20)
 
-    def write(self, text, subject="納期", answers=None, sender=CUSTOMER, to=SHOP):
+    def write(self, text, subject="納期", answers=None, sender=CUSTOMER, to=SHOP, picture=None):
         mail = EmailMessage()
         mail["From"], mail["To"], mail["Subject"] = f"花子 <{sender}>", to, subject
         mail["Message-ID"] = f"<{abs(hash(text))}@customer.test>"
@@ -164,17 +178,28 @@ imap = "imap://127.0.0.1:{self.imap}"
             mail.replace_header("To", answers["reply-to"])
             mail["In-Reply-To"] = answers["message-id"]
         mail.set_content(text)
+        if picture:
+            mail.add_attachment(picture, "image", "png", filename="pot.png")
         with smtplib.SMTP("127.0.0.1", self.smtp) as server:
             server.send_message(mail)
 
-    def came(self):
-        """What is in the customer's mailbox."""
+    def raw(self, whose=CUSTOMER):
+        """What is in a mailbox."""
         with imaplib.IMAP4("127.0.0.1", self.imap) as box:
-            box.login(CUSTOMER, "x")
+            box.login(whose, "x")
             box.select()
             numbers = box.search(None, "ALL")[1][0].split()
-            raw = [box.fetch(number.decode(), "(RFC822)")[1][0][1] for number in numbers]
-        return [email.message_from_bytes(one, policy=email.policy.default) for one in raw]
+            return [box.fetch(number.decode(), "(RFC822)")[1][0][1] for number in numbers]
+
+    def came(self):
+        return [email.message_from_bytes(one, policy=email.policy.default) for one in self.raw()]
+
+    def is_signed(self, raw):
+        import dkim
+
+        public = subprocess.run(["openssl", "rsa", "-pubout", "-outform", "DER"], input=self.key, capture_output=True, check=True).stdout
+        records = {b"kaiwa._domainkey.shop.test.": b"v=DKIM1; k=rsa; p=" + base64.b64encode(public)}
+        return dkim.verify(raw, dnsfunc=lambda name, **_: records[name])
 
 
 def story(cluster, servers, say):
@@ -187,6 +212,7 @@ def story(cluster, servers, say):
     first = until("the answer is in the customer's mailbox", servers.came)[0]
     assert first["subject"] == "Re: 納期", first["subject"]
     say(f"the answer is in their mailbox: {first['subject']}: {first.get_content().strip()}")
+    until("the agent sees that it was sent", lambda: cluster.delivered(conversation, "provider"))
     dead = cluster.kill_the_leader()
     say(f"node {dead}, which led, is killed")
     said = [f"answer {number}" for number in range(ANSWERS)]
@@ -203,6 +229,24 @@ def story(cluster, servers, say):
     other = cluster.accept()
     assert other != conversation
     say("a mail about something else is another conversation")
+    servers.write("This one.", answers=first, picture=PICTURE)
+    until("the agent has their picture", lambda: PICTURE in cluster.files(conversation))
+    cluster.send_file(conversation, "lid.png", PICTURE)
+    until("they have the agent's", lambda: [part.get_content() for part in servers.came()[-1].iter_attachments()] == [PICTURE])
+    say("attachments, both ways")
+    subject = "先日注文した急須と湯呑みの納期および配送先の変更についてのお問い合わせ"
+    with smtplib.SMTP("127.0.0.1", servers.smtp) as server:
+        words = email.header.Header(subject, "iso-2022-jp").encode(linesep="\r\n")
+        server.sendmail(CUSTOMER, SHOP, f"From: <{DOTTED}>\r\nSubject: {words}\r\n\r\nhello\r\n")
+    cluster.say(cluster.accept(), "Good day.")
+    (answer,) = until("the answer is in their mailbox", lambda: servers.raw(DOTTED))
+    assert email.message_from_bytes(answer, policy=email.policy.default)["subject"] == f"Re: {subject}", answer
+    say(f"{DOTTED} is reached, under their long subject in ISO-2022-JP")
+    for raw in [answer, *servers.raw()]:
+        assert servers.is_signed(raw), raw
+    say("dkimpy finds every answer signed")
+    late(cluster, servers, other)
+    say("an answer that had to wait leaves, though its conversation is long over")
     servers.write("Can you reach me?", sender="hana@gone.test")
     cluster.say(cluster.accept(), "We try.")
     why = until("it comes back", lambda: cluster.undelivered())
@@ -220,6 +264,19 @@ def story(cluster, servers, say):
     servers.write("Great!", answers=servers.came()[-1])
     until("what they write back is in the same conversation", lambda: [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?", "Great!"])
     say("a chat whose customer has left goes on by mail, and back")
+
+
+def late(cluster, servers, conversation):
+    document = servers.document(cluster)
+    cluster.load(document.replace('channel = "email"', 'channel = "email"\npaused = true'))
+    time.sleep(1)  # the account finishes what it has begun
+    before = len(servers.raw())
+    cluster.say(conversation, "Nobody is nobody.")
+    cluster.ask("POST", f"/v1/conversations/{conversation}/close", {})
+    time.sleep(3)  # the queue's `reopen_window` passes
+    assert len(servers.raw()) == before
+    cluster.load(document)
+    until("the answer leaves", lambda: b"Nobody is nobody." in servers.raw()[-1])
 
 
 if __name__ == "__main__":

@@ -1,25 +1,22 @@
 #!/usr/bin/env python3
-"""LINE, Slack and Telegram, by what their makers publish for others: LINE's own classes read what it is sent, Slack's own library signs, and
-an emulator of Telegram's server has the customer.
+"""LINE, WhatsApp, Messenger, Slack and Telegram, with the documents that come with kaiwa. `services.py` says which library stands for each.
 
-Needs PyPI's line-bot-sdk and slack_sdk, and npm's telegram-test-api (NODE_PATH). `cargo xtask channels messaging` builds the nodes and runs it.
+Needs PyPI's line-bot-sdk, slack_sdk, pywa and fbmessenger, and npm's telegram-test-api (NODE_PATH). `cargo xtask channels messaging` builds the nodes and runs it.
 """
 
-import base64
-import hashlib
-import hmac
 import importlib.util
+import itertools
 import json
+import re
 import subprocess
 import sys
 import threading
-import time
-import urllib.error
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from cluster import until
+from cluster import PICTURE, until
 from node import free_ports
+from services import PLACE, SECRET, Line, Messenger, Slack, Telegram, WhatsApp
 from story import run
 
 EMULATOR = """
@@ -28,6 +25,7 @@ new TelegramServer({ host: "127.0.0.1", port: Number(process.argv[1]) }).start()
 """
 TELEGRAM_TOKEN = "1:ours"
 MEANWHILE = 5
+SERVICES = {"line": Line, "whatsapp": WhatsApp, "messenger": Messenger, "slack": Slack, "telegram": Telegram}
 
 
 def has_emulator():
@@ -35,24 +33,29 @@ def has_emulator():
 
 
 class Services:
-    """What LINE and Slack do, and Telegram's emulator."""
+    """One server that stands for all of them, and Telegram's emulator behind it."""
 
-    missing = next((f"PyPI's {name} is missing" for name in ("linebot", "slack_sdk") if importlib.util.find_spec(name) is None), None)
+    missing = next((f"PyPI's {name} is missing" for name in ("linebot", "slack_sdk", "pywa", "fbmessenger") if importlib.util.find_spec(name) is None), None)
     if not missing and not has_emulator():
         missing = "npm's telegram-test-api is missing"
 
     def __init__(self, folder):
         self.folder = folder
-        self.got = {"line": [], "slack": []}
-        self.keys, self.numbers = set(), {}
+        self.all = {name: service() for name, service in SERVICES.items()}
+        self.got = {name: [] for name in SERVICES}
+        self.keys, self.numbers = set(), itertools.count(1)
+        importlib.import_module("linebot.v3.messaging")  # it takes seconds, which no call should wait for
         (self.telegram,) = free_ports(1)
 
     def document(self, cluster):
-        line = cluster.shipped("line", line_channel_secret="line's", line_access_token="line token")
-        slack = cluster.shipped("slack", slack_signing_secret="slack's", slack_bot_token="slack token")
-        telegram = cluster.shipped("telegram", telegram_bot_token=TELEGRAM_TOKEN, telegram_webhook_secret="telegram's")
-        text = (line + slack + telegram).replace("https://api.telegram.org", f"http://127.0.0.1:{self.telegram}")
-        return text.replace("https://api.line.me", self.address).replace("https://slack.com", self.address)
+        text = (
+            cluster.shipped("line", line_channel_secret=SECRET, line_access_token="token")
+            + cluster.shipped("whatsapp", whatsapp_app_secret=SECRET, whatsapp_access_token="token", whatsapp_verify="v", whatsapp_phone_number_id="110")
+            + cluster.shipped("messenger", messenger_app_secret=SECRET, messenger_page_token="token", messenger_verify="v")
+            + cluster.shipped("slack", slack_signing_secret=SECRET, slack_bot_token="token")
+            + cluster.shipped("telegram", telegram_bot_token=TELEGRAM_TOKEN, telegram_webhook_secret=SECRET)
+        )
+        return re.sub(r"file_from = .*", f'file_from = ["{self.address}"]', re.sub(r"https://[a-z.-]+", self.address, text))
 
     def start(self, cluster):
         services = self
@@ -60,8 +63,13 @@ class Services:
         class Service(BaseHTTPRequestHandler):
             def do_POST(self):
                 said = self.rfile.read(int(self.headers["content-length"]))
-                status, answer = services.take(self.path, self.headers, said)
-                answer = json.dumps(answer).encode()
+                self.answer(*services.take(self.path, self.headers, said))
+
+            def do_GET(self):
+                self.answer(200, services.file(self.path, self.headers))
+
+            def answer(self, status, answer):
+                answer = answer if isinstance(answer, bytes) else json.dumps(answer).encode()
                 self.send_response(status)
                 self.send_header("content-type", "application/json")
                 self.send_header("content-length", str(len(answer)))
@@ -89,29 +97,40 @@ class Services:
         """An answer of an agent, or a message of the emulator's customer."""
         if path == "/telegram":
             # The emulator keeps no secret and does not come again; Telegram does both.
-            return self.call("telegram", said, {"X-Telegram-Bot-Api-Secret-Token": "telegram's"}), {}
-        if path == "/v2/bot/message/push":
-            from linebot.v3.messaging import PushMessageRequest
-
-            assert headers["authorization"] == "Bearer line token"
-            message = PushMessageRequest.from_json(said.decode()).messages[0]
-            key = headers["x-line-retry-key"]
-            if key in self.keys:
+            return self.call("telegram", said, Telegram.headers), {}
+        said, number = json.loads(said), str(next(self.numbers))
+        if path.startswith(f"/bot{TELEGRAM_TOKEN}/"):
+            method = path.rsplit("/", 1)[1]
+            self.got["telegram"].append(self.all["telegram"].reads(said, method))
+            return 200, self.post(f"http://127.0.0.1:{self.telegram}{path}", said) if method == "sendMessage" else {"ok": True}
+        assert headers["authorization"] == "Bearer token"
+        name, answer = {
+            "/v2/bot/message/push": ("line", {"sentMessages": [{"id": number}]}),
+            "/v21.0/110/messages": ("whatsapp", {"messages": [{"id": number}]}),
+            "/v21.0/me/messages": ("messenger", {"message_id": number}),
+            "/api/chat.postMessage": ("slack", {"ok": True, "ts": number}),
+        }[path]
+        if name == "line":
+            if headers["x-line-retry-key"] in self.keys:
                 return 409, {"message": "The retry key is already accepted"}
-            self.keys.add(key)
-            self.got["line"].append(message.text)
-            # Every second one is taken, and the answer is lost.
-            return (200, {"sentMessages": [{"id": key, "quoteToken": "q"}]}) if len(self.keys) % 2 else (500, {"message": "lost"})
-        assert path == "/api/chat.postMessage" and headers["authorization"] == "Bearer slack token", path
-        self.got["slack"].append(json.loads(said)["text"])
-        return 200, {"ok": True, "ts": str(time.time())}
+            self.keys.add(headers["x-line-retry-key"])
+        self.got[name].append(self.all[name].reads(said))
+        # Of every second one that LINE takes, the answer is lost.
+        return (500, {"message": "lost"}) if name == "line" and len(self.keys) % 2 == 0 else (200, answer)
+
+    def file(self, path, headers):
+        """A customer's picture; WhatsApp and Telegram first say where it is."""
+        assert TELEGRAM_TOKEN in path or headers["authorization"] == "Bearer token"
+        return {
+            "/v21.0/7007": {"url": f"{self.address}/pot.png"},
+            f"/bot{TELEGRAM_TOKEN}/getFile?file_id=7007": {"ok": True, "result": {"file_path": "photos/pot.png"}},
+            f"/file/bot{TELEGRAM_TOKEN}/photos/pot.png": PICTURE,
+            "/pot.png": PICTURE,
+        }[re.sub(r"^/v2/bot/message/\d+/content$", "/pot.png", path)]
 
     def answers(self, name):
         """What the customer has been answered."""
-        if name != "telegram":
-            return self.got[name]
-        history = self.post(f"http://127.0.0.1:{self.telegram}/getUpdatesHistory", {"token": TELEGRAM_TOKEN})["result"]
-        return [one["message"]["text"] for one in history if "chat_id" in one["message"]]
+        return [what for _, what in self.got[name]]
 
     @staticmethod
     def post(url, said, headers=None):
@@ -127,42 +146,24 @@ class Services:
         until(f"{name}'s message is taken", lambda: self.post(f"{self.hooks}/{name}", said, headers))
         return 200
 
-    def write(self, name, text):
+    def write(self, name, what, kind="text"):
         """The customer writes; the service tells it twice."""
-        number = self.numbers[name] = self.numbers.get(name, 0) + 1
-        if name == "telegram":
-            sender = {"id": 7, "first_name": "Hana", "is_bot": False}
-            message = {"text": text, "from": sender, "chat": {"id": 7, "type": "private"}, "botToken": TELEGRAM_TOKEN, "date": 0}
-            heard = f"http://127.0.0.1:{self.telegram}/sendMessage"
-            assert self.post(heard, message)
+        if name == "telegram" and kind in ("text", "click"):
+            assert self.post(f"http://127.0.0.1:{self.telegram}/sendMessage", {"text": what, "botToken": TELEGRAM_TOKEN, **Telegram.sender})
             return
-        if name == "line":
-            from linebot.v3.webhook import SignatureValidator
-
-            event = {"type": "message", "source": {"type": "user", "userId": "U7"}, "message": {"type": "text", "id": str(number), "text": text}}
-            said = json.dumps({"destination": "U0", "events": [event]}).encode()
-            signature = base64.b64encode(hmac.new(b"line's", said, hashlib.sha256).digest()).decode()
-            assert SignatureValidator("line's").validate(said.decode(), signature)
-            headers = {"X-Line-Signature": signature}
-        else:
-            from slack_sdk.signature import SignatureVerifier
-
-            event = {"type": "message", "channel": "D7", "user": "U7", "text": text}
-            said = json.dumps({"type": "event_callback", "event_id": f"Ev{number}", "event": event}).encode()
-            now = str(int(time.time()))
-            signature = SignatureVerifier("slack's").generate_signature(timestamp=now, body=said)
-            headers = {"X-Slack-Signature": signature, "X-Slack-Request-Timestamp": now}
+        said, headers = self.all[name].tells(next(self.numbers), kind, what)
         for _ in range(2):
             self.call(name, said, headers)
 
 
 def story(cluster, services, say):
     places = {}
-    for name in ("line", "slack", "telegram"):
+    for name in SERVICES:
         services.write(name, "納期は？")
         places[name] = cluster.accept()
         cluster.say(places[name], "明日です。")
         until(f"the answer is with {name}", lambda: services.answers(name) == ["明日です。"])
+        until("the agent sees that it was sent", lambda: cluster.delivered(places[name], "provider"))
         say(f"{name}: a message waits in the queue, is accepted and answered")
     dead = cluster.kill_the_leader()
     say(f"node {dead}, which led, is killed")
@@ -177,8 +178,45 @@ def story(cluster, services, say):
         until(f"all answers are with {name}", lambda: len(services.answers(name)) > MEANWHILE)
         assert services.answers(name)[1:] == [f"to {text}" for text in said], services.answers(name)
     say(f"{MEANWHILE} messages and {MEANWHILE} answers of each meanwhile, told twice and lost on their way: each once, in order")
+    for name, conversation in places.items():
+        more_than_words(cluster, services, name, conversation)
+        say(f"{name}: {', '.join(['buttons', 'picture', *sorted(SERVICES[name].has)])}, both ways")
     group(cluster, services, places["line"])
     say("a buyer on LINE, a seller on Slack and a driver on Telegram in one conversation: each hears the others")
+
+
+def more_than_words(cluster, services, name, conversation):
+    def sees(*what):
+        until(f"{name} shows {what}", lambda: services.got[name][-1][: len(what)] == what)
+
+    def hears(*texts):
+        until(f"the agent reads {texts} of {name}", lambda: cluster.heard(conversation)[-1] in texts)
+
+    service, place, picture = SERVICES[name], "35.6812, 139.7671", f"{services.address}/pot.png"
+    cluster.say(conversation, "Which?", choices=["Blue", "Red"])
+    sees("choices", ["Blue", "Red"])
+    services.write(name, "Red", "click")
+    hears("Red")
+    services.write(name, picture, "picture")
+    assert cluster.files(conversation) == [PICTURE], cluster.entries(conversation)[-3:]
+    cluster.send_file(conversation, "lid.png", PICTURE)
+    sees("picture")
+    assert urllib.request.urlopen(services.answers(name)[-1], timeout=20).read() == PICTURE
+    cluster.say(conversation, "Our shop", place=place)
+    if "place" in service.has:
+        sees("place", PLACE)
+        services.write(name, "", "place")
+        hears(place)
+    else:
+        sees("text", f"Our shop\n{place}")
+    cluster.say(conversation, "Thank you!", sticker={channel: one.sticker for channel, one in SERVICES.items() if "sticker" in one.has})
+    if "sticker" in service.has:
+        sees("sticker", service.sticker)
+        services.write(name, picture, "sticker")
+        hears("(sticker: OK)", "(sticker)", "👍")
+    else:
+        sees("text", "Thank you!")
+    assert not [entry for entry in cluster.entries(conversation) if entry["content"]["kind"] == "undelivered"]
 
 
 def group(cluster, services, conversation):
@@ -206,4 +244,4 @@ def group(cluster, services, conversation):
 
 
 if __name__ == "__main__":
-    sys.exit(run(__doc__, ["line", "slack", "telegram"], Services, story))
+    sys.exit(run(__doc__, list(SERVICES), Services, story))

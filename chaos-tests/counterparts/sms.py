@@ -26,6 +26,7 @@ smsbox-port = {smsbox}
 smsbox-interface = 127.0.0.1
 box-allow-ip = "127.0.0.1"
 box-deny-ip = "*.*.*.*"
+sms-combine-concatenated-mo-timeout = 1
 
 group = smsc
 smsc = smpp
@@ -89,9 +90,12 @@ class Carrier:
         said = f"id:{number} sub:001 dlvrd:001 submit date:2612240000 done date:2612240000 stat:DELIVRD err:000 text:"
         await self.gateway.deliver_sm("110", said.encode(), source_addr=customer, esm_class=4)
 
-    def write(self, text, number=CUSTOMER.lstrip("+")):
+    def write(self, text, number=CUSTOMER.lstrip("+"), part=None):
+        """`part`: which of how many."""
+        header = bytes([5, 0, 3, 9, part[1], part[0]]) if part else b""
+
         async def brought():
-            await self.gateway.deliver_sm("110", text.encode("utf-16-be"), source_addr=number, data_coding=8)
+            await self.gateway.deliver_sm("110", header + text.encode("utf-16-be"), source_addr=number, data_coding=8, esm_class=0x40 if part else 0)
 
         asyncio.run_coroutine_threadsafe(brought(), self.loop).result(20)
 
@@ -179,11 +183,19 @@ def story(cluster, gateway, say):
     assert gateway.read()[1:] == [f"to {text}" for text in said], gateway.read()
     say("5 messages, the number written in three ways, and 5 answers meanwhile: each once, in the same conversation")
     gateway.carrier.refuses = 1
-    cluster.say(conversation, "x" * 300)
+    refused = cluster.say(conversation, "x" * 300)
     why = until("the agent is told of the part that was refused", cluster.undelivered)
     until("the other part is delivered", lambda: len(gateway.carrier.sent) > parts + 5)
-    assert cluster.delivered(conversation) < cluster.entries(conversation)[-1]["seq"]
-    say(f"the carrier refuses one of two parts, and delivers the other: failed, for good ({why})")
+    worded = f"id:{len(gateway.carrier.sent):08x} stat:DELIVRD err:000"
+    gateway.carrier.write(worded)
+    until("it is heard", lambda: worded in cluster.heard(conversation))
+    say("a text that is worded as a receipt is the customer's")
+    for number, piece in enumerate(["The first half", "and the second"], 1):
+        gateway.carrier.write(piece, part=(number, 2))
+        until("the gateway waits no more for the rest", lambda: piece in cluster.heard(conversation), 90)
+    say("pieces of a long text that come late join the same conversation")
+    assert cluster.delivered(conversation) < refused
+    say(f"the carrier has refused one of two parts, and delivered the other: failed, for good ({why})")
     campaign(cluster, gateway, say)
 
 

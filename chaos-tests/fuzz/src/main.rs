@@ -21,12 +21,15 @@ use server::log_format;
 /// Golden bytes of all commands, in an order in which most are taken.
 const COMMANDS: &str = include_str!("../../../routing/tests/encodings/commands.txt");
 const TENANT: &str = include_str!("../../../ops/demo-tenant.toml");
+const MAIL: &str = "From: =?utf-8?Q?H=C3=A4na?= <hana@mail.example>\r\nSubject: Re: =?ISO-2022-JP?B?GyRCRzwbKEI=?=\r\n =?ISO-2022-JP?B?GyRCNHwbKEI=?=\r\n\
+    References: <3.0000000000000000000000000000002a@shop.example>\r\nContent-Type: multipart/report; boundary=B\r\n\r\n\
+    --B\r\nContent-Type: text/html\r\n\r\n<p>hello</p>\r\n--B\r\n\r\nAction: failed\r\n--B--\r\n";
 /// So many of the golden commands come before the one that is tried.
 const BEFORE: usize = 12;
 
 type Decoder = fn(&[u8]);
 
-const DECODERS: [(&str, Decoder); 7] = [
+const DECODERS: [(&str, Decoder); 8] = [
     ("client-frames", |bytes| {
         if let Ok(text) = std::str::from_utf8(bytes) {
             let _ = FromClient::parse(text);
@@ -46,6 +49,11 @@ const DECODERS: [(&str, Decoder); 7] = [
     }),
     ("states", |mut bytes| _ = State::read(&mut bytes)),
     ("backups", |bytes| _ = cluster::backup::verify(bytes)),
+    ("mails", |bytes| {
+        for sender in ["", "hana@mail.example"] {
+            let _ = server::channels::mail::read(bytes, sender, ("support@shop.example", None));
+        }
+    }),
     ("tenant-files", |bytes| {
         if let Ok(text) = std::str::from_utf8(bytes) {
             let _ = TenantFile::parse("fuzz", text, []);
@@ -105,6 +113,7 @@ fn seeds(decoder: &str) -> Vec<Vec<u8>> {
                 bytes
             })
             .collect(),
+        "mails" => vec![MAIL.as_bytes().to_vec()],
         "tenant-files" => vec![TENANT.as_bytes().to_vec()],
         "rules" => ["channel == 'mail' && attributes.orders > 3", "attributes.name.startsWith('a') || time.hour < 9"]
             .map(|when| when.as_bytes().to_vec())

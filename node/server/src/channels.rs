@@ -28,7 +28,8 @@ use routing::customers::Known;
 use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use self::service::Service;
 use crate::api::ApiState;
@@ -135,14 +136,16 @@ pub async fn receive(
     let key = Some(identity.key(instance, number));
     let receipt = requests::submit(&*state.backend, &identity, key, command).await?;
     let conversation = receipt.conversation.ok_or_else(Problem::internal)?;
-    let there = match receipt.repeated && !came.files.is_empty() {
+    let mut there = match receipt.repeated && !came.files.is_empty() {
         true => files_in(state, tenant, conversation).await?,
         false => Vec::new(),
     };
     // Customers see what is in their conversation, and others' addresses are not theirs to know.
     let is_beside = !came.files.is_empty() && takes_part(state, tenant, conversation, &from).await?;
     for (name, content) in came.files {
-        if there.contains(&(content.len() as u64)) || (is_beside && name == mail::ORIGINAL) {
+        // Each stands for one: a message may have two of a size.
+        let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
+        if kept.map(|at| there.swap_remove(at)).is_some() || (is_beside && name == mail::ORIGINAL) {
             continue;
         }
         match files::keep(state, &identity, conversation, &name, content).await {
@@ -250,6 +253,14 @@ async fn files_in(state: &ApiState, tenant: TenantId, conversation: Conversation
     }
 }
 
+/// An address of mail as it is read of one that comes, whatever capitals it was typed with. Others stay as they are.
+pub(crate) fn as_mail_has_it(address: String) -> String {
+    match address.contains('@') {
+        true => address.trim().to_lowercase(),
+        false => address,
+    }
+}
+
 /// Who writes from an address of whom nothing is known.
 pub(crate) fn named(channel: &str, address: &str) -> CustomerId {
     let name = format!("{channel}:{address}");
@@ -282,6 +293,37 @@ pub fn parts(body: &Text) -> (String, Vec<String>) {
         text.collect::<Vec<_>>().join("\n\n"),
         list("choices").iter().filter_map(word).collect(),
     )
+}
+
+/// What only some services can show of a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Extras {
+    /// Latitude and longitude, with a comma between them.
+    pub place: Option<String>,
+    /// By channel.
+    pub sticker: BTreeMap<String, String>,
+}
+
+impl Extras {
+    fn of(body: &Text) -> Self {
+        let said = (body.media_type == RICH).then(|| serde_json::from_str(&body.text).ok());
+        said.flatten().unwrap_or_default()
+    }
+
+    /// The place, if it is one on this earth.
+    fn on_a_map(&self) -> Option<Value> {
+        let (latitude, longitude) = self.place.as_ref()?.split_once(',')?;
+        let degrees = |text: &str, most: f64| text.trim().parse::<f64>().ok().filter(|given| given.abs() <= most);
+        Some(json!({ "latitude": degrees(latitude, 90.0)?, "longitude": degrees(longitude, 180.0)? }))
+    }
+
+    /// A text with the place below it, for whoever can only read.
+    fn written_out(&self, text: &str) -> String {
+        self.place
+            .iter()
+            .fold(text.to_owned(), |text, place| text + "\n" + place)
+    }
 }
 
 /// An account with what its secrets are.

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use routing::documents::Needed;
 use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,14 @@ pub struct Macro {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 12, example = json!(["Yes", "No"]))]
     pub choices: Vec<String>,
+    /// A place, by latitude and longitude; the text says what is there. Messengers show it on a map.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64, example = "35.6812, 139.7671")]
+    pub place: Option<String>,
+    /// A sticker that goes instead of the text, by channel, as its service knows it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(example = json!({"line": "446 1988"}))]
+    pub sticker: BTreeMap<String, String>,
     /// Only for conversations of these queues; of all, if none is named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]

@@ -136,11 +136,17 @@ pub struct Receives {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub name: Option<String>,
-    /// Where a picture or a file is that comes with it; fetched with the headers of `send`.
+    /// Where a picture or a file is that comes with it: an address, `{'url': …, 'name': …}`, or a list of such. It knows `secrets`, too, and is fetched with
+    /// the headers of `send`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub file: Option<String>,
-    /// Hosts that files are fetched from, `.example.org` with all below it: an address may be one that a customer wrote.
+    /// Over `answer` and `secrets`, for services that first say where a file is: its address, out of what `file` has answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub file_then: Option<String>,
+    /// Hosts that files are fetched from, `.example.org` with all below it: an address may be one that a customer wrote. By HTTPS, but for a server of
+    /// your own that is named as `http://HOST:PORT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub file_from: Vec<String>,
@@ -176,7 +182,8 @@ pub struct Receipts {
 /// How customers are answered: expressions over `to`, `text`, `choices` (answers to choose among), `key` (the same for a repeat), `secrets`; of text
 /// messages `part`: its `number`, `of` how many, its `header`, whether it has letters of `seven_bits` alone; and where an agent sends a file, `file`:
 /// its `name`, its `media_type` and the `url` where it can be fetched for a week. `file` is empty otherwise. If neither `url` nor `body` asks for it,
-/// the customer is sent the address.
+/// the customer is sent the address. Likewise `place`, with `latitude` and `longitude`, which is written into the text otherwise; and `sticker`: the
+/// words by which this service knows one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Sends {
@@ -214,6 +221,10 @@ pub struct Sends {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 20, maximum = 8000)]
     pub length_max: Option<u16>,
+    /// Calls in a second; others wait their turn. A service that answers 429 is left alone in any case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 10000)]
+    pub per_second_max: Option<u16>,
 }
 
 /// How an answer goes to a service.
@@ -327,7 +338,13 @@ pub mod variables {
     /// Of a message or a receipt.
     pub const EVENT: [&str; 3] = ["event", "outer", "body"];
     /// Of what goes out.
-    pub const SEND: [&str; 7] = ["to", "text", "choices", "key", "secrets", "part", "file"];
+    pub const SEND: [&str; 9] = [
+        "to", "text", "choices", "key", "secrets", "part", "file", "place", "sticker",
+    ];
+    /// Of the files of a message.
+    pub const FILE: [&str; 4] = ["event", "outer", "body", "secrets"];
+    /// Of what a service says about a file.
+    pub const FILE_THEN: [&str; 2] = ["answer", "secrets"];
     /// Of what comes back.
     pub const ANSWER: [&str; 2] = ["answer", "key"];
 }
@@ -335,7 +352,7 @@ pub mod variables {
 impl HttpService {
     /// Every expression, with where it is and what it may look at.
     fn expressions(&self) -> Vec<(&'static str, &str, &'static [&'static str])> {
-        use variables::{ANSWER, CALL, EVENT, ITEM, SEND};
+        use variables::{ANSWER, CALL, EVENT, FILE, FILE_THEN, ITEM, SEND};
         let receives = &self.receive;
         let mut all = vec![
             ("http.receive.id", &*receives.id, &EVENT[..]),
@@ -344,12 +361,13 @@ impl HttpService {
             ("http.send.url", &self.send.url, &SEND),
             ("http.send.body", &self.send.body, &SEND),
         ];
-        let optional: [(_, &Option<String>, &[&str]); 7] = [
+        let optional: [(_, &Option<String>, &[&str]); 8] = [
             ("http.hello", &self.hello, &CALL),
             ("http.signature.before", &self.signature.before, &CALL),
             ("http.receive.when", &receives.when, &EVENT),
             ("http.receive.name", &receives.name, &EVENT),
-            ("http.receive.file", &receives.file, &EVENT),
+            ("http.receive.file", &receives.file, &FILE),
+            ("http.receive.file_then", &receives.file_then, &FILE_THEN),
             ("http.send.taken", &self.send.taken, &ANSWER),
             ("http.send.id", &self.send.id, &ANSWER),
         ];

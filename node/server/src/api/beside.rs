@@ -18,7 +18,7 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply, files};
-use crate::channels::{named, text_message};
+use crate::channels::{as_mail_has_it, named, text_message};
 use crate::query::{Answer, Query};
 use crate::requests::documents_of;
 use crate::systems::{self, Card};
@@ -129,7 +129,7 @@ pub async fn outsider(
                     .service(&state, tenant, &account)
                     .await?
                     .one_form(address),
-                None => address,
+                None => as_mail_has_it(address),
             };
             let channel = Channel(said.channel);
             let question = Query::CustomerAt {

@@ -24,7 +24,7 @@ use super::input::{At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply, files};
-use crate::channels::{Account, named, secrets_of, service::Service};
+use crate::channels::{Account, as_mail_has_it, named, secrets_of, service::Service};
 use crate::customers::Profile;
 use crate::query::{Answer, Query, Room};
 use crate::requests::{Start, documents_of};
@@ -161,7 +161,7 @@ async fn reached(
     let said: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
     let channel = Channel(said.channel.clone());
     if said.http.is_none() {
-        return Ok((channel, address));
+        return Ok((channel, as_mail_has_it(address)));
     }
     let mut secrets = secrets_of(state, tenant, said.secrets()).await?;
     let account = Account::read(account, said, |secret| {

@@ -8,15 +8,15 @@ use encoding_rs::{Encoding, UTF_8};
 use percent_encoding::percent_decode_str;
 use protocol::attribute::Attribute;
 use routing::channels::{Fate, Sent, provider_id};
-use routing::ids::{CustomerId, TenantId};
+use routing::ids::TenantId;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::ApiState;
 use super::input::At;
 use super::problem::Problem;
-use crate::channels::service::{Call, Receipt, Service};
-use crate::channels::{is_hopeless, note_fate, receive};
+use crate::channels::service::{Attached, Call, Receipt, Service};
+use crate::channels::{is_hopeless, named, note_fate, receive};
 use crate::metrics;
 use crate::query::{Answer, Query};
 use crate::wall_clock::now_ms;
@@ -86,17 +86,22 @@ async fn take(
         return Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], hello).into_response());
     }
     let window_ms = service.window_hours.map(|hours| i64::from(hours) * 3_600_000);
-    for (mut came, file) in said.came {
+    for (mut came, files) in said.came {
         if let Some(window_ms) = window_ms {
             let until_ms = i64::try_from(now_ms()).unwrap_or_default() + window_ms;
             came.attributes
                 .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
         }
-        if let Some(url) = file {
+        for Attached { url, name: given } in files {
             match service.fetch(&url).await {
-                Ok(content) => came.files.push((called(&url, &came.id, &content), content)),
+                Ok(content) => {
+                    let given = given.unwrap_or_else(|| called(&url, &came.id, &content));
+                    came.files.push((given, content));
+                }
                 Err(why) => {
-                    tracing::warn!(%tenant, channel = name, why, "a file that came with a message could not be had")
+                    tracing::warn!(%tenant, channel = name, why, "a file that came with a message could not be had");
+                    // The agent can ask for it again.
+                    came.text += &format!("\n(a file could not be fetched: {why})");
                 }
             }
         }
@@ -174,10 +179,7 @@ async fn note(
         Answer::Customers(found) => found.into_iter().next(),
         _ => return Err(Problem::internal()),
     };
-    let customer = known.map_or_else(
-        || CustomerId(format!("{}:{}", service.channel, receipt.to)),
-        |known| known.customer,
-    );
+    let customer = known.map_or_else(|| named(&service.channel, &receipt.to), |known| known.customer);
     let sent = Sent::Known {
         customer,
         id: provider_id(name, &receipt.id),

@@ -23,6 +23,7 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::channels::as_mail_has_it;
 use crate::channels::text_message::number;
 use crate::customers::Profile;
 use crate::query::{Answer, Query, is_full};
@@ -168,6 +169,7 @@ pub(super) async fn page(state: &ApiState, tenant: TenantId, wanted: CustomersAs
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let (found, next) = match wanted.address {
         Some(address) => {
+            let address = as_mail_has_it(address);
             let channel = Channel(wanted.channel.unwrap_or_else(|| "email".to_owned()));
             let found = asked(state, tenant, Query::CustomerAt { channel, address }).await?;
             (found, None)
@@ -220,7 +222,7 @@ impl Fields {
     fn one_form(&self, channel: &str, address: String) -> String {
         match self.1.get(channel) {
             Some(country) => number(&address, country),
-            None => address,
+            None => as_mail_has_it(address),
         }
     }
 

@@ -171,7 +171,7 @@ pub async fn mail(
     let command = Command::BeginOutbound {
         to: Reach {
             account: account.into(),
-            address: address.into(),
+            address: crate::channels::as_mail_has_it(address).into(),
         },
         conversation: start.conversation,
         channel: start.channel,

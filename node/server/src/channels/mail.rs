@@ -7,7 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use encoding_rs::{Encoding, ISO_2022_JP, SHIFT_JIS};
 use lettre::address::Envelope;
-use lettre::message::dkim::{DkimConfig, DkimSigningAlgorithm, DkimSigningKey};
+use lettre::message::dkim::{
+    DkimCanonicalization, DkimCanonicalizationType, DkimConfig, DkimSigningAlgorithm, DkimSigningKey,
+};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
@@ -18,10 +20,9 @@ use routing::channels::{AUTOMATIC, SUBJECT};
 use routing::command::Value;
 use routing::ids::{ConversationId, Seq, TenantId};
 
-use super::out::{Going, SentFile, Took, written_out};
+use super::out::{Going, Took, written_out};
 use super::{Account, Came};
 use crate::actors::supervisor::LeaderContext;
-use crate::webhooks::pages::Pages;
 
 /// The file with all that a mail said, its headers too. It is for staff, and goes to nobody else.
 pub const ORIGINAL: &str = "mail.eml";
@@ -84,10 +85,9 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     let host = address.split_once('@').map_or(address, |(_, host)| host);
     let mail = MessageParser::default().parse(raw)?;
     let header = |name: &str| header_of(raw, name).unwrap_or_default();
-    let text = mail
-        .body_text(0)
-        .map(|text| text.replace("\r\n", "\n"))
-        .unwrap_or_default();
+    // Where a picture stands in the text, some programs begin another part after it.
+    let texts = (0..mail.text_body_count()).filter_map(|part| mail.body_text(part));
+    let text = texts.collect::<Vec<_>>().join("\n").replace("\r\n", "\n");
     let refers = [header("in-reply-to"), header("references")].join(" ");
     let is_report = header("content-type").to_lowercase().contains("report");
     if sender.is_empty() && is_report {
@@ -242,7 +242,16 @@ fn decoded(value: &[u8]) -> String {
         };
         match &mut last {
             // White space between two words is none (6.2).
-            Some((known, all)) if *known == encoding && between.trim().is_empty() => all.extend(bytes),
+            Some((known, all)) if *known == encoding && between.trim().is_empty() => {
+                // Each word goes back to ASCII at its end, and a decoder takes two switches in a row for a fault.
+                if encoding == ISO_2022_JP
+                    && bytes.starts_with(b"\x1b")
+                    && [b"\x1b(B", b"\x1b(J"].iter().any(|back| all.ends_with(*back))
+                {
+                    all.truncate(all.len() - 3);
+                }
+                all.extend(bytes);
+            }
             _ => {
                 let is_neighbour = last.is_some() && between.trim().is_empty();
                 flush(&mut last, &mut out);
@@ -313,6 +322,8 @@ impl Mailer {
             .iter()
             .any(|near| said.smtp.contains(near));
         let url = match said.smtp.starts_with("smtp://") && !is_near && !said.smtp.contains('?') {
+            // Whoever is in between could say that there is no TLS, and read the password.
+            true if said.user.is_some() && said.password.is_some() => format!("{}?tls=required", said.smtp),
             true => format!("{}?tls=opportunistic", said.smtp),
             false => said.smtp.clone(),
         };
@@ -327,10 +338,18 @@ impl Mailer {
                 false => DkimSigningAlgorithm::Ed25519,
             };
             let key = DkimSigningKey::new(key.trim(), how)?;
-            Ok::<_, anyhow::Error>(DkimConfig::default_config(
+            // Not lettre's default: it folds the signature's own header anew after it has signed it, which only this form forgives.
+            let relaxed = DkimCanonicalization {
+                header: DkimCanonicalizationType::Relaxed,
+                body: DkimCanonicalizationType::Relaxed,
+            };
+            let signed = ["From", "Reply-To", "To", "Subject", "Date"].map(HeaderName::new_from_ascii_str);
+            Ok::<_, anyhow::Error>(DkimConfig::new(
                 dkim.selector.clone(),
                 dkim.domain.clone(),
                 key,
+                signed.into(),
+                relaxed,
             ))
         });
         Ok(Self {
@@ -347,7 +366,7 @@ impl Mailer {
         going: &Going,
         leader: &Arc<LeaderContext>,
         tenant: TenantId,
-        pages: &Pages,
+        file: Option<(String, Vec<u8>)>,
     ) -> Took {
         let word = |name: &str| {
             let state = leader.state.read();
@@ -356,13 +375,6 @@ impl Mailer {
                 Some(Value::Text(text)) => Some(text.clone()),
                 _ => None,
             }
-        };
-        let file = match &going.file {
-            Some(SentFile { file, name, .. }) => match pages.file(*file) {
-                Ok(Some(content)) => Some((name.clone(), content)),
-                _ => return Took::Refused(format!("{name} is not kept where mail can take it from")),
-            },
-            None => None,
         };
         // Who is not the customer has never seen the mail that this answers.
         let answers = word(MAIL_ID).filter(|_| going.outsider.is_none());
@@ -438,7 +450,7 @@ impl Mailer {
         if let Some(answers) = answers {
             mail = mail.in_reply_to(answers.clone()).references(answers);
         }
-        let text = written_out(&going.text, &going.choices) + "\n";
+        let text = written_out(&going.extras.written_out(&going.text), &going.choices) + "\n";
         let mut mail = match file {
             None => mail.singlepart(SinglePart::plain(text)),
             Some((name, content)) => {

@@ -13,14 +13,16 @@ use routing::channels::{AUTOMATIC, EMAIL, Fate, PUSH, Reach, Sent, outsiders, pr
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, FileId, Seq, TenantId};
+use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::mail::Mailer;
 use super::push::{Pusher, Subscription};
+use super::request::{at_most, client, short};
 use super::service::{Answered, Service, cut};
-use super::{Account, mail, parts, text_message};
+use super::{Account, Extras, mail, parts, text_message};
 use crate::actors::supervisor::LeaderContext;
 use crate::api::files;
 use crate::metrics;
@@ -34,6 +36,8 @@ const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
 
 /// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
 const OUTSIDER_TRIED_FOR: Duration = Duration::from_secs(600);
+/// Of what is said with a place; LINE takes no more.
+const CAPTION_CHARS: usize = 100;
 /// Who speaks to somebody by a channel when nobody knows the name.
 const NAMELESS: &str = "Customer";
 
@@ -64,6 +68,8 @@ pub struct Going {
     pub text: String,
     /// Answers to choose among.
     pub choices: Vec<String>,
+    /// A place, a sticker.
+    pub extras: Extras,
     /// A file instead.
     pub file: Option<SentFile>,
     /// Nobody has written it: a greeting, a bot.
@@ -186,10 +192,15 @@ impl Sender {
         let Ok(Told { data: entry }) = serde_json::from_slice(&event.body) else {
             return Vec::new();
         };
-        let (author, text, choices, file) = match entry.content {
+        let (author, text, choices, extras, file) = match entry.content {
             EntryContent::Message { author, body } => {
                 let (text, choices) = parts(&body);
-                (author, text, choices, None)
+                let mut extras = Extras::of(&body);
+                if author == Party::Customer {
+                    // It would go without their name, as if the house had sent it.
+                    extras.sticker.clear();
+                }
+                (author, text, choices, extras, None)
             }
             EntryContent::File {
                 author,
@@ -199,7 +210,7 @@ impl Sender {
                 ..
             } => {
                 let file = SentFile { file, name, media_type };
-                (author, String::new(), Vec::new(), Some(file))
+                (author, String::new(), Vec::new(), Extras::default(), Some(file))
             }
             _ => return Vec::new(),
         };
@@ -243,6 +254,7 @@ impl Sender {
                 to,
                 text: text.clone(),
                 choices: choices.clone(),
+                extras: extras.clone(),
                 file: file.clone(),
                 is_automatic,
                 is_unasked: entry.seq == 1,
@@ -343,7 +355,10 @@ impl Sender {
                 let file = going.file.as_ref().map(|file| self.address_of(file)).transpose()?;
                 by_service(service, going, file, &mut parts).await
             }
-            By::Mail(mailer) => mailer.send(going, &self.leader, self.tenant, &self.pages).await,
+            By::Mail(mailer) => match self.attachment(going).await {
+                Ok(file) => mailer.send(going, &self.leader, self.tenant, file).await,
+                Err(why) => Took::Refused(format!("the file could not be read: {why}")),
+            },
             By::Push(pusher) => {
                 let page = {
                     let state = self.leader.state.read();
@@ -375,6 +390,24 @@ impl Sender {
         };
         self.note(going, fate).await;
         Ok(())
+    }
+
+    /// Name and bytes of the file that goes. One that a store has is fetched as services do it.
+    async fn attachment(&self, going: &Going) -> Result<Option<(String, Vec<u8>)>, String> {
+        let Some(file) = &going.file else { return Ok(None) };
+        if let Ok(Some(content)) = self.pages.file(file.file) {
+            return Ok(Some((file.name.clone(), content)));
+        }
+        let told = self.address_of(file).map_err(|(why, _)| why)?;
+        let answer = client()?.get(told["url"].as_str().unwrap_or_default()).send().await;
+        let answer = answer.map_err(|error| short(&error))?;
+        if !answer.status().is_success() {
+            return Err(answer.status().to_string());
+        }
+        Ok(Some((
+            file.name.clone(),
+            at_most(answer, FILE_MAX_BYTES as usize).await?,
+        )))
     }
 
     /// Where a service can fetch a file, or a customer see it.
@@ -449,9 +482,18 @@ async fn by_service(
         let short = |choice: &String| choice.chars().count() <= length.into();
         going.choices.len() <= most.into() && going.choices.iter().all(short)
     };
+    // Neither has room for answers, or for much to be said.
+    let is_brief = going.choices.is_empty() && going.text.chars().count() <= CAPTION_CHARS;
+    let place = going.extras.on_a_map().filter(|_| is_brief && service.takes_places);
+    let sticker = going.extras.sticker.get(&service.channel);
+    let sticker = sticker.filter(|_| is_brief && going.extras.place.is_none());
+    let text = match place {
+        Some(_) => going.text.clone(),
+        None => going.extras.written_out(&going.text),
+    };
     let (text, choices) = match service.choices_max.is_none_or(fits) {
-        true => (going.text.clone(), &going.choices[..]),
-        false => (written_out(&going.text, &going.choices), &[][..]),
+        true => (text, &going.choices[..]),
+        false => (written_out(&text, &going.choices), &[][..]),
     };
     let text = match &file {
         Some(file) if !service.takes_files => {
@@ -468,6 +510,9 @@ async fn by_service(
         None => cut(&text, service.length_max),
     };
     let of = texts.len();
+    if carried.is_some() && of > text_message::PARTS_MAX {
+        return Took::Refused(format!("it is too long: {of} text messages"));
+    }
     for (number, text) in (1..).zip(&texts) {
         // The same for a repeat, and another for each part and each of several people; services want a UUID.
         let whose = going
@@ -484,11 +529,15 @@ async fn by_service(
             number: (number, of),
             part: carried.as_ref().map(|parts| &parts[number - 1]),
             file: file.as_ref().filter(|_| service.takes_files),
+            place: place.as_ref(),
+            sticker: sticker.map_or("", String::as_str),
         };
         match service.send(&answered).await {
             Took::Taken(id) => known.extend(id),
             // A part has left: whole is what the customer will not have it.
-            Took::Later(why, _) if number > 1 => return Took::Refused(format!("only a part was taken: {why}")),
+            Took::Later(why, _) if number > 1 && !service.repeats => {
+                return Took::Refused(format!("only a part was taken: {why}"));
+            }
             other => return other,
         }
     }

@@ -1,10 +1,13 @@
 //! A messaging service as its document describes it ([`policy::documents::HttpService`]): calls are checked, taken apart, and answered by expressions.
 
+use std::time::Duration;
+
 use axum::http::HeaderMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hmac::{Hmac, Mac};
+use parking_lot::Mutex;
 use policy::documents::{HttpService, Signature, SignedBy, Written, variables};
 use policy::mapping::Mapping;
 use reqwest::{Url, header};
@@ -12,14 +15,17 @@ use serde_json::{Map, Value, json};
 use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
+use tokio::time::{Instant, sleep_until};
 
 use super::request::{Request, Unanswered, at_most, client, expression, short};
 use super::text_message::{self, Part};
-use super::{Account, Came};
+use super::{Account, Came, as_mail_has_it};
 use crate::channels::out::Took;
 
 /// A picture or a file that comes with a message, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
+/// Files of one message.
+const FILES_MAX: usize = 20;
 
 /// A call of the service.
 pub struct Call<'a> {
@@ -37,11 +43,35 @@ pub struct Said {
     /// What is to be answered; none: nothing.
     pub hello: Option<String>,
     /// What customers say.
-    pub came: Vec<(Came, Option<String>)>,
+    pub came: Vec<(Came, Vec<Attached>)>,
     /// What became of answers.
     pub receipts: Vec<Receipt>,
     /// Messages of whom nobody knows who wrote them: `receive.from` gives nothing.
     pub of_nobody: usize,
+}
+
+/// A file that came with a message, and is still with the service.
+#[derive(Debug)]
+pub struct Attached {
+    /// Where; it may have a secret in it.
+    pub url: String,
+    /// As its sender calls it.
+    pub name: Option<String>,
+}
+
+impl Attached {
+    /// Of what `receive.file` gives.
+    fn all(given: &Value) -> Vec<Self> {
+        let word = |value: &Value| value.as_str().filter(|word| !word.is_empty()).map(str::to_owned);
+        let one = |one: &Value| {
+            Some(Self {
+                url: word(one).or_else(|| word(&one["url"]))?,
+                name: word(&one["name"]),
+            })
+        };
+        let all = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
+        all.iter().filter_map(one).take(FILES_MAX).collect()
+    }
 }
 
 /// What became of an answer.
@@ -73,6 +103,10 @@ pub struct Answered<'a> {
     pub part: Option<&'a Part>,
     /// A file: `name`, `media_type`, and the `url` where the service can fetch it.
     pub file: Option<&'a Value>,
+    /// A place: `latitude` and `longitude`.
+    pub place: Option<&'a Value>,
+    /// The words by which the service knows a sticker; empty: it is none.
+    pub sticker: &'a str,
 }
 
 struct Receiving {
@@ -83,6 +117,7 @@ struct Receiving {
     text: Mapping,
     name: Option<Mapping>,
     file: Option<Mapping>,
+    file_then: Option<Mapping>,
 }
 
 struct Receipts {
@@ -110,6 +145,10 @@ pub struct Service {
     pub length_max: Option<usize>,
     /// It takes files; otherwise customers are sent where these are.
     pub takes_files: bool,
+    /// It shows places.
+    pub takes_places: bool,
+    /// The time between two calls, and when the next may be made.
+    pace: Option<(Duration, Mutex<Instant>)>,
     country: Option<String>,
     file_from: Vec<String>,
     secrets: Value,
@@ -129,7 +168,7 @@ impl Service {
     /// # Errors
     /// It is not of this kind, or an expression is wrong: in words.
     pub fn new(account: &Account) -> Result<Self, String> {
-        use variables::{ANSWER, CALL, EVENT, ITEM, SEND};
+        use variables::{ANSWER, CALL, EVENT, FILE, FILE_THEN, ITEM, SEND};
         let said = account.said.http.as_ref().ok_or("it is not called over HTTP")?;
         let HttpService {
             secrets,
@@ -176,10 +215,18 @@ impl Service {
                 from: of(&receive.from, &EVENT)?,
                 text: of(&receive.text, &EVENT)?,
                 name: some(&receive.name, &EVENT)?,
-                file: some(&receive.file, &EVENT)?,
+                file: some(&receive.file, &FILE)?,
+                file_then: some(&receive.file_then, &FILE_THEN)?,
             },
             receipts: receipts.transpose()?,
             takes_files: request.uses("file"),
+            takes_places: request.uses("place"),
+            pace: send.per_second_max.map(|most| {
+                (
+                    Duration::from_secs(1) / u32::from(most.max(1)),
+                    Mutex::new(Instant::now()),
+                )
+            }),
             request,
             taken: some(&send.taken, &ANSWER)?,
             id: some(&send.id, &ANSWER)?,
@@ -192,12 +239,11 @@ impl Service {
         let headers = call.headers.iter();
         let headers =
             map(headers.filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned()))));
-        let form = || form_urlencoded::parse(call.body).into_owned();
         let is_form = call.headers.get(header::CONTENT_TYPE);
         let is_form = is_form.is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
         let body = match call.body {
             [] => query.clone(),
-            _ if is_form => map(form()),
+            _ if is_form => form(call.body),
             bytes => serde_json::from_slice(bytes).unwrap_or(Value::Null),
         };
         let over = [
@@ -246,10 +292,9 @@ impl Service {
                     goes_on: true,
                     ..Came::default()
                 };
-                Some((
-                    came,
-                    receives.file.as_ref().and_then(text).filter(|url| !url.is_empty()),
-                ))
+                let over = [&over[..], &[("secrets", &self.secrets)]].concat();
+                let files = receives.file.as_ref().and_then(|file| file.of(&over).ok());
+                Some((came, Attached::all(&files.unwrap_or_default())))
             });
         let came = came.collect();
         let receipts = self.receipts.iter().flat_map(|receipts| {
@@ -272,7 +317,7 @@ impl Service {
     pub fn one_form(&self, address: String) -> String {
         match &self.country {
             Some(country) => text_message::number(&address, country),
-            None => address,
+            None => as_mail_has_it(address),
         }
     }
 
@@ -332,11 +377,26 @@ impl Service {
             ("key", json!(answered.key)),
             ("part", part),
             ("file", answered.file.cloned().unwrap_or_else(|| json!({}))),
+            ("place", answered.place.cloned().unwrap_or_else(|| json!({}))),
+            ("sticker", answered.sticker.split_whitespace().collect()),
         ]
+    }
+
+    /// Waits until the service may be called again.
+    async fn turn(&self) {
+        let Some((between, next)) = &self.pace else { return };
+        let at = {
+            let mut next = next.lock();
+            let at = Instant::now().max(*next);
+            *next = at + *between;
+            at
+        };
+        sleep_until(at).await;
     }
 
     /// Answers a customer. What may have been taken is not known to be refused.
     pub async fn send(&self, answered: &Answered<'_>) -> Took {
+        self.turn().await;
         let values = Self::known(answered);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
         over.push(("secrets", &self.secrets));
@@ -345,6 +405,7 @@ impl Service {
             Err(Unanswered::Wrong(why)) => return Took::Refused(why),
             // Nothing has left: the same may be tried again.
             Err(Unanswered::Away(why)) => return Took::Later(why, 0),
+            Err(Unanswered::Silent(why)) if self.repeats => return Took::Later(why, 0),
             Err(Unanswered::Silent(why)) => return Took::Unknown(why),
         };
         let key = json!(answered.key);
@@ -370,13 +431,24 @@ impl Service {
     /// # Errors
     /// It could not be had: in words.
     pub async fn fetch(&self, url: &str) -> Result<Bytes, String> {
+        let first = self.get(url).await?;
+        let Some(then) = &self.receives.file_then else {
+            return Ok(first);
+        };
+        let answer = serde_json::from_slice(&first).unwrap_or_default();
+        let url = then.text(&[("answer", &answer), ("secrets", &self.secrets)])?;
+        self.get(&url.unwrap_or_default()).await
+    }
+
+    async fn get(&self, url: &str) -> Result<Bytes, String> {
         let url: Url = url.parse().map_err(|_| "its address is none".to_owned())?;
         let host = url.host_str().unwrap_or_default();
         let is_theirs = |from: &String| match from.strip_prefix('.') {
             Some(above) => host == above || host.ends_with(from.as_str()),
             None => host == from,
         };
-        if url.scheme() != "https" || !self.file_from.iter().any(is_theirs) {
+        let is_named = self.file_from.contains(&url.origin().ascii_serialization());
+        if !is_named && (url.scheme() != "https" || !self.file_from.iter().any(is_theirs)) {
             return Err(format!("`{host}` is not in `file_from`"));
         }
         let nothing = Value::Null;
@@ -430,6 +502,16 @@ fn events(steps: &[Mapping], body: &Value) -> Vec<Item> {
     items
 }
 
+/// Its fields; or the JSON object that is its only field, as Slack tells of a click.
+fn form(body: &[u8]) -> Value {
+    let fields: Vec<_> = form_urlencoded::parse(body).into_owned().collect();
+    match &fields[..] {
+        [(_, only)] => serde_json::from_str(only).ok().map(Value::Object),
+        _ => None,
+    }
+    .unwrap_or_else(|| map(fields.into_iter()))
+}
+
 fn map(pairs: impl Iterator<Item = (String, String)>) -> Value {
     Value::Object(
         pairs
@@ -466,6 +548,8 @@ impl Service {
             number: (1, 1),
             part: Some(part),
             file,
+            place: None,
+            sticker: "",
         };
         let values = Self::known(&answered);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();

@@ -6,6 +6,9 @@ const SEVEN_BITS: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆ�
 /// Those that take two places.
 const TWICE: &str = "^{}\\[~]|€\u{c}";
 
+/// Parts that a header can count.
+pub const PARTS_MAX: usize = 127;
+
 /// One of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
@@ -47,7 +50,7 @@ pub fn parts(text: &str, reference: u8) -> Vec<Part> {
         // Below 128, each is one byte also as a character.
         _ => ['\u{5}', '\0', '\u{3}', char::from(reference & 0x7f)]
             .into_iter()
-            .chain([of, number].map(|n| char::from(n.min(127) as u8)))
+            .chain([of, number].map(|n| char::from(n.min(PARTS_MAX) as u8)))
             .collect(),
     };
     let parts = texts.into_iter().zip(1..);
@@ -83,7 +86,7 @@ fn places(text: &str) -> usize {
 pub fn number(given: &str, country: &str) -> String {
     let digits: String = given.chars().filter(char::is_ascii_digit).collect();
     match digits.as_str() {
-        "" => given.to_owned(),
+        _ if digits.is_empty() || given.chars().any(char::is_alphabetic) => given.to_owned(),
         _ if given.trim_start().starts_with('+') || digits.starts_with(country) => format!("+{digits}"),
         all => match (all.strip_prefix("00"), all.strip_prefix('0')) {
             (Some(abroad), _) => format!("+{abroad}"),
@@ -127,6 +130,6 @@ mod tests {
             assert_eq!(number(given, "81"), "+819000000001");
         }
         assert_eq!(number("2025550123", "1"), "+12025550123");
-        assert_eq!(number("Bank", "81"), "Bank");
+        assert_eq!(number("Bank24", "81"), "Bank24");
     }
 }

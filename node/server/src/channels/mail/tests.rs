@@ -184,6 +184,7 @@ fn going(to: &str) -> Going {
         },
         text: "明日です。".to_owned(),
         choices: Vec::new(),
+        extras: crate::channels::Extras::default(),
         file: None,
         is_automatic: false,
         is_unasked: false,
@@ -218,4 +219,26 @@ async fn addresses_that_only_telephone_companies_gave_away_are_reached() {
     let to: Vec<String> = mail.envelope().to().iter().map(ToString::to_string).collect();
     assert_eq!(to, ["\"taro..yamada.\"@docomo.ne.jp"]);
     assert!(mailer().write(&going("no address"), (None, None), None).is_err());
+}
+
+#[test]
+fn a_long_japanese_subject_is_several_words() {
+    let word = |text: &str| format!("=?ISO-2022-JP?B?{}?=", STANDARD.encode(ISO_2022_JP.encode(text).0));
+    let raw = format!(
+        "Subject: {}\r\n {}\r\n {}\r\n\r\n",
+        word("ご注文の"),
+        word("納期について"),
+        word("A7")
+    );
+    assert_eq!(header_of(raw.as_bytes(), "subject").unwrap(), "ご注文の納期についてA7");
+}
+
+#[test]
+fn what_is_written_below_a_picture_is_read_too() {
+    let raw = b"From: a@b.example\r\nContent-Type: multipart/mixed; boundary=B\r\n\r\n--B\r\nContent-Type: text/plain\r\n\r\nLook:\r\n\
+        --B\r\nContent-Type: image/png\r\nContent-Disposition: inline; filename=pot.png\r\n\r\nPNG\r\n\
+        --B\r\nContent-Type: text/plain\r\n\r\nCan I have another?\r\n--B--\r\n";
+    let came = said(raw);
+    assert_eq!(came.text, "Look:\nCan I have another?");
+    assert_eq!(came.files[0].0, "pot.png");
 }

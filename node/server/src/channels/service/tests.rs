@@ -96,7 +96,7 @@ fn a_file_goes_out_as_each_service_takes_it() {
         ("whatsapp", true),
         ("messenger", true),
         ("telegram", true),
-        ("slack", false),
+        ("slack", true),
         ("sms", false),
     ] {
         let service = service(name);
@@ -124,8 +124,10 @@ fn line_signs_the_bytes_and_each_event_is_read_for_itself() {
     let said = read(&line, &[("x-line-signature", signature.clone())], &[], &body).unwrap();
     assert_eq!(texts(&said), [("U1", "納期は？"), ("U1", "(smell)"), ("U1", "(image)")]);
     assert_eq!(said.came[0].0.id, "1");
-    let picture = said.came[2].1.as_deref();
-    assert_eq!(picture, Some("https://api-data.line.me/v2/bot/message/4/content"));
+    assert_eq!(
+        said.came[2].1[0].url,
+        "https://api-data.line.me/v2/bot/message/4/content"
+    );
     // One more space, and it is somebody else's.
     assert!(
         read(
@@ -245,4 +247,14 @@ fn texts_are_cut_between_words_and_never_inside_a_character() {
     assert_eq!(cut("納期はいつですか", Some(5)), ["納期はいつ", "ですか"]);
     assert_eq!(cut("short", None), ["short"]);
     assert_eq!(cut("", Some(5)), [""]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_is_called_no_faster_than_it_allows() {
+    let whatsapp = service("whatsapp");
+    // A quiet time earns no rush.
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let began = Instant::now();
+    futures::future::join_all((0..=160).map(|_| whatsapp.turn())).await;
+    assert_eq!(began.elapsed().as_secs(), 2, "80 in a second");
 }

@@ -16,23 +16,34 @@ struct Channel {
     npm: &'static [&'static str],
 }
 
-const CHANNELS: [Channel; 4] = [
+const CHANNELS: [Channel; 5] = [
     Channel {
         name: "mail",
         debian: &[("postfix", "postfix"), ("dovecot", "dovecot-imapd dovecot-lmtpd")],
-        pypi: &[],
+        pypi: &["dkimpy==1.1.8"],
         npm: &[],
     },
     Channel {
         name: "messaging",
         debian: &[],
-        pypi: &["line-bot-sdk==3.27.0", "slack_sdk==3.53.0"],
+        pypi: &[
+            "line-bot-sdk==3.27.0",
+            "slack_sdk==3.53.0",
+            "pywa==4.5.0",
+            "fbmessenger==6.0.0",
+        ],
         npm: &["telegram-test-api@4.2.1"],
     },
     Channel {
         name: "sms",
         debian: &[("bearerbox", "kannel")],
         pypi: &["smpp34==1.5.0"],
+        npm: &[],
+    },
+    Channel {
+        name: "translation",
+        debian: &[("apertium", "apertium apertium-eng-spa")],
+        pypi: &[],
         npm: &[],
     },
     Channel {
@@ -43,7 +54,7 @@ const CHANNELS: [Channel; 4] = [
     },
 ];
 
-/// A shop takes minutes to install: it is tried when it is named.
+/// A shop is much to install: it is tried when it is named.
 const SHOP: &str = "shop";
 
 /// One channel's story, or all of them.
@@ -52,7 +63,10 @@ pub(crate) fn run(which: Option<&str>) -> Result<()> {
         .iter()
         .filter(|channel| which.map_or(channel.name != SHOP, |which| which == channel.name))
         .collect();
-    ensure!(!channels.is_empty(), "there are mail, messaging, sms and shop");
+    ensure!(
+        !channels.is_empty(),
+        "there are mail, messaging, sms, translation and shop"
+    );
     // As everything else is built: another choice of packages would build most of them again.
     cargo(EVERYTHING)?;
     let target = target_folder()?;
@@ -100,7 +114,8 @@ fn install(channel: &Channel, folder: &Path) -> PathBuf {
     }
     if !channel.npm.is_empty() {
         let mut command = Command::new("npm");
-        let prefix = ["install", "--silent", "--no-audit", "--prefix"];
+        // Their scripts would compile for minutes what they can do without.
+        let prefix = ["install", "--silent", "--no-audit", "--ignore-scripts", "--prefix"];
         tried(command.args(prefix).arg(folder).args(channel.npm));
     }
     let python = folder.join("python/bin/python");

@@ -1,0 +1,54 @@
+#!/usr/bin/env python3
+"""`ops/translate.py` with a real translator.
+
+Needs Debian's apertium and apertium-eng-spa. `cargo xtask channels translation` builds the nodes and runs it.
+"""
+
+import shutil
+import subprocess
+import sys
+
+from cluster import until
+from node import ROOT
+from story import run
+
+
+class Translator:
+    missing = None if shutil.which("apertium") else "Debian's apertium is missing"
+
+    def __init__(self, _):
+        self.process = None
+
+    def document(self, _):
+        return '[[agent]]\nname = "translator"\nsupervisor = true\nchannels = { web_chat = { concurrent_max = 1 } }\n'
+
+    def start(self, cluster):
+        environment = {**cluster.nodes[0].environment, "TENANT": cluster.tenant, "URL": cluster.address, "TOKEN": cluster.token("supervisor", "translator")}
+        command = [sys.executable, ROOT / "ops/translate.py", "es", "apertium", "-u", "spa-eng"]
+        self.process = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE)
+        assert self.process.stdout.readline()
+
+    def stop(self):
+        if self.process:
+            self.process.terminate()
+            self.process.wait()
+
+
+def story(cluster, _, say):
+    def notes():
+        return [entry["content"]["body"]["text"] for entry in cluster.entries(conversation) if entry["content"]["kind"] == "note"]
+
+    with cluster.visitor("La taza es azul.", language="es"):
+        conversation = cluster.accept()
+    assert until("it is translated", notes) == ["The cup is blue."], notes()
+    say("La taza es azul. The agent reads: The cup is blue.")
+    dead = cluster.kill_the_leader()
+    say(f"node {dead}, which led, is killed, and started again")
+    cluster.ask("POST", f"/v1/conversations/{conversation}/messages", {"body": {"text": "La casa es verde."}}, cluster.token("customer", "visitor"))
+    cluster.start(cluster.nodes[dead - 1])
+    until("the next is translated", lambda: notes() == ["The cup is blue.", "The house is green."])
+    say("what was written meanwhile is translated, once")
+
+
+if __name__ == "__main__":
+    sys.exit(run(__doc__, ["web_chat"], Translator, story))

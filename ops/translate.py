@@ -1,0 +1,59 @@
+#!/usr/bin/env python3
+"""Puts a translation below what customers write in another language, as a note for agents. docs/feed.md tells how.
+
+    translate.py LANGUAGE COMMAND…        translate.py es apertium -u spa-eng
+
+COMMAND reads a text and prints its translation. The environment has KAIWA_ADMIN_URL, KAIWA_ADMIN_KEY, TENANT, the API's URL, and the TOKEN of a supervisor.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.parse
+import urllib.request
+from http.client import HTTPException
+from itertools import count
+from secrets import randbits
+
+
+def ask(url, bearer, said=None, key=None):
+    """Until a server answers; a repeat is known by its key."""
+    headers = {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json", **({"Idempotency-Key": key} if key else {})}
+    while True:
+        try:
+            return json.load(urllib.request.urlopen(urllib.request.Request(url, said and json.dumps(said).encode(), headers), timeout=60))
+        except (OSError, HTTPException) as error:
+            if isinstance(error, urllib.error.HTTPError) and error.code < 500 and error.code != 429:
+                raise
+            print(f"{error}: it is asked again", file=sys.stderr)
+            time.sleep(1)
+
+
+def messages():
+    feed, after = f"{os.environ['KAIWA_ADMIN_URL']}/v1/admin/tenants/{os.environ['TENANT']}/feed", "latest"
+    while True:
+        query = urllib.parse.urlencode({"after": after, "wait_s": 0 if after == "latest" else 30, "types": "conversation.message"})
+        page = ask(f"{feed}?{query}", os.environ["KAIWA_ADMIN_KEY"])
+        if after == "latest":
+            print("translating from now on", flush=True)
+        yield from (event["data"] for event in page["events"])
+        after = page["next"]
+
+
+def main(language, *command):
+    instance, numbers, token = randbits(40), count(1), os.environ["TOKEN"]
+    for entry in messages():
+        said, conversation = entry["content"], f"{os.environ['URL']}/v1/conversations/{entry['conversation']}"
+        try:
+            if said["author"]["role"] == "customer" and ask(conversation, token).get("attributes", {}).get("language") == language:
+                text = subprocess.check_output(command, input=said["body"]["text"], encoding="utf-8", timeout=30)
+                ask(f"{conversation}/notes", token, {"body": {"text": text.strip()}}, f"{instance}-{next(numbers)}")
+        except (urllib.error.HTTPError, subprocess.SubprocessError) as error:
+            print(f"{entry['conversation']}: not translated: {error}", file=sys.stderr)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]) if len(sys.argv) > 2 else __doc__)

@@ -71,8 +71,10 @@ try {
   await desk.click(button("Accept", "#offers"));
   await says("charged twice");
   await answer("I ask my colleagues.");
+  await says("So, can you help me?"); // first words are no mistake
   await desk.click(button("Transfer"));
   await desk.click(option("billing"));
+  await until("it is handed over", 20000, () => desk.run(`document.querySelector("#list").children.length === 0`));
 
   await until("the practice is over", 60000, () => practice.exitCode !== null);
   if (practice.exitCode !== 0 || !said.includes("2 of 2 were helped")) throw new Error(said);

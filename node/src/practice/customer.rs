@@ -196,6 +196,7 @@ impl Chat<'_> {
     async fn heard(&mut self, text: &str) {
         let took = self.asked.take().map_or(Duration::ZERO, |asked| asked.elapsed());
         self.slowest = self.slowest.max(took);
+        let is_first = self.first_reply.is_none();
         self.first_reply.get_or_insert_with(|| self.began.elapsed());
         let text = text.to_lowercase();
         let has = |words: &[String]| words.iter().any(|word| text.contains(&word.to_lowercase()));
@@ -207,7 +208,7 @@ impl Chat<'_> {
             &self.customer.thanks
         } else if let Some(tells) = self.customer.tells.iter().find(|tells| has(&tells.asked)) {
             &tells.says
-        } else if text.contains('?') || text.contains('？') || self.first_reply == Some(took) {
+        } else if text.contains('?') || text.contains('？') || is_first {
             // A greeting helps nobody, and harms nobody.
             "So, can you help me?"
         } else {

@@ -2,10 +2,10 @@
 // `away.mjs` is about: they keep every tab "visible", its timers at full speed, and no page for the Back button.
 
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 const AXE = (() => {
   try {
@@ -168,6 +168,20 @@ export class Chrome {
   }
 }
 
+async function evaluate(ask, expression) {
+  const { result, exceptionDetails } = await ask("Runtime.evaluate", { expression, awaitPromise: true, returnByValue: true, userGesture: true });
+  if (exceptionDetails) throw new Error(exceptionDetails.exception?.description ?? exceptionDetails.text);
+  return result.value;
+}
+
+/** In a page: what its Content-Security-Policy has forbidden so far. */
+function forbidden() {
+  return new Promise((done) => {
+    new ReportingObserver((found) => done(found.map(({ body }) => body.blockedURL)), { types: ["csp-violation"], buffered: true }).observe();
+    setTimeout(() => done([]), 200);
+  });
+}
+
 class Tab {
   constructor(chrome, target) {
     this.chrome = chrome;
@@ -186,16 +200,7 @@ class Tab {
 
   /** The value of an expression in the page, with everything that a click may do. */
   run(expression) {
-    return this.attached(async (ask) => {
-      const { result, exceptionDetails } = await ask("Runtime.evaluate", {
-        expression,
-        awaitPromise: true,
-        returnByValue: true,
-        userGesture: true,
-      });
-      if (exceptionDetails) throw new Error(exceptionDetails.exception?.description ?? exceptionDetails.text);
-      return result.value;
-    });
+    return this.attached((ask) => evaluate(ask, expression));
   }
 
   /** A click with the mouse on what `find`, an expression, gives; it must be there soon, and nothing may lie over it. */
@@ -257,8 +262,11 @@ class Tab {
   async look(path) {
     const looks = { light: [1200, 900], dark: [1200, 900], phone: [360, 780] };
     await this.front(); // of others there are no pictures
+    const violations = await this.run(`(${forbidden})()`);
+    if (violations.length) throw new Error(`the page's policy forbids ${violations}`);
+    if (path) mkdirSync(dirname(path), { recursive: true });
     return this.attached(async (ask) => {
-      const run = async (expression) => (await ask("Runtime.evaluate", { expression, awaitPromise: true, returnByValue: true })).result.value;
+      const run = (expression) => evaluate(ask, expression);
       for (const [look, [width, height]] of Object.entries(looks)) {
         const features = [{ name: "prefers-color-scheme", value: look === "dark" ? "dark" : "light" }];
         await ask("Emulation.setEmulatedMedia", { features });
@@ -270,8 +278,8 @@ class Tab {
         const wrong = await run(`(${faults})()`);
         if (wrong?.length) throw new Error(`${look}: ${wrong.join("\n")}`);
         if (AXE) {
-          await run(AXE);
-          const found = await run(`axe.run({ resultTypes: ["violations"] }).then(({ violations }) => violations
+          await run(`${AXE};undefined`);
+          const found = await run(`axe.run({ preload: false, resultTypes: ["violations"] }).then(({ violations }) => violations
             .filter(({ impact }) => ["serious", "critical"].includes(impact))
             .map(({ help, nodes }) => help + ": " + nodes.map(({ target }) => target.flat().join(" ")).join(", ")))`);
           if (found?.length) throw new Error(`${look}: ${found.join("\n")}`);

@@ -145,8 +145,10 @@ try {
   await sue.does("Whisper in");
   await sue.writes("Well done, both.", "Whisper");
   await mia.sees("Well done, both");
+  const tenants = await fetch(`${cluster.admin.url}/v1/admin/tenants`, { headers: { authorization: `Bearer ${cluster.admin.key}` } });
+  const { shard } = (await tenants.json()).tenants.find(({ id }) => id === tenant);
   const state = await cluster.state();
-  const leader = state.seen.nodes.find(({ shards }) => shards.some(({ role }) => role === "leader"));
+  const leader = state.seen.nodes.find(({ shards }) => shards.some((one) => one.shard === shard && one.role === "leader"));
   await cluster.kill(leader.id);
   await sue.does("Barge in");
   await sue.sees("you take part from above");

@@ -2,6 +2,7 @@
 // README.md beside this file says how to run it.
 
 import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -23,7 +24,7 @@ const WORD = "Donaudampfschifffahrtselektrizitätenhauptbetriebswerk";
 
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-languages-"));
 const cluster = new Cluster();
-let chrome;
+let chrome, site;
 
 const inWidget = (selector) => `document.querySelector("kaiwa-widget")?.shadowRoot.querySelector(${JSON.stringify(selector)})`;
 const shot = (name) => options.shots && join(options.shots, name);
@@ -38,11 +39,17 @@ try {
   await desk.click(button("サインイン"));
   await until("somebody is there", 20000, async () => (await cluster.presence()) === "available");
 
-  const shop = await chrome.open(`${cluster.page}/shop`);
+  // The widget speaks the language of its page, and is read in the direction that the path names.
+  site = createServer(({ url }, answer) => answer.end(`<!doctype html><html lang="ja" dir="${url.slice(1)}"><meta charset="utf-8">
+    <meta name="viewport" content="width=device-width, initial-scale=1"><title>茶屋</title><h1>茶屋</h1>
+    <script async src="${node}/widget.js" data-widget="${cluster.admin.tenant}/shop"></script>`));
+  await new Promise((done) => site.listen(0, "127.0.0.1", done));
+  const shop = await chrome.open(`http://127.0.0.1:${site.address().port}/ltr`);
   const reads = (text) => until(text, 20000, () => shop.run(`${inWidget("#page")}?.innerText.includes(${JSON.stringify(text)}) ?? false`));
   await until("the button", 20000, () => shop.run(`Boolean(${inWidget("#bubble")})`));
   await shop.run(`window.kaiwa.push(["attributes", { name: ${JSON.stringify(NAME)}, company: ${JSON.stringify(WORD)} }]) ?? true`);
   await shop.click(inWidget("#bubble"));
+  await reads("ハナに質問");
   await shop.look(shot("ja-begin"));
   await shop.click(inWidget("#start-text"));
   await shop.type(`${NAME}と申します。${WORD}`);
@@ -71,10 +78,9 @@ try {
   await chat.look(shot("ja-chat-waits"));
 
   // A page of others that is read from right to left has such a widget; and a desk that somebody turns round.
-  await shop.run(`document.documentElement.dir = "rtl"; sessionStorage.clear(); location.reload()`);
-  await until("the page from right to left", 20000, () => shop.run(`(document.documentElement.dir = "rtl") && Boolean(${inWidget("#bubble")})`).catch(() => false));
-  await shop.run(`document.querySelector("kaiwa-widget").dir = "rtl"`);
-  if (!(await shop.run(`${inWidget("#panel")}.hidden`))) await shop.click(inWidget("#bubble"));
+  await shop.front();
+  await shop.run(`location.href = "/rtl"`);
+  await until("the page from right to left", 20000, () => shop.run(`document.querySelector("kaiwa-widget")?.dir === "rtl"`).catch(() => false));
   await shop.click(inWidget("#bubble"));
   await reads("申します");
   await shop.look(shot("rtl-chat"));
@@ -92,6 +98,7 @@ try {
   process.exitCode = 1;
 } finally {
   await chrome?.stop();
+  site?.close();
   await end(cluster.process, 60000);
   if (!process.exitCode) rmSync(folder, { recursive: true, force: true });
 }

@@ -54,6 +54,7 @@ try {
     await shop.click(inWidget("#start-form .primary"));
   }, () => reads("too heavy"));
 
+  await until("an offer", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
   await task("agent", desk, "take an offer", () => desk.press("Alt+a"), () => says("too heavy"));
   await task("agent", desk, "answer", async () => {
     await desk.click(`document.querySelector("#text")`);

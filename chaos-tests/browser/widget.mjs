@@ -64,6 +64,7 @@ try {
   await shop.run(`[...document.querySelectorAll("button")].find(({ textContent }) => textContent.includes("64")).click()`);
   await press(shop, "#invitation .text");
   await soon("the form", () => inside(shop, `root.querySelector("#start-form")?.checkVisibility()`));
+  await has(shop, "You would wait less than a minute");
   await shop.look(options.shots && join(options.shots, "widget-begin"));
   await write(shop, "#start-text", "Please do. Is the paper green?");
   await inside(shop, `(root.querySelector("[name=topic]").value = "product")`);
@@ -126,12 +127,10 @@ try {
   await shop.run(`window.kaiwa.push(["identify", ${JSON.stringify(hana)}])`);
   await soon("it is Hana's", async () => (await cluster.ask("/v1/me", hana))?.conversations.some(({ phase }) => phase !== "closed"));
   await has(shop, "And a cup");
-  const violations = await shop.run(`new Promise((done) => {
-    const observer = new ReportingObserver((found) => done(found.map(({ body }) => body.blockedURL)), { types: ["csp-violation"], buffered: true });
-    observer.observe();
-    setTimeout(() => done([]), 500);
-  })`);
-  if (violations.length) throw new Error(`the shop's policy forbids ${violations}`);
+  await shop.look();
+  const demo = await chrome.open(cluster.page);
+  await soon("the page of the demo", () => demo.run(`document.body?.innerText.includes("kill -9")`));
+  await demo.look(options.shots && join(options.shots, "demo"));
   console.log(`a customer of the sample shop was served by the widget; with the leader killed, a message took ${ms} ms`);
 } catch (error) {
   console.error(`FAULT  ${error.stack}\n${folder} has the logs`);

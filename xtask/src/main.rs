@@ -61,9 +61,9 @@ cargo xtask chaos bugs         known bugs put back in, each of which must be fou
 cargo xtask chaos-soak HOURS   scenarios with all faults, one seed after another
 cargo xtask fuzz [SECONDS]     libFuzzer at each decoder of what comes from outside, for a minute each; needs a C++ compiler
 cargo xtask files              files on nodes with a real store (conda-forge's seaweedfs) and a real scanner (Debian's clamav-daemon)
-cargo xtask channels [WHICH]   mail, messaging and sms with what stands at their other ends; the node that leads is killed meanwhile;
+cargo xtask channels [WHICH]   mail, messaging, sms and translation with what stands at their other ends; the node that leads is killed meanwhile;
                                `channels shop` does the same with a shop beside the chat, whose installation takes minutes
-cargo xtask pages              the pages in Chromium, in a minute (chaos-tests/browser/README.md)
+cargo xtask pages              the pages in Chromium, in a few minutes (chaos-tests/browser/README.md)
 cargo xtask browser            the same, and people look away from their pages, in Chromium and in real time (chaos-tests/browser/README.md)
 cargo xtask sim SEEDS          the simulations of routing and cluster, with so many seeds; FROM..TO for some of them; and routing
                                against the exact results of queueing theory
@@ -232,16 +232,18 @@ fn fuzz(seconds: &str) -> Result<()> {
 }
 
 /// What is tried in a browser within seconds.
-const QUICK: [&str; 9] = [
+const QUICK: [&str; 11] = [
     "quotes.mjs",
     "first-chat.mjs",
     "joined.mjs",
     "widget.mjs",
+    "visit.mjs",
     "notify.mjs",
     "tasks.mjs",
     "company.mjs",
     "practice.mjs",
     "languages.mjs",
+    "login.mjs",
 ];
 
 /// Builds a node, and has tabs of a browser talk to a few.

@@ -10,10 +10,10 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 
-/// Only what this node serves itself. No inline script, no inline style, no frames, no forms to elsewhere. Sockets go to the nodes
-/// that the directory knows (`{}`), and nowhere else: a page shows what it is sent as the words of people.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
-                      connect-src 'self'{}; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+/// Only what this node serves itself. No inline script, no inline style, no frames, no forms to elsewhere. Sockets and calls go to the nodes
+/// that the directory knows, and nowhere else: a page shows what it is sent as the words of people.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:<nodes>; \
+                      connect-src 'self'<sockets><nodes>; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
@@ -31,6 +31,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/web/beside.js", SCRIPT, include_str!("web/beside.js")),
     ("/web/chat.js", SCRIPT, include_str!("web/chat.js")),
     ("/web/clock.js", SCRIPT, include_str!("web/clock.js")),
+    ("/web/columns.js", SCRIPT, include_str!("web/columns.js")),
     ("/web/composer.js", SCRIPT, include_str!("web/composer.js")),
     ("/web/connection.js", SCRIPT, include_str!("web/connection.js")),
     ("/web/desk.js", SCRIPT, include_str!("web/desk.js")),
@@ -85,25 +86,29 @@ pub fn router(nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -
     })
 }
 
-/// With the sockets of these nodes, and that of the address by which the page was asked for (some browsers' `'self'` has none).
+/// With these nodes, and the socket of the address by which the page was asked for (some browsers' `'self'` has none).
 fn policy(host: Option<&HeaderValue>, nodes: &[String]) -> HeaderValue {
     let is_address = |c: char| c.is_ascii_alphanumeric() || ".-:[]_".contains(c);
-    let mut sockets = String::new();
-    let mut allow = |scheme: &str, address: &str| {
-        if !address.is_empty() && address.chars().all(is_address) {
-            sockets.push_str(&format!(" {scheme}://{address}"));
-        }
+    let source = |scheme: &str, address: &str| {
+        (!address.is_empty() && address.chars().all(is_address)).then(|| format!(" {scheme}://{address}"))
     };
+    let (mut sockets, mut calls) = (String::new(), String::new());
     if let Some(host) = host.and_then(|host| host.to_str().ok()) {
-        allow("ws", host);
-        allow("wss", host);
+        sockets.extend(source("ws", host));
+        sockets.extend(source("wss", host));
     }
     for node in nodes {
         let (scheme, rest) = node.split_once("://").unwrap_or(("http", node));
         let address = rest.split('/').next().unwrap_or_default();
-        allow(if scheme == "https" { "wss" } else { "ws" }, address);
+        let (socket, call) = if scheme == "https" {
+            ("wss", "https")
+        } else {
+            ("ws", "http")
+        };
+        sockets.extend(source(socket, address));
+        calls.extend(source(call, address));
     }
-    let policy = POLICY.replace("{}", &sockets);
+    let policy = POLICY.replace("<sockets>", &sockets).replace("<nodes>", &calls);
     HeaderValue::from_str(&policy).unwrap_or(HeaderValue::from_static("default-src 'none'"))
 }
 
@@ -217,9 +222,12 @@ mod tests {
         };
         assert_eq!(
             said("chat.example:8443"),
-            "connect-src 'self' ws://chat.example:8443 wss://chat.example:8443 ws://10.0.0.1:80 wss://two.example"
+            "connect-src 'self' ws://chat.example:8443 wss://chat.example:8443 ws://10.0.0.1:80 wss://two.example http://10.0.0.1:80 https://two.example"
         );
-        assert_eq!(said("* evil"), "connect-src 'self' ws://10.0.0.1:80 wss://two.example");
+        assert_eq!(
+            said("* evil"),
+            "connect-src 'self' ws://10.0.0.1:80 wss://two.example http://10.0.0.1:80 https://two.example"
+        );
         for (path, _, text) in FILES {
             assert!(!text.contains("\"nodes\""), "{path}: a link could name a node");
         }

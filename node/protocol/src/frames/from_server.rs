@@ -248,6 +248,9 @@ pub struct QueueTarget {
     pub name: String,
     /// Conversations that wait in it.
     pub waiting: u64,
+    /// Since when the one waits who has waited longest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_since_ms: Option<Millis>,
 }
 
 /// An agent to transfer to.

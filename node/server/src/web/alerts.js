@@ -8,16 +8,21 @@ export class Alerts {
     this.isOn = localStorage.getItem(KEPT) !== "off";
     button.onclick = () => this.turn();
     // Browsers let a page sound only once somebody has done something on it.
-    addEventListener("pointerdown", () => (this.sound ??= new AudioContext()), { once: true });
+    for (const event of ["pointerdown", "keydown"]) addEventListener(event, () => (this.sound ??= new AudioContext()).resume());
     this.show();
   }
 
   async turn() {
     this.isOn = !this.isOn;
     localStorage.setItem(KEPT, this.isOn ? "on" : "off");
-    if (this.isOn && globalThis.Notification?.permission === "default") await Notification.requestPermission();
+    await this.askLeave();
     if (this.isOn) this.ring();
     this.show();
+  }
+
+  /** For notifications; a browser asks only after a click. */
+  async askLeave() {
+    if (this.isOn && globalThis.Notification?.permission === "default") await Notification.requestPermission();
   }
 
   show() {

@@ -2,17 +2,18 @@
 
 import { element, make } from "/web/parts.js";
 
-const NOTHING = { text: "", mentions: [], choices: [] };
+const NOTHING = { text: "", mentions: [], choices: [], extras: {} };
 
 export class Composer {
   /** `pick(insert)` has a colleague chosen. */
   constructor(form, say, pick) {
     Object.assign(this, { form, say, field: form.querySelector("textarea") });
-    this.drafts = new Map(); // conversation → { text, mentions, choices }
+    this.drafts = new Map(); // conversation → { text, mentions, choices, extras }
     this.chips = make("ul", { className: "chips" });
     form.prepend(this.chips);
     this.mentions = []; // { agent, name }
     this.choices = [];
+    this.extras = {}; // { place, sticker }, of a canned answer
     // Whoever chooses something has left the field; not all browsers put the cursor back to where it was.
     this.at = 0;
     this.field.addEventListener("blur", () => (this.at = this.field.selectionEnd));
@@ -26,18 +27,19 @@ export class Composer {
 
   /** What was being written stays with its conversation. */
   turn(from, to) {
-    if (from) this.drafts.set(from, { text: this.field.value, mentions: this.mentions, choices: this.choices });
-    const { text, mentions, choices } = this.drafts.get(to) ?? NOTHING;
-    Object.assign(this, { mentions, choices });
+    if (from) this.drafts.set(from, { text: this.field.value, mentions: this.mentions, choices: this.choices, extras: this.extras });
+    const { text, mentions, choices, extras } = this.drafts.get(to) ?? NOTHING;
+    Object.assign(this, { mentions, choices, extras });
     this.field.value = text;
     this.at = text.length;
     this.show();
   }
 
   /** Into what is being written, to be changed before it is sent. */
-  add(text, choices = []) {
+  add(text, { choices = [], place, sticker } = {}) {
     const { field, at } = this;
     if (choices.length) this.choices = choices;
+    if (place || sticker) this.extras = { place, sticker, standsFor: text };
     field.focus();
     field.setRangeText(text, at, at, "end");
     this.show();
@@ -55,21 +57,28 @@ export class Composer {
 
   /** All that is written; nothing is left of it. */
   take() {
-    const said = { text: this.field.value.trim(), mentions: this.mentioned(), choices: this.choices };
-    Object.assign(this, { mentions: [], choices: [] });
+    const said = { text: this.field.value.trim(), mentions: this.mentioned(), choices: this.choices, ...this.extras };
+    Object.assign(this, { mentions: [], choices: [], extras: {} });
     this.field.value = "";
     this.show();
     return said;
   }
 
   show() {
-    const takeOff = (gone) => () => {
-      this.choices = this.choices.filter((choice) => choice !== gone);
-      this.show();
-      this.field.focus();
+    // A sticker goes instead of the text: whoever writes something else wants that to be read.
+    if (this.field.value.trim() !== this.extras.standsFor?.trim()) this.extras = { place: this.extras.place };
+    const chip = (text, takeOff) => {
+      const onclick = () => {
+        takeOff();
+        this.show();
+        this.field.focus();
+      };
+      return make("li", {}, element("span", "", text), make("button", { type: "button", ariaLabel: this.say.without_answer(text), onclick }, "×"));
     };
-    this.chips.replaceChildren(...this.choices.map((choice) =>
-      make("li", {}, element("span", "", choice), make("button", { type: "button", ariaLabel: this.say.without_answer(choice), onclick: takeOff(choice) }, "×"))));
+    const extra = this.extras.place ?? (this.extras.sticker && this.say.sticker);
+    this.chips.replaceChildren(
+      ...this.choices.map((gone) => chip(gone, () => (this.choices = this.choices.filter((choice) => choice !== gone)))),
+      ...(extra ? [chip(extra, () => (this.extras = {}))] : []));
     // Who is mentioned is a colleague: this is not for the customer.
     this.form.classList.toggle("note", this.mentioned().length > 0);
   }

@@ -90,6 +90,7 @@ export class Connection {
   constructor(token, on, { home = location.origin, place = location.pathname } = {}) {
     this.token = token;
     this.on = on;
+    this.node = home; // for REST: the last that has greeted, and that the page may call
     this.urls = [endpoint(home)]; // the others come with the welcome
     this.isGuest = home !== location.origin; // on a page of others: its own policy says where sockets may go
     this.late = null; // those of them that joined after the page was loaded
@@ -375,6 +376,7 @@ export class Connection {
     // From the first pong on the node counts this page's own words alone as signs of life. Earlier nodes do not know it.
     this.asksUs = frame.ping_ms > 0;
     if (this.asksUs) this.write(0, { type: "pong" });
+    if (this.socket.url) this.node = new URL(this.socket.url.replace("ws", "http")).origin;
     this.learn(frame.nodes);
     this.renewBefore(frame.expires_at_ms - frame.at_ms);
     this.on.status(null);

@@ -44,7 +44,7 @@ const en = {
 
   transfer: "Transfer",
   transfer_to: "To which queue or colleague?",
-  waiting: (count) => `${count} waiting`,
+  waiting: (count, minutes) => `${count} waiting${minutes ? `, for up to ${minutes} min` : ""}`,
   colleague: "colleague",
   consult: "Consult",
   confer: "Ask in",
@@ -119,6 +119,12 @@ const en = {
   thought: "customers' rating",
   looked_until: (date) => `Searched back to ${date}.`,
   go_to: "conversation",
+  in_sight: "Keep in sight",
+  out_of_sight: "Put out of sight",
+  sticker: "sticker",
+  token: "Token",
+  connect: "Connect",
+  by_company: "Sign in with your company's account",
 
   known: "Known of them",
   unknown_there: "They are not known there.",
@@ -216,7 +222,7 @@ const ja = {
 
   transfer: "転送",
   transfer_to: "どのキュー、または誰に転送しますか？",
-  waiting: (count) => `${count}件待機中`,
+  waiting: (count, minutes) => `${count}件待機中${minutes ? `（最長${minutes}分）` : ""}`,
   colleague: "担当者",
   consult: "相談する",
   confer: "参加を依頼",
@@ -291,6 +297,12 @@ const ja = {
   thought: "お客様の評価",
   looked_until: (date) => `${date}まで検索しました。`,
   go_to: "会話",
+  in_sight: "並べて表示",
+  out_of_sight: "並べるのをやめる",
+  sticker: "スタンプ",
+  token: "トークン",
+  connect: "接続",
+  by_company: "会社のアカウントでサインイン",
 
   known: "顧客情報",
   unknown_there: "登録がありません。",

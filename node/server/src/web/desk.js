@@ -2,6 +2,7 @@
 
 import { Alerts } from "/web/alerts.js";
 import { Beside } from "/web/beside.js";
+import { Columns } from "/web/columns.js";
 import { Composer } from "/web/composer.js";
 import { Connection } from "/web/connection.js";
 import { deskWords } from "/web/desk-words.js";
@@ -52,13 +53,28 @@ const transcript = new Transcript($("entries"), {
   make: (entry) => entries.make(entry, chats.get(chosen)),
 });
 const composer = new Composer($("compose"), say, (insert) => palette.open(say.whom, colleagues((agent, name) => insert({ agent, name })), findTargets));
+const columns = new Columns($("columns"), say, {
+  look(conversation) {
+    const [known, said] = [chats.get(conversation), connection.entriesOf(conversation)];
+    return { title: titled(known), typing: typingIn(known), speaks: may(known, SPEAKS) && !isTooLate(known), said, unsent: unsent(conversation, said) };
+  },
+  key: (conversation, entry) => entries.key(entry, chats.get(conversation)),
+  make: (conversation, entry) => entries.make(entry, chats.get(conversation)),
+  send: (conversation, text) => about("message", { body: { text } }, conversation),
+  typing: (conversation, typing) => connection.say({ type: "typing", conversation, typing }),
+  read: markRead,
+  choose,
+  changed: show,
+});
+const isWide = matchMedia("(width > 70rem)"); // there is room for columns
+isWide.onchange = show;
 let person;
 let past;
 let beside;
 let countParts;
 
 function begin({ token }) {
-  api = new Api(() => connection?.token ?? token);
+  api = new Api(() => connection);
   past = new Past(api, say, (entry, known) => entries.make(entry, known));
   sendsFiles($("file"), $("talk"), api, () => chosen, (name, why = say.no_connection) => notice(name ? say.file_not_sent(name, why) : ""));
   beside = new Beside(api, say, notice);
@@ -213,7 +229,7 @@ const HANDLERS = {
   typing({ conversation, who, typing }) {
     const known = chats.get(conversation);
     if (!known || who.role !== "customer") return;
-    known.typingUntil = typing ? Date.now() + 6000 : 0;
+    known.typingUntil = typing ? performance.now() + 6000 : 0;
     setTimeout(show, 6100);
   },
   error: ({ code, detail }) => notice(`${detail} (${code})`),
@@ -247,6 +263,7 @@ function update(known, view) {
 
 function drop(conversation) {
   chats.delete(conversation);
+  columns.drop(conversation);
   composer.drafts.delete(conversation);
   connection.forget(conversation);
   if (chosen === conversation) choose(null);
@@ -292,6 +309,7 @@ function paint() {
   if (!connection) return;
   showPresence();
   showOffers();
+  columns.show(chosen);
   showList();
   showTalk();
   showNews();
@@ -409,9 +427,10 @@ function showList() {
     const count = conversation === chosen ? 0 : unread(conversation, known);
     const last = connection.entriesOf(conversation).findLast(({ content }) => content.body || content.kind === "file")?.content;
     const item = make("li", { className: conversation === chosen ? "chosen" : "", tabIndex: 0, onclick: () => choose(conversation) },
-      element("span", "", titled(known)),
+      element("span", "", [titled(known), known.channel !== "web_chat" && known.channel].filter(Boolean).join(" · ")),
       count ? element("span", "unread", String(count)) : element("span", "quiet", say.phases[known.phase] ?? known.phase),
       element("span", "last", (last?.body ? plain(last.body) : last?.name) ?? "\u00a0"));
+    item.onmousedown = item.onclick; // at a busy desk the list is made anew before the button is let go
     item.onkeydown = ({ key }) => key === "Enter" && choose(conversation);
     return item;
   });
@@ -420,6 +439,10 @@ function showList() {
   if (focused >= 0) items[focused]?.focus();
   $("no-list").hidden = chats.size > 0;
 }
+
+const typingIn = (known) => (known.typingUntil > performance.now() ? say.writes(titled(known)) : "\u00a0");
+/** The customer's service takes no answer any more. */
+const isTooLate = (known) => known.attributes?.answer_until_ms < connection.now();
 
 function showTalk() {
   const known = chats.get(chosen);
@@ -430,7 +453,7 @@ function showTalk() {
   $("with").textContent = titled(known);
   const isEnding = known.phase === "wrap_up" && known.deadline_ms;
   const answerUntil_ms = known.attributes?.answer_until_ms;
-  const isLate = answerUntil_ms < connection.now();
+  const isLate = isTooLate(known);
   $("state").textContent = [
     queueName(known.queue),
     `${say.phases[known.phase] ?? known.phase}${isEnding ? ` ${say.until(clock(known.deadline_ms, say.code))}` : ""}`,
@@ -462,10 +485,10 @@ function showTalk() {
   $("whisper").hidden = !whispers || (!known.role && !known.participants.length);
   showParticipants(known);
   person.show(chosen, known);
-  $("typing").textContent = known.typingUntil > Date.now() ? say.writes(titled(known)) : "\u00a0";
+  $("typing").textContent = typingIn(known);
   const said = connection.entriesOf(chosen);
-  transcript.show(chosen, said, unsent(said));
-  markRead(said, known);
+  transcript.show(chosen, said, unsent(chosen, said));
+  markRead(chosen);
 }
 
 /** Notes in which colleagues ask this agent to look. */
@@ -556,23 +579,24 @@ async function showAll() {
   $("all").hidden = false;
 }
 
-function unsent(entries) {
-  const mine = ({ type, conversation }) => ["message", "note", "whisper"].includes(type) && conversation === chosen;
+function unsent(which, entries) {
+  const mine = ({ type, conversation }) => ["message", "note", "whisper"].includes(type) && conversation === which;
   const waiting = connection.pending().filter(mine);
   const last = entries.at(-1)?.content;
   if (waiting.length && last?.body && writerOf(last) === me && last.body.text === waiting[0].body.text) waiting.shift();
   const pending = waiting.map(({ type, body }) =>
     make("li", { className: `entry mine pending${type === "message" ? "" : " note"}` }, plain(body), element("small", "", say.sending)));
-  const failed = refused.filter(({ conversation }) => conversation === chosen).map(({ text, why }) =>
+  const failed = refused.filter(({ conversation }) => conversation === which).map(({ text, why }) =>
     make("li", { className: "entry mine failed" }, text, element("small", "error", say.not_sent(why))));
   return [...pending, ...failed];
 }
 
-function markRead(entries, known) {
-  const theirs = entries.findLast(({ content }) => content.author?.role === "customer");
+function markRead(conversation) {
+  const known = chats.get(conversation);
+  const theirs = connection.entriesOf(conversation).findLast(({ content }) => content.author?.role === "customer");
   if (!theirs || theirs.seq <= known.seen || document.hidden || !document.hasFocus()) return;
   known.seen = theirs.seq;
-  connection.say({ type: "read", conversation: chosen, seq: theirs.seq });
+  connection.say({ type: "read", conversation, seq: theirs.seq });
 }
 
 // ---- what is done
@@ -583,11 +607,11 @@ function command(frame) {
   return connection.command(frame).catch(({ code, detail }) => notice(`${detail} (${code})`));
 }
 
-/** About the chosen conversation, under its epoch. */
-function about(type, more) {
-  const { epoch, role } = chats.get(chosen);
+/** About a conversation, under its epoch. */
+function about(type, more, conversation = chosen) {
+  const { epoch, role } = chats.get(conversation);
   const owns = epoch !== undefined && role === undefined; // who takes part beside the owner names no epoch
-  return command({ type, conversation: chosen, ...(owns ? { epoch } : {}), ...more });
+  return command({ type, conversation, ...(owns ? { epoch } : {}), ...more });
 }
 
 /** Who has hundreds of colleagues finds them by name: the first that the search means are told. */
@@ -607,8 +631,8 @@ function actions(known) {
   const supervises = SUPERVISES.includes(known.role);
   const asks = (text, choices, more) => () => palette.open(text, choices, more);
   const inQueues = () =>
-    found.queues.map(({ queue, name, waiting }) =>
-      ({ text: name, hint: say.waiting(waiting), does: () => about("transfer", { to: { kind: "queue", queue } }) }));
+    found.queues.map(({ queue, name, waiting, oldest_since_ms }) =>
+      ({ text: name, hint: say.waiting(waiting, Math.ceil((connection.now() - oldest_since_ms) / 60000)), does: () => about("transfer", { to: { kind: "queue", queue } }) }));
   const transfers = () => [...inQueues(), ...colleagues((agent) => about("transfer", { to: { kind: "agent", agent } }))()];
   const puts = (text, minutes, until = {}) =>
     ({ text, does: () => about("schedule", { schedule: { at_ms: Math.round(connection.now()) + minutes * 60000, keep_age: true, ...until } }) });
@@ -639,6 +663,7 @@ function actions(known) {
     [supervises && known.role !== "monitor", say.monitor, join("monitor")],
     [supervises && known.role !== "whisper", say.whisper_in, join("whisper")],
     [supervises && known.role !== "barge", say.barge, join("barge")],
+    [isWide.matches && chats.size > 1, columns.kept.has(chosen) ? say.out_of_sight : say.in_sight, () => columns.toggle(chosen)],
     [guest, say.leave, () => command({ type: "leave", conversation: chosen })],
     [open, say.close, ends("close")],
   ].filter(([can]) => can).map(([, text, does, primary]) => ({ text, does, primary }));
@@ -672,7 +697,7 @@ function answers() {
   const names = { customer: titled(known), agent: myName };
   return forQueue("macro", known).map(({ name, document }) => {
     const text = document.text.replace(/\{(customer|agent)\}/g, (_, who) => names[who]);
-    return { text: name, hint: text, does: () => composer.add(text, document.choices) };
+    return { text: name, hint: text, does: () => composer.add(text, document) };
   });
 }
 
@@ -688,7 +713,7 @@ const stopTyping = typist($("text"), (typing) => {
 
 /** To the customer, to colleagues, or for whoever serves the customer next. */
 const SENDS = {
-  message: ({ text, choices }) => about("message", { body: rich({ text, choices }) }),
+  message: (said) => about("message", { body: rich(said) }),
   note: ({ text, mentions: whom }) => command({ type: "note", conversation: chosen, body: { text }, ...(whom.length ? { mentions: whom } : {}) }),
   whisper: ({ text }) => command({ type: "whisper", conversation: chosen, body: { text } }),
   summary: async ({ text }) =>
@@ -735,6 +760,7 @@ $("news-read").onclick = () => {
   show();
 };
 $("sign-in").onclick = () => command({ type: "sign_in", presence: { state: "available" } });
+$("sign-in").addEventListener("click", () => alerts.askLeave());
 $("sign-out").onclick = () => command({ type: "sign_out" });
 $("available").onclick = () => command({ type: "presence", presence: { state: "available" } });
 $("away").onclick = () => command({ type: "presence", presence: { state: "away", reason: "break" } });

@@ -39,11 +39,13 @@ export class Palette {
     if (this.isChosen && this.root.open && this.found.length) return this.choose(this.found[0]);
     this.at = Math.min(this.at, Math.max(0, this.found.length - 1));
     const items = this.found.map((choice, at) => {
-      const item = make("li", { role: "option", id: `choice-${at}`, "aria-selected": at === this.at, onclick: () => this.choose(choice) });
-      item.append(element("span", "", choice.text), element("span", "quiet", choice.hint ?? ""));
-      return item;
+      // Lines stay, and say something else: a click on one that is taken away under the mouse would be lost.
+      const item = this.list.children[at] ?? this.list.appendChild(make("li", { role: "option", id: `choice-${at}` }, element("span"), element("span", "quiet")));
+      const says = [choice.text, choice.hint ?? ""];
+      [...item.children].forEach((part, which) => part.textContent === says[which] || (part.textContent = says[which]));
+      return Object.assign(item, { ariaSelected: String(at === this.at), onclick: () => this.choose(choice) });
     });
-    this.list.replaceChildren(...items);
+    [...this.list.children].slice(items.length).forEach((item) => item.remove());
     this.none.hidden = items.length > 0;
     this.field.setAttribute("aria-activedescendant", items.length ? `choice-${this.at}` : "");
     items[this.at]?.scrollIntoView({ block: "nearest" });

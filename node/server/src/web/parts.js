@@ -42,8 +42,8 @@ export function typist(field, say) {
   field.addEventListener("input", () => {
     clearTimeout(timer);
     timer = setTimeout(stop, 4000);
-    if (Date.now() > until) {
-      until = Date.now() + 3000;
+    if (performance.now() > until) {
+      until = performance.now() + 3000;
       say(true);
     }
   });
@@ -69,16 +69,17 @@ export function spoken(all, languages) {
 
 // ---- files
 
-/** REST, as whoever has the token. `token()` gives the one that is good now. */
+/** REST, with the token of `connection()`, at a node that lives. */
 export class Api {
-  constructor(token, home = "") {
-    Object.assign(this, { token, home });
+  constructor(connection) {
+    this.connection = connection;
   }
 
   /** The answer; `null`: there is no connection. */
   ask(path, { headers, ...rest } = {}) {
-    const authorization = `Bearer ${this.token()}`;
-    return fetch(this.home + path, { ...rest, headers: { ...headers, authorization } }).catch(() => null);
+    const { token, node } = this.connection();
+    const authorization = `Bearer ${token}`;
+    return fetch(node + path, { ...rest, headers: { ...headers, authorization } }).catch(() => null);
   }
 
   /** Sends JSON; gives what is wrong with it, or nothing. */
@@ -131,7 +132,7 @@ export function shownFile(api, { file, name, media_type, bytes }) {
   files.set(file, { link, at: Date.now() });
   api.ask(`/v1/files/${file}/link`).then(async (answer) => {
     if (!answer?.ok) return files.delete(file);
-    link.href = api.home + (await answer.json()).url;
+    link.href = new URL((await answer.json()).url, answer.url);
     if (["image/png", "image/jpeg", "image/gif", "image/webp"].includes(media_type)) {
       link.replaceChildren(make("img", { src: link.href, alt: name }));
     }

@@ -2,6 +2,7 @@
 //
 //   { "text": "When may we come?",
 //     "choices": ["Today", "Tomorrow"],
+//     "place": "35.68, 139.76", "sticker": { "line": "446 1988" },
 //     "cards": [{ "title": "Blue mug", "text": "€ 9", "image": "…", "link": "…" }],
 //     "form": [{ "name": "street", "label": "Street", "required": true }] }
 
@@ -13,14 +14,15 @@ export function partsOf({ text, media_type }) {
   try {
     const said = JSON.parse(text);
     const list = (name) => (Array.isArray(said[name]) ? said[name] : []);
-    return { text: String(said.text ?? ""), choices: list("choices").map(String), cards: list("cards"), form: list("form") };
+    return { text: [said.text, said.place].filter(Boolean).join("\n"), choices: list("choices").map(String), cards: list("cards"), form: list("form") };
   } catch {
     return { text };
   }
 }
 
-/** What to send: without choices a plain text. */
-export const rich = ({ text, choices }) => (choices.length ? { text: JSON.stringify({ text, choices }), media_type: RICH } : { text });
+/** What to send: a plain text, if it is no more. */
+export const rich = ({ text, choices, place, sticker }) =>
+  (choices.length || place || sticker ? { text: JSON.stringify({ text, choices, place, sticker }), media_type: RICH } : { text });
 
 /** The same in one text, for lists and for whoever only reads. */
 export function plain(body) {

@@ -96,7 +96,7 @@ export class Talk {
     this.starting = false;
     this.typingUntil = 0;
     this.readSent = 0;
-    this.askedAt = 0; // whether anybody is there
+    this.askedAt = -Infinity; // whether anybody is there
     this.over = new AbortController();
     const renew = on.renew && (() => on.renew(this.connection.token));
     this.connection = new Connection(token, {
@@ -113,7 +113,7 @@ export class Talk {
       ...(renew ? { renew } : {}),
       ...(on.outdated ? { outdated: on.outdated } : {}),
     }, home ? { home, place } : {});
-    this.api = new Api(() => this.connection.token, home);
+    this.api = new Api(() => this.connection);
     this.current = sessionStorage.getItem(`${this.connection.key}:current`);
     this.listen();
     this.banner(say.connecting);
@@ -196,7 +196,7 @@ export class Talk {
       }
       case "typing":
         if (frame.conversation === this.current && frame.who.role === "agent") {
-          this.typingUntil = frame.typing ? Date.now() + 6000 : 0;
+          this.typingUntil = frame.typing ? performance.now() + 6000 : 0;
           setTimeout(() => this.show(), 6100);
         }
         break;
@@ -210,8 +210,8 @@ export class Talk {
 
   /** Before the first message: whether anybody is there, and how long it takes. */
   async look() {
-    if (!this.$("begin").checkVisibility() || document.hidden || Date.now() - this.askedAt < 30000) return;
-    this.askedAt = Date.now();
+    if (!this.$("begin").checkVisibility() || document.hidden || performance.now() - this.askedAt < 30000) return;
+    this.askedAt = performance.now();
     const query = new URLSearchParams({ attributes: JSON.stringify(this.beginning()) });
     const answer = await this.api.ask(`/v1/availability?${query}`);
     this.$("availability").textContent = answer?.ok ? this.prospect(await answer.json()) : "";
@@ -269,7 +269,7 @@ export class Talk {
     set("callback", { hidden: view?.phase !== "waiting" || Boolean(view.callback) });
     set("person", { hidden: closed || !view?.with_bot });
     set("wait-now", { hidden: view?.phase !== "scheduled" });
-    set("typing", { textContent: this.typingUntil > Date.now() ? say.writes : "\u00a0" });
+    set("typing", { textContent: this.typingUntil > performance.now() ? say.writes : "\u00a0" });
     if (current === null) return;
     const entries = this.connection.entriesOf(current);
     const answered = entries.some(({ content }) => content.kind === "joined");
@@ -423,7 +423,7 @@ export class Talk {
     sendsFiles($("file"), $("talk"), this.api, () => this.current, (name, why = say.no_connection) =>
       this.banner(name && say.file_not_sent(name, why)));
     $("start-language").onchange = () => {
-      this.askedAt = 0;
+      this.askedAt = -Infinity;
       this.look();
     };
     $("end").onclick = () => command("close");
@@ -434,7 +434,7 @@ export class Talk {
     $("again").onclick = () => {
       connection.forget(this.current);
       this.choose(null);
-      this.askedAt = 0;
+      this.askedAt = -Infinity;
       this.show();
       this.look();
     };

@@ -14,11 +14,14 @@ export class Transcript {
     this.tail = [];
     this.follows = true;
     list.addEventListener("scroll", () => {
-      this.follows = this.isAtEnd();
+      if (list.clientHeight === this.height) this.follows = this.isAtEnd(); // otherwise nobody has scrolled
       if (list.scrollTop < 200 && this.from > 0) this.further();
     }, { passive: true });
     // A phone's keyboard takes half of the room.
-    new ResizeObserver(() => this.follows && this.toEnd()).observe(list);
+    new ResizeObserver(() => {
+      this.height = list.clientHeight;
+      if (this.follows) this.toEnd();
+    }).observe(list);
   }
 
   /** Shows the entries of `which`, and behind them what is in `tail`. */

@@ -10,10 +10,23 @@ const LOOK_MS = 60000; // whether somebody is there
 
 /** What is kept on this site, across pages and visits; for this page alone where the browser keeps nothing. */
 class Kept {
-  constructor(key) {
+  /** All tabs are one visitor; `forgotten()`: in another they have signed in, or out. */
+  constructor(key, forgotten) {
     this.key = key;
+    this.read();
+    addEventListener("storage", (event) => {
+      if (event.key !== key) return;
+      const { token } = this;
+      this.read();
+      if (token && !this.token) forgotten();
+    });
+    addEventListener("pageshow", () => this.read());
+  }
+
+  read() {
     try {
-      Object.assign(this, JSON.parse(localStorage.getItem(key)));
+      const kept = JSON.parse(localStorage.getItem(this.key));
+      if (kept) Object.assign(this, { token: undefined, push: undefined }, kept);
     } catch {
       // Nothing is kept.
     }
@@ -49,13 +62,12 @@ export class Widget {
   /** `data-widget` of the script is `<tenant>/<name>`, `data-language` what is read, if not what the page's own language says. `early`: answers that
    *  are on their way, of the widget and its style sheets. */
   static async begin(home, { widget, language }, asked, [first, ...styles]) {
-    const path = `${home}/v1/widgets/${widget}`;
     const sheets = styles.map(async (style) => new CSSStyleSheet().replace(await (await style).text()));
     const answer = await first;
     const now = await answer.json();
     if (!answer.ok) throw new Error(now.detail);
     const say = words([language, document.documentElement.lang, ...navigator.languages].filter(Boolean));
-    const made = new Widget({ home, path, widget, say, now, sheets: await Promise.all(sheets) });
+    const made = new Widget({ home, widget, say, now, sheets: await Promise.all(sheets) });
     const api = { push: (...commands) => commands.forEach(([name, ...given]) => made.asked(name, given)) };
     window.kaiwa = api;
     api.push(...asked);
@@ -66,7 +78,7 @@ export class Widget {
 
   constructor(given) {
     Object.assign(this, given);
-    this.kept = new Kept(`kaiwa:${this.widget}`);
+    this.kept = new Kept(`kaiwa:${this.widget}`, () => this.signed || this.leave());
     this.talk = null;
     this.isUp = false; // the chat can be seen
     this.unread = 0;
@@ -78,6 +90,15 @@ export class Widget {
     this.count();
     setInterval(() => this.invite(), 1000);
     setInterval(() => document.hidden || this.look(), LOOK_MS);
+  }
+
+  /** The node that gave the script may have died since. */
+  get node() {
+    return (this.home = this.talk?.connection.node ?? this.home);
+  }
+
+  get path() {
+    return `${this.node}/v1/widgets/${this.widget}`;
   }
 
   build() {
@@ -137,7 +158,7 @@ export class Widget {
       const visitor = await this.visit(before);
       const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
       const body = JSON.stringify({ visitor });
-      const known = await fetch(`${this.home}/v1/me/identify`, { method: "POST", headers, body });
+      const known = await fetch(`${this.node}/v1/me/identify`, { method: "POST", headers, body });
       if (!known.ok) return console.error(`kaiwa: ${(await known.json()).detail}`);
       this.kept.keep({ token: undefined });
     }
@@ -149,6 +170,10 @@ export class Widget {
     this.signed = undefined;
     this.endNotifications();
     this.kept.keep({ token: undefined, isOpen: false });
+    this.leave();
+  }
+
+  leave() {
     this.turn(false);
     this.talk?.end();
     this.talk = null;
@@ -302,12 +327,12 @@ export class Widget {
 
   invite() {
     // A site of a single page changes its address without loading anything.
-    if (this.page.path !== location.pathname) this.page = { path: location.pathname, sinceMs: Date.now() };
+    if (this.page.path !== location.pathname) this.page = { path: location.pathname, sinceMs: performance.now() };
     const { kept, cart, page, now: { widget, availability } } = this;
     if (this.isUp || kept.wasInvited || kept.isOpen || this.host.hidden || !availability.open || !availability.staffed) return;
     const fits = (rule) =>
       matches(rule.page ?? "", page.path) &&
-      Date.now() - page.sinceMs >= rule.after_s * 1000 &&
+      performance.now() - page.sinceMs >= rule.after_s * 1000 &&
       kept.visits >= rule.visits &&
       cart >= rule.cart;
     const found = (widget.invitations ?? []).find(fits);

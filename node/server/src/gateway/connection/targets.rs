@@ -96,6 +96,7 @@ async fn queues(
         queue: q.queue,
         name: q.settings.name.clone(),
         waiting: q.waiting,
+        oldest_since_ms: q.oldest_since_ms,
     };
     Ok(found.map(target).collect())
 }

@@ -1,0 +1,311 @@
+// A visit to a site of others, with all that can be in its way: the shop is closed, nobody is there, two tabs are open, the clock is put back, and the node
+// that customer and agent are connected to is killed. Then the agent has two chats side by side. README.md beside this file says how to run it.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { Chrome, end, until } from "./chrome.mjs";
+import { Cluster } from "./cluster.mjs";
+
+const { values: options } = parseArgs({
+  strict: false,
+  options: {
+    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
+    browser: { type: "string", default: "/usr/bin/chromium" },
+    shots: { type: "string" },
+  },
+});
+
+const SECRET = "a secret that is long enough for everybody here";
+const NOT_TODAY = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"][(new Date().getUTCDay() + 3) % 7];
+const mugs = (days, origin) => `
+  [tenant]
+  name = "Mugs"
+  [[calendar]]
+  name = "office"
+  zone = "UTC"
+  weekly = { ${days} = "00:00-24:00" }
+  [[queue]]
+  name = "front"
+  calendar = "office"
+  when_closed = "wait"
+  [[queue]]
+  name = "wholesale"
+  greeting = "We have your message."
+  [[queue]]
+  name = "returns"
+  [[agent]]
+  name = "mia"
+  queues = ["front", "wholesale"]
+  channels = { web_chat = { concurrent_max = 5 }, pigeon = { concurrent_max = 5 } }
+  lease_hold = "1m"
+  [[rule]]
+  name = "many, in German"
+  when = "attributes.mugs >= 100 && attributes.language == 'de'"
+  queues = ["wholesale"]
+  [[rule]]
+  name = "returns"
+  when = "customer == 'cleo'"
+  queues = ["returns"]
+  [fallback]
+  queues = ["front"]
+  [[macro]]
+  name = "the way"
+  text = "Our shop"
+  place = "35.6812, 139.7671"
+  [[widget]]
+  name = "always"
+  origins = ["*"]
+  shown = "always"
+  color = "#663399"
+  fields = [{ name = "mugs", label = { en = "How many?" }, values = "number" }]
+  [[widget]]
+  name = "staffed"
+  origins = ["*"]
+  shown = "staffed"
+  invitations = [
+    { text = { en = "Another page" }, page = "/other", after_s = 0 },
+    { text = { en = "An old friend" }, visits = 3, after_s = 0 },
+    { text = { en = "A long look" }, after_s = 600 },
+    { text = { en = "Welcome back" }, page = "/cart*", visits = 2, after_s = 1 },
+  ]
+  [[secret]]
+  name = "pigeon"
+  value = "ours"
+  [[channel]]
+  name = "pigeon"
+  channel = "pigeon"
+  [channel.http]
+  secrets = { key = "pigeon" }
+  signature = { header = "?key", by = "secret", secret = "key" }
+  window_hours = 24
+  receive = { id = "event.text", from = "event.from", text = "event.text" }
+  send = { url = "'${origin}/pigeon'", body = "{'to': to, 'text': text}", text_messages = true }
+  [[system]]
+  name = "orders"
+  shows = { url = "'${origin}/orders'", cards = "answer" }
+  [[key]]
+  kid = "mugs"
+  algorithm = "HS256"
+  secret = "${SECRET}"
+`;
+
+const folder = mkdtempSync(join(tmpdir(), "kaiwa-visit-"));
+const cluster = new Cluster();
+let chrome, site;
+
+const soon = (what, check) => until(what, 20000, check);
+const shot = (name) => options.shots && join(options.shots, name);
+const WIDGET = `document.querySelector("kaiwa-widget")`;
+
+/** A tab, with what people do there; `root` has its elements. */
+async function open(url, root = "document") {
+  const tab = await chrome.open(url);
+  const $ = (selector) => `${root}?.querySelector(${JSON.stringify(selector)})`;
+  const has = (what, expression) => soon(what, () => tab.run(`Boolean(${expression})`).catch(() => false));
+  const hits = (selector, text = "") => tab.front().then(() =>
+    tab.click(`[...${root}?.querySelectorAll(${JSON.stringify(selector)}) ?? []].find((one) => one.textContent.includes(${JSON.stringify(text)}))`));
+  const fills = (selector, text) => hits(selector).then(() => tab.type(text));
+  return Object.assign(tab, {
+    $, has, hits, fills,
+    sees: (text, where = "#page") => has(`"${text}" in ${where}`, `${$(where)}.innerText.includes(${JSON.stringify(text)})`),
+    writes: (text, field = "#text") => fills(field, text).then(() => tab.press("Enter")),
+  });
+}
+
+try {
+  await cluster.start(options.kaiwa, folder);
+  site = createServer();
+  await new Promise((done) => site.listen(0, "127.0.0.1", done));
+  const origin = `http://127.0.0.1:${site.address().port}`;
+  const env = { ...process.env, KAIWA_ADMIN_KEY: cluster.admin.key, SECRET };
+  const kaiwa = (...words) => execFileSync(options.kaiwa, words, { env, encoding: "utf8" }).trim();
+  const load = (days) => {
+    writeFileSync(join(folder, "mugs.toml"), mugs(days, origin));
+    return kaiwa("tenant", "load", join(folder, "mugs.toml"), "--admin", cluster.admin.url);
+  };
+  const [tenant] = /ten_\w+/.exec(load(NOT_TODAY));
+  const token = (role, sub) => kaiwa("token", "issue", "--tenant", tenant, "--role", role, "--sub", sub, "--kid", "mugs", "--secret-env", "SECRET");
+  const { nodes } = (await cluster.state()).seen;
+  const [other, home] = nodes;
+  const post = async (path, bearer, said) => {
+    const headers = { authorization: `Bearer ${bearer}`, "content-type": "application/json" };
+    const answer = await fetch(other.api + path, { method: "POST", headers, body: JSON.stringify(said) });
+    assert.ok(answer.ok, await answer.text());
+  };
+  const all = nodes.map(({ api }) => api).join(" ");
+  site.on("request", ({ url }, answer) => {
+    if (url === "/orders") return answer.end(JSON.stringify([{ title: "Order A7", text: "on its way" }]));
+    answer.setHeader("content-type", "text/html");
+    answer.setHeader("content-security-policy", `default-src 'none'; script-src ${all}; connect-src ${all} ${all.replaceAll("http", "ws")}; img-src 'self' ${all}`);
+    const widget = url === "/elsewhere" ? "" : `<script async src="${home.api}/widget.js" data-widget="${tenant}${url}"></script>`;
+    return answer.end(`<!doctype html><html lang="en"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Mugs</title><h1>Mugs</h1>${widget}`);
+  });
+  chrome = await Chrome.start(options.browser);
+  const visit = async (widget) => {
+    const tab = await open(`${origin}/${widget}`, `${WIDGET}?.shadowRoot`);
+    await tab.has("the widget", `${tab.$("#bubble")}.ariaLabel`);
+    return tab;
+  };
+
+  // The shop is closed. One widget is not there then; the other says so, and takes a message.
+  const shy = await visit("staffed");
+  assert.equal(await shy.run(`${shy.$("#bubble")}.checkVisibility()`), false);
+  const [second, ann] = [await visit("always"), await visit("always")];
+  assert.equal(await ann.run(`getComputedStyle(${ann.$("#bubble")}).backgroundColor`), "rgb(102, 51, 153)");
+  const shifts = `(() => { const all = new PerformanceObserver(() => {}); all.observe({ type: "layout-shift", buffered: true }); return all.takeRecords().length; })()`;
+  assert.equal(await ann.run(shifts), 0, "the page has moved");
+  await ann.run(`window.heard = new Set(); kaiwa.push(...["open", "entry"].map((event) => ["on", event, () => heard.add(event)]), ["open"])`);
+  await ann.sees("We are closed");
+  await ann.look(shot("closed"));
+  await ann.fills("[name=mugs]", "120");
+  await ann.run(`(${ann.$("#start-language")}).value = "de"`);
+  await ann.fills("#start-text", "Do you have so many?");
+  await ann.hits("#start-form .primary");
+  await ann.sees("We have your message.");
+  await ann.sees("You are number 1");
+  assert.deepEqual(await ann.run("[[...heard], document.cookie]"), [["open", "entry"], ""]);
+
+  // A tab that was open before is the same visitor's.
+  await second.hits("#bubble");
+  await second.sees("Do you have so many?");
+
+  // It opens. The rules have seen a number and a language.
+  load("mon-sun");
+  const agent = token("agent", "mia");
+  const mia = await open(`${home.api}/desk#token=${agent}`);
+  await mia.sees("mia", "#title");
+  await mia.run(`window.tones = 0; OscillatorNode.prototype.start = () => (tones += 1); true`);
+  await mia.hits("#sign-in");
+  await mia.sees("wholesale", "#offers");
+  await mia.has("a sound, and a countdown", `tones > 0 && ${mia.$("#offers progress")}.value < 0.99`);
+  await mia.hits("#offers .primary");
+  await mia.sees("Do you have so many?", "#entries");
+  await mia.sees("120", "#person");
+  await mia.sees("Order A7", "#person");
+  const [{ conversation }] = (await cluster.ask("/v1/me", agent)).conversations;
+
+  // Who comes for the second time is spoken to at the cart, on a site that loads no pages.
+  await shy.run(`localStorage.setItem("kaiwa:${tenant}/staffed", JSON.stringify({ visits: 1, lastMs: 0 }))`);
+  const again = await visit("staffed");
+  await again.run(`history.pushState(null, "", "/cart/7")`);
+  await again.sees("Welcome back", "#invitation");
+
+  // Who follows a link is gone, and reads what was said meanwhile when they are back.
+  for (const tab of [second, ann]) await tab.front().then(() => tab.run(`location.href = "/elsewhere"`));
+  await soon("she is known to have left", async () => (await cluster.ask(`/v1/conversations/${conversation}`, agent))?.customer_present === false);
+  await mia.writes("We have.");
+  await ann.front();
+  await ann.run("history.back()");
+  await ann.has("the widget", `${ann.$("#bubble")}.ariaLabel`);
+  await ann.run(`kaiwa.push(["open"])`);
+  await ann.sees("We have.");
+
+  // Their clocks are put back, and the node dies that both have their pages from. All the rest is done without it.
+  for (const tab of [ann, mia]) await tab.run(`{ const { now } = Date; Date.now = () => now() - 3600000; } true`);
+  await cluster.kill(home.id);
+  await ann.writes("Are you still there?");
+  await mia.sees("Are you still there?", "#entries");
+  await mia.fills("#text", "I am.");
+  await ann.sees("The agent is writing");
+  await ann.has("it is read", `${ann.$("#entries")}.lastChild.innerText.endsWith("read")`);
+  await mia.press("Enter");
+  await ann.sees("I am.");
+
+  // The Enter that ends a composition sends nothing: as Chromium tells of it, and as Safari does.
+  await ann.fills("#text", "青");
+  await mia.has("it is read", `${mia.$("#entries")}.lastChild.innerText.endsWith("read")`);
+  for (const how of ["isComposing: true", "keyCode: 229"]) {
+    await ann.run(`${ann.$("#text")}.dispatchEvent(new KeyboardEvent("keydown", { key: "Enter", ${how} }))`);
+  }
+  await ann.type("がいいです");
+  await ann.press("Enter");
+  await mia.sees("青がいいです", "#entries");
+
+  // A phone's keyboard leaves half of the screen.
+  await ann.attached(async (ask) => {
+    await ask("Emulation.setDeviceMetricsOverride", { width: 360, height: 380, deviceScaleFactor: 1, mobile: true });
+    const expression = `innerHeight === 380 && [${ann.$("#text")}, ${ann.$("#entries")}.lastChild]
+      .map((one) => one.getBoundingClientRect()).every(({ top, bottom }) => top >= 0 && bottom <= 380)`;
+    await soon("the field and the last words are in sight", async () => (await ask("Runtime.evaluate", { expression })).result.value === true);
+    await ask("Emulation.clearDeviceMetricsOverride");
+  });
+
+  // A form, a place, files, and all of it to keep.
+  const form = JSON.stringify({ text: "Where to?", form: [{ name: "street", label: "Street" }] });
+  await post(`/v1/conversations/${conversation}/messages`, agent, { body: { text: form, media_type: "application/vnd.kaiwa.rich+json" } });
+  await ann.writes("Long Lane 7", "#answers input");
+  await mia.sees("Street: Long Lane 7", "#entries");
+  await mia.hits("#canned");
+  await mia.hits("#choices li", "the way");
+  await mia.hits("#send");
+  await ann.sees("Our shop\n35.6812, 139.7671");
+  const carrying = (name) => `((data) => (data.items.add(new File(["1, 2"], "${name}")), data))(new DataTransfer())`;
+  const drops = (tab, name) => tab.run(`${tab.$("#talk")}.dispatchEvent(new DragEvent("drop", { dataTransfer: ${carrying(name)} }))`);
+  await drops(ann, "dropped.txt");
+  await mia.has("a file to open", `${mia.$("#entries .file[href]")}.innerText.includes("dropped.txt")`);
+  await drops(mia, "prices.txt");
+  await ann.sees("prices.txt");
+  // Nobody is there to choose in the system's own window.
+  await ann.run(`HTMLInputElement.prototype.click = function () { this.files = ${carrying("chosen.txt")}.files; this.dispatchEvent(new Event("change")); }; true`);
+  await ann.hits("#file");
+  await mia.sees("chosen.txt", "#entries");
+  await chrome.ask("Browser.setDownloadBehavior", { behavior: "allow", downloadPath: folder });
+  await ann.hits("#save");
+  const saved = join(folder, "chat.txt");
+  await soon("the transcript is saved", () => existsSync(saved) && readFileSync(saved, "utf8").includes("Long Lane 7"));
+
+  // Two chats side by side: each answer goes to its own.
+  const bob = await open(`${other.api}/chat#token=${token("customer", "bob")}`);
+  await bob.fills("#start-text", "Is the blue mug back?");
+  await bob.hits("#start-form .primary");
+  await mia.hits("#offers .primary");
+  await mia.hits("#actions button", "Keep in sight");
+  await mia.hits("#list li", "bob");
+  await mia.sees("blue mug", "#entries");
+  await ann.writes("When do they come?");
+  await mia.sees("When do they come?", "#columns");
+  await mia.writes("On Monday.", "#columns textarea");
+  await mia.writes("Since this morning.");
+  await ann.sees("On Monday.");
+  await bob.sees("Since this morning.");
+  await mia.look(shot("side-by-side"));
+  await ann.look(shot("visit"));
+
+  // Who hands over sees how long the wait is there.
+  await post("/v1/conversations", token("customer", "cleo"), { message: { text: "It is broken." } });
+  await mia.hits("#actions button", "Transfer");
+  await mia.sees("1 waiting, for up to 1 min", "#choices");
+  await mia.press("Escape");
+
+  // A courier takes part by a channel, and a customer of that channel is in the same list.
+  const pigeon = (from, text) => post(`/v1/channels/${tenant}/pigeon?key=ours`, "", { from, text });
+  await mia.hits("#actions button", "Bring in");
+  await mia.fills("#bring-in input[maxlength='32']", "driver");
+  await mia.writes("Driver@Parcels.example", "#bring-in input[maxlength='254']");
+  await mia.sees("driver", "#participants");
+  await pigeon("driver@parcels.example", "I am at the door.");
+  await bob.sees("I am at the door.");
+  await pigeon("dora", "Are you open?");
+  await mia.hits("#offers .primary");
+  await mia.hits("#list li", "dora · pigeon");
+  await mia.sees("until", "#state");
+  await mia.fills("#text", "We are. ".repeat(25));
+  await mia.sees("2 text messages", "#parts");
+  await mia.look(shot("channel"));
+  await mia.run(`{ const { now } = Date; Date.now = () => now() + 25 * 3600000; } dispatchEvent(new Event("focus")); new Promise((done) =>
+    setTimeout(() => done(${mia.$("#send")}.hidden), 31))`).then((hidden) => assert.ok(hidden, "a day later the service takes no answer"));
+  console.log("a visitor was served through a closed shop, two tabs, a link away and the death of their node; two chats stood side by side");
+} catch (error) {
+  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  process.exitCode = 1;
+} finally {
+  await chrome?.stop();
+  site?.close();
+  await end(cluster.process, 60000);
+  if (!process.exitCode) rmSync(folder, { recursive: true, force: true });
+}

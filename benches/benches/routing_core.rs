@@ -128,7 +128,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 /// What criterion does not tell: percentiles of single decisions, how they grow with what waits, and memory.
 fn figures() {
     for (name, policies) in [
-        ("longest idle, strict priority", Policies::Plain),
+        ("longest idle, linear ageing", Policies::Plain),
         ("four choices and two orders mixed", Policies::Mixed),
         ("every feature on", Policies::Everything),
     ] {

@@ -19,6 +19,7 @@ mod cross;
 mod draw;
 mod explain;
 mod figures;
+mod firsts;
 mod hashing;
 mod index;
 mod lanes;
@@ -383,6 +384,8 @@ impl QueueManager {
             };
             decisions.push(command);
         }
+        self.index.firsts.forget();
+        self.index.unions.forget();
         self.index.remember_estimates(self.now_ms, explained, &self.timers);
         decisions
     }

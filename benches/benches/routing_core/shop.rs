@@ -24,7 +24,7 @@ pub(crate) const SLOTS: u16 = 3;
 /// Which policies the queues have.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Policies {
-    /// Longest idle, strict priority.
+    /// Longest idle, linear ageing.
     Plain,
     /// The first four choices and the first two orders.
     Mixed,

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::pool::FreeKey;
 use super::profile::{ChannelShape, Profile};
+use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Millis};
+use crate::limits::CHANNELS_MAX;
 use crate::settings::AgentSettings;
 use crate::view::{NoRoom, Pace, Presence, Speeds};
 
@@ -46,7 +48,7 @@ impl From<&Presence> for PresenceKind {
 #[derive(Debug, Default)]
 pub(super) struct Holding {
     /// By position of the channel in the profile.
-    pub(super) by_channel: Vec<u16>,
+    pub(super) by_channel: [u16; CHANNELS_MAX],
     /// Of channels that the settings no longer name.
     pub(super) others: u32,
     /// Units of the total.
@@ -92,6 +94,7 @@ pub(super) struct Agent {
     pub(super) recent: Vec<Millis>,
     /// Nothing comes of itself until then.
     pub(super) paced_until_ms: Option<Millis>,
+    /// Kept up while they are in a pool.
     pub(super) key: FreeKey,
 }
 
@@ -129,6 +132,32 @@ impl Agent {
         }
         held.any(|other| profile.channels()[other].exclusive)
             .then_some(NoRoom::ExclusiveHeld)
+    }
+
+    /// What [`Self::room`] and [`Self::paced_until_ms`] should be.
+    pub(super) fn room_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
+        let mut room = 0u32;
+        if self.presence == PresenceKind::Available && !self.resting {
+            for slot in 0..profile.channels().len() {
+                room |= u32::from(self.no_room(profile, slot).is_none()) << slot;
+            }
+        }
+        (room, if room == 0 { None } else { self.closed_until(now_ms) })
+    }
+
+    /// Where they stand among the free, on the day that began at `today_ms`.
+    pub(super) fn free_key(&self, today_ms: Millis) -> FreeKey {
+        let handled = if self.today_since_ms >= today_ms {
+            self.handled_today
+        } else {
+            0
+        };
+        FreeKey {
+            used: self.used(),
+            idle_since_ms: self.idle_since_ms,
+            today: self.reserved.conversations().saturating_add(handled),
+            slowdown: Slowdown::of(&self.speeds, self.at_once()),
+        }
     }
 
     /// Units of the pool that a channel draws on, in use.

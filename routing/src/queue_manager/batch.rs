@@ -18,6 +18,7 @@
 //! alone, or an agent who is alone, is decided as ever.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use pathfinding::kuhn_munkres::kuhn_munkres;
@@ -25,6 +26,7 @@ use pathfinding::matrix::Matrix;
 
 use super::best::{Best, Rank};
 use super::choice::Choice;
+use super::hashing::IdMap;
 use super::index::{Index, SharedChannel};
 use crate::command::Explanation;
 use crate::ids::Millis;
@@ -48,11 +50,14 @@ struct Row {
 
 /// Room at an agent.
 #[derive(Debug)]
-struct Room {
+struct Room<'a> {
     agent: u32,
-    /// Columns from here.
-    first: usize,
-    count: usize,
+    /// The first row that names them.
+    row: &'a Row,
+    /// By how many rows.
+    named: usize,
+    /// All of those are of one channel.
+    one_channel: bool,
 }
 
 /// Which rank of each row's best is chosen.
@@ -184,7 +189,7 @@ impl Index {
                 expedited: self.waiting[slot].expedited,
                 channel: Arc::clone(&spec.key.channel),
                 by_skill: by_skill && self.classes[class].key.only.is_none(),
-                best: best.ranks().to_vec(),
+                best: best.into_ranks(),
             });
             self.charge(queue, self.waiting[slot].expedited);
             self.pop_head(class);
@@ -201,8 +206,7 @@ impl Index {
     /// The best matching, and by how many points it is better than one by one.
     fn match_rows(&mut self, rows: &[Row], wanted: usize) -> (Matching, u32) {
         let one_by_one = self.match_one_by_one(rows);
-        let rooms = self.rooms(rows);
-        let together = match_together(rows, &rooms, wanted);
+        let together = match_together(rows, &self.columns(rows), wanted);
         if matched(&together) < matched(&one_by_one) {
             return (one_by_one, 0);
         }
@@ -239,88 +243,72 @@ impl Index {
         slot.is_some_and(|slot| agent.is_free(slot))
     }
 
-    /// The agents of all rows in the order in which the rows name them, with their columns.
-    fn rooms(&mut self, rows: &[Row]) -> Vec<Room> {
-        // By agent: who could be given what.
-        let mut named: Vec<(u32, Vec<usize>)> = Vec::new();
-        let mut at_of = std::collections::BTreeMap::new();
-        for (number, row) in rows.iter().enumerate() {
-            for rank in &row.best {
-                let at = *at_of.entry(rank.agent).or_insert_with(|| {
-                    named.push((rank.agent, Vec::new()));
-                    named.len() - 1
+    /// By row and place among its best: that agent's columns. Agents have them in the order in which the rows name them.
+    fn columns(&mut self, rows: &[Row]) -> Vec<Vec<Range<usize>>> {
+        let most = rows.iter().map(|row| row.best.len()).sum();
+        let mut rooms = Vec::with_capacity(most);
+        let mut room_of = IdMap::default();
+        room_of.reserve(most);
+        for row in rows {
+            for &Rank { agent, .. } in &row.best {
+                let at = *room_of.entry(agent).or_insert_with(|| {
+                    rooms.push(Room {
+                        agent,
+                        row,
+                        named: 0,
+                        one_channel: true,
+                    });
+                    rooms.len() - 1
                 });
-                named[at].1.push(number);
+                let room = &mut rooms[at];
+                room.named += 1;
+                room.one_channel &= room.row.channel == row.channel;
             }
         }
-        let mut first = 0;
-        let rooms = named.into_iter().map(|(agent, by_rows)| {
-            let one = &rows[by_rows[0]];
-            let same = by_rows.iter().all(|&row| rows[row].channel == one.channel);
-            let count = if same {
-                self.fitting(agent, one, by_rows.len())
-            } else {
-                1
+        let mut end = 0;
+        let columns = rooms.iter().map(|room| {
+            let (start, paced) = (end, self.classes[room.row.class].key.only.is_none());
+            end += match room.one_channel {
+                true => self.fitting(room.agent, &room.row.channel, paced, room.named),
+                false => 1,
             };
-            first += count;
-            Room {
-                agent,
-                first: first - count,
-                count,
-            }
+            start..end
         });
-        rooms.collect()
-    }
-
-    /// How many of the row's channel fit, up to `most`: by trying.
-    fn fitting(&mut self, agent: u32, row: &Row, most: usize) -> usize {
-        let mut count = 0;
-        while count < most && self.is_free_for(agent, row) {
-            let paced = self.classes[row.class].key.only.is_none();
-            self.reserve_for(agent, &row.channel, paced);
-            count += 1;
-        }
-        for _ in 0..count {
-            self.unreserve_for(agent, &row.channel, self.classes[row.class].key.only.is_none());
-        }
-        count
+        let columns: Vec<_> = columns.collect();
+        let of = |rank: &Rank| columns[room_of[&rank.agent]].clone();
+        rows.iter().map(|row| row.best.iter().map(of).collect()).collect()
     }
 }
 
-fn match_together(rows: &[Row], rooms: &[Room], wanted: usize) -> Matching {
-    let columns = rooms.last().map_or(0, |room| room.first + room.count);
-    let room_of = |rank: &Rank| rooms.iter().position(|room| room.agent == rank.agent);
-    // By row and column: which of the row's best.
-    let mut edges = vec![vec![None; columns]; rows.len()];
-    for (row, edges) in rows.iter().zip(&mut edges) {
-        for (at, rank) in row.best.iter().enumerate() {
-            if let Some(room) = room_of(rank).map(|room| &rooms[room]) {
-                edges[room.first..room.first + room.count].fill(Some(at));
-            }
-        }
-    }
+fn match_together(rows: &[Row], edges: &[Vec<Range<usize>>], wanted: usize) -> Matching {
+    let columns = edges.iter().flatten().map(|columns| columns.end).max().unwrap_or(0);
     let mut row_of = vec![None; columns];
     let kept: Vec<usize> = (0..rows.len())
-        .filter(|&row| augment(row, &edges, &mut row_of, &mut vec![false; columns]))
+        .filter(|&row| augment(row, edges, &mut row_of, &mut vec![false; columns]))
         .collect();
     let mut matching = vec![None; rows.len()];
     if kept.is_empty() {
         return matching;
     }
-    let weights = Matrix::from_fn(kept.len(), columns, |(row, column)| {
-        edges[kept[row]][column].map_or(IMPOSSIBLE, |at| points(&rows[kept[row]], at, wanted))
-    });
+    let mut weights = Matrix::new(kept.len(), columns, IMPOSSIBLE);
+    for (number, &row) in kept.iter().enumerate() {
+        for (at, columns) in edges[row].iter().enumerate() {
+            for column in columns.clone() {
+                weights[(number, column)] = points(&rows[row], at, wanted);
+            }
+        }
+    }
     let (_, assigned) = kuhn_munkres(&weights);
     for (&row, column) in kept.iter().zip(assigned) {
-        matching[row] = edges[row][column];
+        matching[row] = edges[row].iter().position(|columns| columns.contains(&column));
     }
     matching
 }
 
 /// Finds a column for the row, moving others to other columns where needed. Whoever has one keeps one.
-fn augment(row: usize, edges: &[Vec<Option<usize>>], row_of: &mut [Option<usize>], seen: &mut [bool]) -> bool {
-    for column in 0..row_of.len() {
-        if edges[row][column].is_none() || std::mem::replace(&mut seen[column], true) {
+fn augment(row: usize, edges: &[Vec<Range<usize>>], row_of: &mut [Option<usize>], seen: &mut [bool]) -> bool {
+    for column in edges[row].iter().cloned().flatten() {
+        if std::mem::replace(&mut seen[column], true) {
             continue;
         }
         if row_of[column].is_none_or(|other| augment(other, edges, row_of, seen)) {

@@ -108,6 +108,10 @@ impl Best {
         self.wanted
     }
 
+    pub(super) fn into_ranks(self) -> Vec<Rank> {
+        self.ranks
+    }
+
     pub(super) fn ranks(&self) -> &[Rank] {
         &self.ranks
     }

@@ -21,6 +21,12 @@ impl BitSet {
         }
     }
 
+    pub(super) fn pop_first(&mut self) -> Option<u32> {
+        let first = self.iter().next()?;
+        self.remove(first);
+        Some(first)
+    }
+
     pub(super) fn contains(&self, bit: u32) -> bool {
         self.word((bit / 64) as usize) & (1 << (bit % 64)) != 0
     }
@@ -31,7 +37,7 @@ impl BitSet {
 
     /// Keeps the allocation.
     pub(super) fn clear(&mut self) {
-        self.words.fill(0);
+        self.words.clear();
     }
 
     pub(super) fn add_all(&mut self, other: &Self) {

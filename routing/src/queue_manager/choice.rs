@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use super::best::{self, Best, Rank};
 use super::bits::Members;
-use super::cross::{self, Claim, Totals};
+use super::cross;
 use super::index::{Index, Queue, SharedChannel};
-use super::order::{self, OrderKey, Standing};
+use super::order;
 use super::slab::NONE;
 use super::wait_estimate::quantiles_of;
 use super::waiting::{Class, Remembered, Waiting};
 use crate::command::Explanation;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::EXPLAINED_CANDIDATES;
-use crate::settings::CrossQueue;
 
 /// A conversation and who should get it; both are reserved.
 #[derive(Clone, Debug)]
@@ -47,11 +46,13 @@ impl Index {
                     &mut self.fresh_pools,
                     &mut self.fresh_classes,
                     &mut self.reach,
+                    &mut self.reached,
                     &mut self.stuck,
                 ] {
                     bits.clear();
                 }
                 self.misses = 0;
+                self.firsts.review_all();
                 return None;
             };
             let at_once = self.queues[self.queue_of_class[class as usize] as usize].at_once;
@@ -68,6 +69,7 @@ impl Index {
     pub(super) fn in_vain(&mut self, class: u32) {
         self.stuck.insert(class);
         self.fresh_classes.remove(class);
+        self.firsts.review(class);
         self.misses += 1;
         if self.misses >= MISSES {
             self.forget_out_of_reach();
@@ -81,93 +83,6 @@ impl Index {
             bits: may_have & self.nonempty.word(word) & !self.stuck.word(word),
             base: word as u32 * 64,
         }
-    }
-
-    /// The class whose head is the first in the order, among those that may have somebody free. (It may turn out to have nobody:
-    /// then the next call gives another.)
-    pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
-        let mut first = (OrderKey::LAST, NONE);
-        self.queues_apart.clear();
-        let all_apart = self.routing.cross_queue != CrossQueue::PriorityThenAge;
-        for word in 0..self.nonempty.word_count() {
-            let hopeful = self.hopeful(word).bits;
-            let apart = if all_apart { u64::MAX } else { self.apart.word(word) };
-            let base = word as u32 * 64;
-            if hopeful & !apart != 0 && self.heads.bound(word) < first.0 {
-                for class in (Members {
-                    bits: hopeful & !apart,
-                    base,
-                }) {
-                    let head = self.heads.get(class);
-                    if head < first.0 {
-                        first = (head, class);
-                    }
-                }
-            }
-            for class in (Members {
-                bits: hopeful & apart,
-                base,
-            }) {
-                let queue = self.queue_of_class[class as usize];
-                let standing = (self.heads.get(class)).standing(&self.queues[queue as usize].order, now_ms);
-                let first_of_queue = &mut self.firsts[queue as usize];
-                if first_of_queue.1 == NONE {
-                    self.queues_apart.push(queue);
-                }
-                if standing < first_of_queue.0 {
-                    *first_of_queue = (standing, class);
-                }
-            }
-        }
-        self.first_among_queues(first, now_ms)
-    }
-
-    /// Keys of strict priority are the same within and across queues, and across queues is how they are compared unless the tenant
-    /// wants another policy. A queue apart sends only its own first, and one that nobody is free for must not stand before the
-    /// next of its queue: it is given, to be found out.
-    fn first_among_queues(&mut self, common: (OrderKey, u32), now_ms: Millis) -> Option<u32> {
-        let (mut hopeless, mut first) = (None, None);
-        let mut class_of_first = common.1;
-        let totals = self.totals();
-        if common.1 != NONE {
-            first = self.claim_of(common.1, &totals, now_ms);
-        }
-        for &queue in &self.queues_apart {
-            let (_, class) = std::mem::replace(&mut self.firsts[queue as usize], (Standing::LAST, NONE));
-            if !self.has_somebody(class) {
-                hopeless = Some(class);
-                continue;
-            }
-            let claim = self.claim_of(class, &totals, now_ms);
-            if let Some(claim) = claim
-                && first.as_ref().is_none_or(|first| claim.is_before(first))
-            {
-                (first, class_of_first) = (Some(claim), class);
-            }
-        }
-        hopeless.or((class_of_first != NONE).then_some(class_of_first))
-    }
-
-    fn claim_of(&self, class: u32, totals: &Totals, now_ms: Millis) -> Option<Claim> {
-        let (_, slot) = self.classes[class].order.first()?;
-        let queue = &self.queues[self.queue_of_class[class as usize] as usize];
-        Some(self.claim(queue, &self.waiting[*slot].place(), totals, now_ms))
-    }
-
-    fn has_somebody(&self, handle: u32) -> bool {
-        let class = &self.classes[handle];
-        let spec = &self.specs[class.key.spec];
-        if let Some(only) = class.key.only {
-            return self.only_agent(class, spec, only).is_some();
-        }
-        if class.key.excluded.is_empty() {
-            return spec.row.meets(&self.free_pools);
-        }
-        let mut pools = spec.row.iter_both(&self.free_pools);
-        pools.any(|pool| {
-            let mut free = self.pools[pool].by_idle.iter();
-            free.any(|(_, id, _)| !class.excludes(*id))
-        })
     }
 
     /// Reserves the head of the class, and room for it at each to whom it is offered.
@@ -258,13 +173,15 @@ impl Index {
     /// After some classes were found to have nobody: what else the pools that ran empty have taken with them.
     fn forget_out_of_reach(&mut self) {
         self.misses = 0;
+        self.firsts.review_all();
         self.reach.clear();
-        for pool in self.fresh_pools.iter() {
-            self.reach.add_all(&self.pools[pool].row);
-        }
+        self.reached.clear();
+        self.reached.add_all(&self.fresh_pools);
+        self.unions.add_rows(&self.fresh_pools, &self.pools, &mut self.reach);
         for word in 0..self.fresh_classes.word_count() {
             for class in (Members {
-                bits: self.fresh_classes.word(word),
+                // What a fresh pool reaches has somebody free.
+                bits: self.fresh_classes.word(word) & !self.reach.word(word),
                 base: word as u32 * 64,
             }) {
                 let key = &self.classes[class].key;

@@ -91,6 +91,14 @@ impl Index {
         totals
     }
 
+    /// Whether serving one queue changes the claims of others.
+    pub(super) fn claims_move_together(&self) -> bool {
+        matches!(
+            self.routing.cross_queue,
+            CrossQueue::Weighted | CrossQueue::FixedQueueRatio
+        )
+    }
+
     /// The claim of a queue whose first stands at `place`.
     pub(super) fn claim(&self, queue: &Queue, place: &Place, totals: &Totals, now_ms: Millis) -> Claim {
         let (gain, per) = match self.routing.cross_queue {

@@ -21,6 +21,14 @@ impl Hasher for IdHasher {
         }
     }
 
+    fn write_u64(&mut self, id: u64) {
+        self.write_u128(id.into());
+    }
+
+    fn write_u32(&mut self, handle: u32) {
+        self.write_u128(handle.into());
+    }
+
     fn write_u128(&mut self, id: u128) {
         let mixed = (id as u64 ^ self.0) ^ ((id >> 64) as u64).rotate_left(32);
         let product = u128::from(mixed) * 0x9e37_79b9_7f4a_7c15_u128;

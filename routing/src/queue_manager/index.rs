@@ -21,14 +21,15 @@ use std::sync::Arc;
 use super::agent::Agent;
 use super::bits::BitSet;
 use super::choice::Choice;
+use super::firsts::Firsts;
 use super::hashing::IdMap;
 use super::lanes::Lanes;
-use super::order::{self, OrderKey, Standing};
+use super::order::{self, OrderKey};
 use super::overtaking::Coming;
-use super::pool::Pool;
+use super::pool::{Pool, Unions};
 use super::profile::{Profile, ProfileKey};
 use super::sharing;
-use super::slab::{NONE, Slab};
+use super::slab::Slab;
 use super::waiting::{Class, ClassKey, KeptEstimates, Spec, SpecKey, Waiting};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::limits::OFFERS_AT_ONCE_MAX;
@@ -77,6 +78,7 @@ pub(super) struct Queue {
     pub(super) settings: Arc<QueueSettings>,
     pub(super) profiles: BTreeSet<u32>,
     pub(super) specs: BTreeSet<u32>,
+    pub(super) classes: BitSet,
 }
 
 /// All indexes of one tenant.
@@ -107,7 +109,7 @@ pub(super) struct Index {
     /// Classes without a conversation, to be swept.
     pub(super) empty_classes: BTreeSet<u32>,
     /// By class: the first of its order.
-    pub(super) heads: Heads,
+    pub(super) heads: Vec<OrderKey>,
     /// By class.
     pub(super) queue_of_class: Vec<u32>,
     /// Classes whose order is not empty.
@@ -145,14 +147,16 @@ pub(super) struct Index {
     pub(super) fresh_classes: BitSet,
     /// At least the classes that a fresh pool can serve.
     pub(super) reach: BitSet,
+    /// Pools all of whose classes are known to be in `reach`.
+    pub(super) reached: BitSet,
     /// Classes found to have nobody free, since somebody became free.
     pub(super) stuck: BitSet,
     /// Classes found so since `reach` was computed.
     pub(super) misses: u32,
-    /// By queue: its first class, while a first class of all is looked for.
-    pub(super) firsts: Vec<(Standing, u32)>,
-    /// Queues that have one.
-    pub(super) queues_apart: Vec<u32>,
+    /// The first classes, while decisions are made.
+    pub(super) firsts: Firsts,
+    /// For computing `reach` anew, while decisions are made.
+    pub(super) unions: Unions,
 }
 
 impl Index {
@@ -186,8 +190,8 @@ impl Index {
             settings: Arc::new(QueueSettings::named("")),
             profiles: BTreeSet::new(),
             specs: BTreeSet::new(),
+            classes: BitSet::default(),
         });
-        self.firsts.push((Standing::LAST, NONE));
         self.queue_of.insert(id, queue);
         queue
     }
@@ -318,6 +322,7 @@ impl Index {
             return;
         }
         spec.row.insert(relation.pool);
+        self.reached.remove(relation.pool);
         let pool = &mut self.pools[relation.pool];
         for &class in spec
             .classes
@@ -341,7 +346,10 @@ impl Index {
                 .map(|(key, slot)| (key, self.waiting[*slot].conversation))
                 .collect();
             let head = class.order.first().map_or(OrderKey::LAST, |(key, _)| *key);
-            assert_eq!(head, self.heads.get(handle), "a head is not the first of its order");
+            assert_eq!(
+                head, self.heads[handle as usize],
+                "a head is not the first of its order"
+            );
             assert_eq!(self.nonempty.contains(handle), !class.order.is_empty());
             let mut serving = Vec::new();
             for pool in spec.row.iter() {
@@ -409,43 +417,6 @@ impl Index {
             let _ = writeln!(all, "{line}");
             all
         })
-    }
-}
-
-/// The first of each class's order, and a bound on those of 64 classes together, so that most need not be looked at.
-#[derive(Debug, Default)]
-pub(super) struct Heads {
-    keys: Vec<OrderKey>,
-    /// By word of a bit set: the least of its keys.
-    bounds: Vec<OrderKey>,
-}
-
-impl Heads {
-    pub(super) fn get(&self, class: u32) -> OrderKey {
-        self.keys[class as usize]
-    }
-
-    pub(super) fn bound(&self, word: usize) -> OrderKey {
-        self.bounds[word]
-    }
-
-    pub(super) fn make_room(&mut self, class: u32) {
-        let words = class as usize / 64 + 1;
-        if words > self.bounds.len() {
-            self.bounds.resize(words, OrderKey::LAST);
-            self.keys.resize(words * 64, OrderKey::LAST);
-        }
-    }
-
-    pub(super) fn set(&mut self, class: u32, key: OrderKey) {
-        let word = class as usize / 64;
-        let was = std::mem::replace(&mut self.keys[class as usize], key);
-        if key <= self.bounds[word] {
-            self.bounds[word] = key;
-        } else if was == self.bounds[word] {
-            let least = self.keys[word * 64..][..64].iter().min();
-            self.bounds[word] = least.copied().unwrap_or(OrderKey::LAST);
-        }
     }
 }
 

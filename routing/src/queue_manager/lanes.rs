@@ -4,6 +4,8 @@
 //! each by age; those of a lane that go before somebody are a prefix of it, which a search finds. A lane is a list of short sorted
 //! chunks: a search looks at O(log n) entries and adds up one length per [`CHUNK`] of those before.
 
+use std::collections::VecDeque;
+
 use super::order::{OrderKey, Place};
 use crate::ids::Millis;
 use crate::limits::PRIORITIES;
@@ -81,7 +83,7 @@ impl Lanes {
 /// Sorted chunks, none empty.
 #[derive(Debug, Default)]
 struct Lane {
-    chunks: Vec<Vec<Entry>>,
+    chunks: Vec<VecDeque<Entry>>,
     len: usize,
 }
 
@@ -89,9 +91,9 @@ impl Lane {
     fn insert(&mut self, entry: Entry) {
         self.len += 1;
         // The newest comes last, as a rule.
-        let at = self.chunk_of(&entry).min(self.chunks.len().saturating_sub(1));
+        let at = self.chunk_of(&entry);
         let Some(chunk) = self.chunks.get_mut(at) else {
-            self.chunks.push(vec![entry]);
+            self.chunks.push(VecDeque::from([entry]));
             return;
         };
         let place = chunk.partition_point(|other| *other < entry);
@@ -109,9 +111,10 @@ impl Lane {
     }
 
     fn remove(&mut self, entry: Entry) {
+        // Who is served is among the oldest, as a rule: a walk from there touches less memory than a search.
         let at = self.chunk_of(&entry);
         if let Some(chunk) = self.chunks.get_mut(at)
-            && let Ok(place) = chunk.binary_search(&entry)
+            && let Some(place) = chunk.iter().position(|other| *other == entry)
         {
             chunk.remove(place);
             self.len -= 1;
@@ -122,19 +125,19 @@ impl Lane {
     }
 
     fn first(&self) -> Option<Entry> {
-        self.chunks.first()?.first().copied()
+        self.chunks.first()?.front().copied()
     }
 
-    /// The first chunk that may hold it.
+    /// The first chunk that may hold it, or else the last.
     fn chunk_of(&self, entry: &Entry) -> usize {
-        self.chunks
-            .partition_point(|chunk| chunk.last().is_some_and(|last| last < entry))
+        self.chunks[..self.chunks.len().saturating_sub(1)]
+            .partition_point(|chunk| chunk.back().is_some_and(|last| last < entry))
     }
 
     /// How many, from the oldest on, `before` holds for.
     fn prefix(&self, before: impl Fn(&Entry) -> bool) -> u64 {
-        let at = self.chunks.partition_point(|chunk| chunk.last().is_some_and(&before));
-        let whole: usize = self.chunks[..at].iter().map(Vec::len).sum();
+        let at = self.chunks.partition_point(|chunk| chunk.back().is_some_and(&before));
+        let whole: usize = self.chunks[..at].iter().map(VecDeque::len).sum();
         let part = self.chunks.get(at).map_or(0, |chunk| chunk.partition_point(&before));
         (whole + part) as u64
     }

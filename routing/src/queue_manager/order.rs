@@ -103,15 +103,6 @@ pub(super) struct Standing {
     arrival: u64,
 }
 
-impl Standing {
-    /// After everything.
-    pub(super) const LAST: Self = Self {
-        rank: u128::MAX,
-        since_ms: u64::MAX,
-        arrival: u64::MAX,
-    };
-}
-
 /// The queue's order with its target in place of those that it leaves out.
 pub(super) fn resolved(settings: &QueueSettings) -> Order {
     match &settings.order {
@@ -204,7 +195,7 @@ mod tests {
         assert!(standing(low, 1_301) > standing(high, 1_301));
         assert!(standing(place(true, 0, 1_301, 3), 1_301) < standing(high, 1_301));
         // A moment before it began to wait, and at the end of time.
-        assert!(standing(high, 0) < Standing::LAST);
+        assert!(standing(high, 0) > standing(high, 1_201));
         assert!(standing(high, u64::MAX) < standing(low, u64::MAX));
     }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::hashing::IdMap;
 use super::index::SharedChannel;
+use super::slab::Slab;
 use super::{DecisionId, Settled};
 use crate::command::Timer;
 use crate::ids::{AgentId, Channel, ConversationId, Millis};
@@ -57,7 +58,8 @@ pub(super) enum Resting {
 #[derive(Debug, Default)]
 pub(super) struct PendingDecisions {
     last: u64,
-    all: BTreeMap<DecisionId, Pending>,
+    all: Slab<Pending>,
+    handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
     /// Seen to be applied; given back before the next decision, when the whole entry has been observed.
     landed: Vec<DecisionId>,
@@ -77,7 +79,7 @@ impl PendingDecisions {
         if let Pending::Offer(offer) = &pending {
             self.offers.insert(offer.conversation, id);
         }
-        self.all.insert(id, pending);
+        self.handle_of.insert(id, self.all.insert(pending));
     }
 
     pub(super) fn is_offered(&self, conversation: ConversationId) -> bool {
@@ -86,7 +88,7 @@ impl PendingDecisions {
 
     /// Channels of the offers to an agent.
     pub(super) fn channels_of(&self, agent: AgentId) -> impl Iterator<Item = (&Channel, bool)> {
-        self.all.values().filter_map(move |pending| match pending {
+        self.all.iter().filter_map(move |(_, pending)| match pending {
             Pending::Offer(offer) if offer.agents().any(|other| other == agent) => Some((&*offer.channel, offer.paced)),
             _ => None,
         })
@@ -95,7 +97,8 @@ impl PendingDecisions {
     /// Something of the conversation was heard.
     pub(super) fn hear(&mut self, conversation: ConversationId) {
         if let Some(id) = self.offers.get(&conversation)
-            && let Some(Pending::Offer(offer)) = self.all.get_mut(id)
+            && let Some(&handle) = self.handle_of.get(id)
+            && let Pending::Offer(offer) = &mut self.all[handle]
         {
             offer.heard = true;
         }
@@ -114,7 +117,7 @@ impl PendingDecisions {
     /// one entry.
     pub(super) fn land(&mut self, conversation: ConversationId, agent: AgentId) {
         if let Some(id) = self.offers.get(&conversation)
-            && let Some(Pending::Offer(offer)) = self.all.get(id)
+            && let Some(Pending::Offer(offer)) = self.get(*id)
             && offer.agents().any(|other| other == agent)
         {
             self.landed.push(*id);
@@ -130,12 +133,12 @@ impl PendingDecisions {
     }
 
     pub(super) fn get(&self, id: DecisionId) -> Option<&Pending> {
-        self.all.get(&id)
+        self.handle_of.get(&id).map(|&handle| &self.all[handle])
     }
 
     /// Ends a decision.
     pub(super) fn remove(&mut self, id: DecisionId) -> Option<Pending> {
-        let pending = self.all.remove(&id)?;
+        let pending = self.all.remove(self.handle_of.remove(&id)?)?;
         if let Pending::Offer(offer) = &pending {
             self.offers.remove(&offer.conversation);
         }
@@ -144,7 +147,7 @@ impl PendingDecisions {
     }
 
     pub(super) fn wait_for_barrier(&mut self, id: DecisionId) {
-        if self.all.contains_key(&id) {
+        if self.handle_of.contains_key(&id) {
             self.unsure.insert(id);
         }
     }

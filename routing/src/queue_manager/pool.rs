@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::bits::BitSet;
+use super::bits::{BitSet, Members};
 use super::ranked::Ranked;
+use super::slab::Slab;
 use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Millis};
 
@@ -68,6 +69,37 @@ impl Pool {
             && (a.used == b.used || self.by_load.is_none())
             && (a.today == b.today || self.by_today.is_none())
             && (a.slowdown == b.slowdown || self.by_slowdown.is_none())
+    }
+}
+
+/// Pools whose rows are united, by neighbouring handles.
+const GROUP: usize = 16;
+
+/// What groups of pools can serve. A burst asks again and again about nearly the same pools.
+#[derive(Debug, Default)]
+pub(super) struct Unions {
+    /// Which of the group's pools, as bits, and their rows in one.
+    groups: Vec<(u64, BitSet)>,
+}
+
+impl Unions {
+    /// From here on rows may change.
+    pub(super) fn forget(&mut self) {
+        self.groups.clear();
+    }
+
+    /// Adds what any of these pools can serve to `classes`.
+    pub(super) fn add_rows(&mut self, these: &BitSet, pools: &Slab<Pool>, classes: &mut BitSet) {
+        self.groups
+            .resize_with(these.word_count() * 64 / GROUP, Default::default);
+        for ((united, rows), base) in self.groups.iter_mut().zip((0..).step_by(GROUP)) {
+            let bits = (these.word(base as usize / 64) >> (base % 64)) & ((1 << GROUP) - 1);
+            if std::mem::replace(united, bits) != bits {
+                rows.clear();
+                Members { bits, base }.for_each(|pool| rows.add_all(&pools[pool].row));
+            }
+            classes.add_all(rows);
+        }
     }
 }
 

@@ -43,6 +43,10 @@ impl<T> Slab<T> {
         self.values.len() - self.vacant.len()
     }
 
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.values.iter_mut().flatten()
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
         self.values
             .iter()

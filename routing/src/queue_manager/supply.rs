@@ -8,7 +8,6 @@ use super::bits::Members;
 use super::index::Index;
 use super::pool::{FreeKey, Pool};
 use super::profile::{Profile, ProfileKey};
-use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Channel, Millis};
 use crate::known_bugs;
 use crate::settings::{AgentChoice, AgentSettings};
@@ -179,21 +178,13 @@ impl Index {
 
     fn add_agent(&mut self, supply: &Supply) -> u32 {
         let profile = self.profile(&supply.settings);
-        let channels = self.profiles[profile].channels().len();
-        let empty = || Holding {
-            by_channel: vec![0; channels],
-            others: 0,
-            units: 0,
-            interruptible: 0,
-            paced: 0,
-        };
         let handle = self.agents.insert(Agent {
             id: supply.agent,
             settings: Arc::clone(&supply.settings),
             profile,
             presence: PresenceKind::Offline,
-            held: empty(),
-            reserved: empty(),
+            held: Holding::default(),
+            reserved: Holding::default(),
             idle_since_ms: 0,
             handled_today: 0,
             today_since_ms: 0,
@@ -240,16 +231,7 @@ impl Index {
     fn refresh(&mut self, handle: u32) {
         let agent = &mut self.agents[handle];
         let profile = &self.profiles[agent.profile];
-        let mut room = 0u32;
-        if agent.presence == PresenceKind::Available && !agent.resting {
-            for slot in 0..profile.channels().len() {
-                room |= u32::from(agent.no_room(profile, slot).is_none()) << slot;
-            }
-        }
-        let paced_until_ms = match room {
-            0 => None,
-            _ => agent.closed_until(self.now_ms),
-        };
+        let (room, paced_until_ms) = agent.room_and_pace(profile, self.now_ms);
         if paced_until_ms != agent.paced_until_ms {
             if let Some(until_ms) = std::mem::replace(&mut agent.paced_until_ms, paced_until_ms) {
                 self.paces.remove(&(until_ms, agent.id));
@@ -258,18 +240,13 @@ impl Index {
         }
         let free = if paced_until_ms.is_some() { 0 } else { room };
         let was_room = std::mem::replace(&mut agent.room, room);
-        let key = FreeKey {
-            used: agent.used(),
-            idle_since_ms: agent.idle_since_ms,
-            today: (agent.reserved.conversations()).saturating_add(if agent.today_since_ms >= self.today_ms {
-                agent.handled_today
-            } else {
-                0
-            }),
-            slowdown: Slowdown::of(&agent.speeds, agent.at_once()),
+        let key = if free == 0 {
+            agent.key
+        } else {
+            agent.free_key(self.today_ms)
         };
         let (was_free, was_key) = (agent.free, agent.key);
-        let id = agent.id;
+        let (id, profile) = (agent.id, agent.profile);
         agent.free = free;
         agent.key = key;
         for slot in (Members {
@@ -277,7 +254,7 @@ impl Index {
             base: 0,
         }) {
             let (was, is) = (was_free & (1 << slot) != 0, free & (1 << slot) != 0);
-            let pool_handle = profile.pools[slot as usize];
+            let pool_handle = self.profiles[profile].pools[slot as usize];
             let pool = &mut self.pools[pool_handle];
             if was && is && pool.same_place(was_key, key) {
                 continue;
@@ -289,29 +266,80 @@ impl Index {
                 pool.insert(key, id, handle);
             }
             match (was, is) {
-                (false, true) => {
-                    self.free_pools.insert(pool_handle);
-                    self.fresh_pools.insert(pool_handle);
-                    self.reach.add_all(&pool.row);
-                    self.stuck.clear();
-                }
-                (true, false) if pool.by_idle.is_empty() => {
-                    self.free_pools.remove(pool_handle);
-                    self.fresh_pools.remove(pool_handle);
-                    if self.fresh_pools.is_empty() {
-                        self.reach.clear();
-                    }
-                }
+                (false, true) => self.pool_gained(pool_handle),
+                (true, false) if pool.by_idle.is_empty() => self.pool_ran_empty(pool_handle),
                 _ => {}
             }
         }
-        if room & !was_room != 0
-            && let Some(classes) = self.only_classes.get(&id)
-        {
-            for &class in classes {
-                self.fresh_classes.insert(class);
+        if room & !was_room != 0 {
+            self.room_gained(id);
+        }
+    }
+
+    fn pool_gained(&mut self, pool: u32) {
+        self.free_pools.insert(pool);
+        self.fresh_pools.insert(pool);
+        if !self.reached.contains(pool) {
+            self.reached.insert(pool);
+            self.reach.add_all(&self.pools[pool].row);
+        }
+        self.stuck.clear();
+        self.firsts.review_all();
+    }
+
+    fn pool_ran_empty(&mut self, pool: u32) {
+        self.free_pools.remove(pool);
+        self.fresh_pools.remove(pool);
+        if self.fresh_pools.is_empty() {
+            self.reach.clear();
+            self.reached.clear();
+            self.firsts.review_all();
+        }
+    }
+
+    fn room_gained(&mut self, id: AgentId) {
+        for &class in self.only_classes.get(&id).into_iter().flatten() {
+            self.fresh_classes.insert(class);
+            self.firsts.review(class);
+        }
+    }
+
+    /// How many of a channel fit, up to `most`. As if each were reserved and all given back, but the pools' sets are left alone.
+    pub(super) fn fitting(&mut self, handle: u32, channel: &Channel, paced: bool, most: usize) -> usize {
+        let Agent {
+            id,
+            profile,
+            room,
+            free,
+            ..
+        } = self.agents[handle];
+        let Some(slot) = self.profiles[profile].channel(channel) else {
+            return 0;
+        };
+        let (mut count, mut room_left, mut free_left) = (0, room, free);
+        while count < most && free_left & (1 << slot) != 0 {
+            self.count_reserved(handle, channel, paced, true);
+            let (room, paced_until_ms) = self.agents[handle].room_and_pace(&self.profiles[profile], self.now_ms);
+            (room_left, free_left) = (room, if paced_until_ms.is_some() { 0 } else { room });
+            count += 1;
+        }
+        (0..count).for_each(|_| self.count_reserved(handle, channel, paced, false));
+        // What is hopeful afterwards tells where the next batch ends.
+        let filled = || Members {
+            bits: u64::from(free & !free_left),
+            base: 0,
+        };
+        for slot in filled() {
+            let pool = self.profiles[profile].pools[slot as usize];
+            if self.pools[pool].by_idle.len() == 1 {
+                self.pool_ran_empty(pool);
             }
         }
+        filled().for_each(|slot| self.pool_gained(self.profiles[profile].pools[slot as usize]));
+        if room != room_left {
+            self.room_gained(id);
+        }
+        count
     }
 
     fn profile(&mut self, settings: &AgentSettings) -> u32 {

@@ -314,8 +314,11 @@ impl Index {
         let class = waiting.class;
         let key = OrderKey::within(self.order_of(class), &waiting.place());
         self.classes[class].order.insert((key, slot));
-        if key < self.heads.get(class) {
-            self.heads.set(class, key);
+        if key < self.heads[class as usize] {
+            self.heads[class as usize] = key;
+            self.firsts.moved(class);
+        } else {
+            self.firsts.review(class);
         }
         self.nonempty.insert(class);
         self.fresh_classes.insert(class);
@@ -364,9 +367,8 @@ impl Index {
     fn renew_head(&mut self, handle: u32) {
         let class = &self.classes[handle];
         let head = class.order.first().map_or(OrderKey::LAST, |(key, _)| *key);
-        if head != self.heads.get(handle) {
-            self.heads.set(handle, head);
-        }
+        self.heads[handle as usize] = head;
+        self.firsts.moved(handle);
         if class.order.is_empty() {
             self.nonempty.remove(handle);
         }
@@ -387,7 +389,7 @@ impl Index {
             .map(|slot| (OrderKey::within(&order, &self.waiting[slot].place()), slot))
             .collect();
         let head = class.order.first().map_or(OrderKey::LAST, |(key, _)| *key);
-        self.heads.set(handle, head);
+        self.heads[handle as usize] = head;
     }
 
     fn class(&mut self, demand: &Demand) -> u32 {
@@ -411,9 +413,10 @@ impl Index {
             members: 0,
             order: BTreeSet::new(),
         });
-        self.heads.make_room(class);
+        self.queues[self.specs[spec].key.queue as usize].classes.insert(class);
         if self.queue_of_class.len() <= class as usize {
             self.queue_of_class.resize(class as usize + 1, NONE);
+            self.heads.resize(class as usize + 1, OrderKey::LAST);
         }
         self.queue_of_class[class as usize] = self.specs[spec].key.queue;
         self.empty_classes.insert(class);
@@ -423,6 +426,7 @@ impl Index {
             None => {
                 for pool in self.specs[spec].row.iter() {
                     self.pools[pool].row.insert(class);
+                    self.reached.remove(pool);
                 }
             }
         }
@@ -470,6 +474,7 @@ impl Index {
                 &mut self.reach,
                 &mut self.stuck,
                 &mut self.apart,
+                &mut self.queues[self.queue_of_class[handle as usize] as usize].classes,
             ] {
                 bits.remove(handle);
             }

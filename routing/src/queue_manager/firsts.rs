@@ -1,0 +1,291 @@
+//! The first class of each queue, and the first of all, kept from one decision of a burst to the next.
+//!
+//! Hopeful classes ([`Index::hopeful`]) stand in *lines*: a heap for each queue, and one for all those queues together whose keys are
+//! the same within and across queues. The lines are ranked by the claims of their firsts. A decision moves one class in one line,
+//! and that line in the ranking. What no longer holds stays in its heap until it comes to the top.
+//!
+//! All of it lasts for one call of `decide`, during which time and settings stand still and no class comes or goes.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::bits::{BitSet, Members};
+use super::cross::{Claim, Totals};
+use super::index::Index;
+use super::order::Standing;
+use super::slab::NONE;
+use crate::ids::Millis;
+use crate::settings::CrossQueue;
+
+/// The line of the queues that are not apart. That of a queue apart is its handle plus one.
+const COMMON: u32 = 0;
+/// Classes dropped from the top of a line in a row, after which a pass over all of it pays.
+const DROPS: u32 = 8;
+
+#[derive(Debug, Default)]
+struct Line {
+    classes: BinaryHeap<Reverse<(Standing, u32)>>,
+    /// The top of the heap as it was last looked at.
+    first: Option<(Standing, u32)>,
+    /// Of the first, while the line is in the ranking.
+    claim: Option<Claim>,
+}
+
+/// A line in the ranking.
+#[derive(Clone, Copy, Debug)]
+struct Front {
+    line: u32,
+    /// While this pool has somebody free, the line's first has. [`NONE`]: it takes a closer look.
+    pool: u32,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Firsts {
+    lines: Vec<Line>,
+    /// Lines that have been stood in.
+    used: BitSet,
+    /// Classes that stand in their line with the head that they have now.
+    lined_up: BitSet,
+    /// Lines whose first may be another by now.
+    stirred: BitSet,
+    /// Lines that have a first and no claim yet.
+    unranked: Vec<u32>,
+    /// The strongest claim last.
+    ranking: Vec<Front>,
+    totals: Totals,
+    /// No class has changed since the last look but those in `changed`.
+    current: bool,
+    changed: Vec<u32>,
+}
+
+impl Firsts {
+    /// The class has another head.
+    pub(super) fn moved(&mut self, class: u32) {
+        self.lined_up.remove(class);
+        self.review(class);
+    }
+
+    /// The class may have begun or ceased to be hopeful.
+    pub(super) fn review(&mut self, class: u32) {
+        if self.current {
+            self.changed.push(class);
+        }
+    }
+
+    /// Any class may have.
+    pub(super) fn review_all(&mut self) {
+        self.current = false;
+        self.changed.clear();
+    }
+
+    /// From here on anything may change.
+    pub(super) fn forget(&mut self) {
+        for line in self.used.iter() {
+            let line = &mut self.lines[line as usize];
+            line.classes.clear();
+            (line.first, line.claim) = (None, None);
+        }
+        self.used.clear();
+        self.lined_up.clear();
+        self.unranked.clear();
+        self.ranking.clear();
+        self.review_all();
+    }
+
+    fn class(&self, line: u32) -> u32 {
+        self.lines[line as usize].first.map_or(NONE, |(_, class)| class)
+    }
+
+    fn put_first(&mut self, handle: u32, first: Option<(Standing, u32)>) {
+        let line = &mut self.lines[handle as usize];
+        if std::mem::replace(&mut line.first, first) == first {
+            return;
+        }
+        if line.claim.take().is_none() {
+            self.unranked.retain(|&other| other != handle);
+        } else if let Some(at) = self.ranking.iter().rposition(|front| front.line == handle) {
+            self.ranking.remove(at);
+        }
+        if first.is_some() {
+            self.unranked.push(handle);
+        }
+    }
+
+    fn rank(&mut self, front: Front, claim: Claim) {
+        let at = self.ranking.partition_point(|other| {
+            let other = self.lines[other.line as usize].claim.as_ref();
+            other.is_some_and(|other| claim.is_before(other))
+        });
+        self.lines[front.line as usize].claim = Some(claim);
+        self.ranking.insert(at, front);
+    }
+}
+
+impl Index {
+    /// The class whose head is the first in the order, among those that may have somebody free. (It may turn out to have nobody:
+    /// then the next call gives another.) A queue apart sends only its own first, and one that nobody is free for must not stand
+    /// before the next of its queue: it is given, to be found out.
+    pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
+        self.line_up_changes(now_ms);
+        while let Some(line) = self.firsts.stirred.pop_first() {
+            let first = self.first_in_line(line, now_ms);
+            self.firsts.put_first(line, first);
+        }
+        self.rank_lines(now_ms);
+        let line = match self.firsts.unranked[..] {
+            [] if self.claims_move_together() => self.strongest_now(now_ms),
+            [] => self.firsts.ranking.last().map(|front| front.line),
+            [hopeless] => Some(hopeless),
+            // Which of them comes first tells where a batch ends (`take_rows`), and nothing else.
+            ref hopeless => hopeless.iter().copied().max_by_key(|line| self.least_hopeful(line - 1)),
+        };
+        line.map(|line| self.firsts.class(line))
+    }
+
+    fn line_up_changes(&mut self, now_ms: Millis) {
+        while let Some(class) = self.firsts.changed.pop() {
+            if self.is_hopeful(class) && !self.firsts.lined_up.contains(class) {
+                self.line_up(class, now_ms);
+            }
+            self.firsts.stirred.insert(self.line_of(class));
+        }
+        if std::mem::replace(&mut self.firsts.current, true) {
+            return;
+        }
+        self.firsts.lines.resize_with(self.queues.len() + 1, Line::default);
+        self.firsts.totals = self.totals();
+        for word in 0..self.nonempty.word_count() {
+            let Members { bits, base } = self.hopeful(word);
+            let bits = bits & !self.firsts.lined_up.word(word);
+            Members { bits, base }.for_each(|class| self.line_up(class, now_ms));
+        }
+        self.firsts.stirred.add_all(&self.firsts.used);
+    }
+
+    fn line_up(&mut self, class: u32, now_ms: Millis) {
+        let (line, standing) = (self.line_of(class), self.standing(class, now_ms));
+        self.firsts.lines[line as usize]
+            .classes
+            .push(Reverse((standing, class)));
+        self.firsts.lined_up.insert(class);
+        self.firsts.used.insert(line);
+    }
+
+    fn line_of(&self, class: u32) -> u32 {
+        match self.routing.cross_queue != CrossQueue::PriorityThenAge || self.apart.contains(class) {
+            true => self.queue_of_class[class as usize] + 1,
+            false => COMMON,
+        }
+    }
+
+    fn standing(&self, class: u32, now_ms: Millis) -> Standing {
+        self.heads[class as usize].standing(self.order_of(class), now_ms)
+    }
+
+    fn is_hopeful(&self, class: u32) -> bool {
+        self.hopeful(class as usize / 64).bits & (1 << (class % 64)) != 0
+    }
+
+    /// The least handle among the hopeful classes of a queue.
+    fn least_hopeful(&self, queue: u32) -> Option<u32> {
+        let classes = &self.queues[queue as usize].classes;
+        (0..classes.word_count()).find_map(|word| {
+            let mut hopeful = self.hopeful(word);
+            hopeful.bits &= classes.word(word);
+            hopeful.next()
+        })
+    }
+
+    /// Drops what no longer holds from the top of a line.
+    fn first_in_line(&mut self, line: u32, now_ms: Millis) -> Option<(Standing, u32)> {
+        let mut dropped = 0;
+        loop {
+            if dropped == DROPS {
+                self.weed(line);
+            }
+            let &Reverse((standing, class)) = self.firsts.lines[line as usize].classes.peek()?;
+            if !self.is_hopeful(class) {
+                self.firsts.lined_up.remove(class);
+            } else if standing == self.standing(class, now_ms) {
+                return Some((standing, class));
+            }
+            self.firsts.lines[line as usize].classes.pop();
+            dropped += 1;
+        }
+    }
+
+    /// Drops all that are hopeful no more.
+    fn weed(&mut self, line: u32) {
+        let mut classes = std::mem::take(&mut self.firsts.lines[line as usize].classes);
+        classes.retain(|&Reverse((_, class))| {
+            let hopeful = self.is_hopeful(class);
+            if !hopeful {
+                self.firsts.lined_up.remove(class);
+            }
+            hopeful
+        });
+        self.firsts.lines[line as usize].classes = classes;
+    }
+
+    /// Leaves those lines unranked, and only those, whose first is known to have nobody.
+    fn rank_lines(&mut self, now_ms: Millis) {
+        let mut end = self.firsts.ranking.len();
+        while let Some(at) =
+            (self.firsts.ranking[..end].iter()).rposition(|front| !self.free_pools.contains(front.pool))
+        {
+            let line = self.firsts.ranking[at].line;
+            if let Some(front) = self.front(line) {
+                self.firsts.ranking[at] = front;
+            } else {
+                self.firsts.ranking.remove(at);
+                self.firsts.lines[line as usize].claim = None;
+                self.firsts.unranked.push(line);
+            }
+            end = at;
+        }
+        for at in (0..self.firsts.unranked.len()).rev() {
+            let line = self.firsts.unranked[at];
+            if let Some(front) = self.front(line)
+                && let Some(claim) = self.claim_of(line, &self.firsts.totals, now_ms)
+            {
+                self.firsts.unranked.swap_remove(at);
+                self.firsts.rank(front, claim);
+            }
+        }
+    }
+
+    /// Where each decision changes all claims, the ranking tells no more than who has one.
+    fn strongest_now(&self, now_ms: Millis) -> Option<u32> {
+        let totals = self.totals();
+        let lines = self.firsts.ranking.iter().map(|front| front.line);
+        let claims = lines.filter_map(|line| Some((self.claim_of(line, &totals, now_ms)?, line)));
+        let strongest = claims.reduce(|first, next| if next.0.is_before(&first.0) { next } else { first });
+        strongest.map(|(_, line)| line)
+    }
+
+    fn claim_of(&self, line: u32, totals: &Totals, now_ms: Millis) -> Option<Claim> {
+        let class = self.firsts.class(line);
+        let (_, slot) = self.classes[class].order.first()?;
+        let queue = &self.queues[self.queue_of_class[class as usize] as usize];
+        Some(self.claim(queue, &self.waiting[*slot].place(), totals, now_ms))
+    }
+
+    /// `None` when nobody is free for the first of a queue apart.
+    fn front(&self, line: u32) -> Option<Front> {
+        let without_pool = Front { line, pool: NONE };
+        if line == COMMON {
+            return Some(without_pool);
+        }
+        let class = &self.classes[self.firsts.class(line)];
+        let spec = &self.specs[class.key.spec];
+        if let Some(only) = class.key.only {
+            return self.only_agent(class, spec, only).map(|_| without_pool);
+        }
+        let mut pools = spec.row.iter_both(&self.free_pools);
+        if class.key.excluded.is_empty() {
+            return pools.next().map(|pool| Front { line, pool });
+        }
+        let mut free = pools.flat_map(|pool| &self.pools[pool].by_idle);
+        free.any(|(_, id, _)| !class.excludes(*id)).then_some(without_pool)
+    }
+}

@@ -5,6 +5,10 @@ mod demo;
 mod mint;
 mod practice;
 
+/// What one thread makes another frees, which the C library's allocator does under a lock.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> std::process::ExitCode {
     cli::main()
 }

@@ -16,6 +16,45 @@ pub struct IdError {
     prefix: &'static str,
 }
 
+/// Room for the text of an id.
+#[derive(Default)]
+pub struct Room([[u8; 8]; 5]);
+
+/// The two digits of each byte.
+const DIGITS: [[u8; 2]; 256] = {
+    let (mut all, mut byte, digits) = ([[0; 2]; 256], 0, b"0123456789abcdef");
+    while byte < all.len() {
+        all[byte] = [digits[byte >> 4], digits[byte & 15]];
+        byte += 1;
+    }
+    all
+};
+
+/// An id as people read it. Several are in every frame, and `{:032x}` takes longer than the rest of it.
+#[inline]
+fn written<'a>(begin: &str, id: u128, room: &'a mut Room) -> &'a str {
+    let text = &mut room.0.as_flattened_mut()[..begin.len() + 32];
+    let (head, digits) = text.split_at_mut(begin.len());
+    head.copy_from_slice(begin.as_bytes());
+    for (pair, byte) in digits.chunks_exact_mut(2).zip(id.to_be_bytes()) {
+        pair.copy_from_slice(&DIGITS[usize::from(byte)]);
+    }
+    str::from_utf8(text).unwrap_or_default()
+}
+
+/// Of exactly 32 small hexadecimal digits.
+fn number(hex: &str) -> Option<u128> {
+    let digits: &[u8; 32] = hex.as_bytes().try_into().ok()?;
+    // Without a branch: the digits of an id are random.
+    let is_digit = |digit: &u8| digit.is_ascii_digit() | (b'a'..=b'f').contains(digit);
+    let are_digits = digits.iter().filter(|digit| is_digit(digit)).count() == 32;
+    are_digits.then(|| {
+        digits
+            .iter()
+            .fold(0, |id, digit| id << 4 | u128::from((digit & 15) + 9 * (digit >> 6)))
+    })
+}
+
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident, $prefix:literal, $kind:literal) => {
         $(#[$doc])*
@@ -25,6 +64,11 @@ macro_rules! id {
         impl $name {
             /// What its text begins with.
             pub const PREFIX: &'static str = $prefix;
+
+            /// Its text, without memory of its own.
+            pub fn written(self, room: &mut Room) -> &str {
+                written(concat!($prefix, "_"), self.0, room)
+            }
         }
 
         impl PartialSchema for $name {
@@ -42,7 +86,7 @@ macro_rules! id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, concat!($prefix, "_{:032x}"), self.0)
+                f.write_str(self.written(&mut Room::default()))
             }
         }
 
@@ -56,8 +100,7 @@ macro_rules! id {
             type Err = IdError;
             fn from_str(text: &str) -> Result<Self, IdError> {
                 text.strip_prefix(concat!($prefix, "_"))
-                    .filter(|hex| hex.len() == 32 && hex.bytes().all(|b| b.is_ascii_hexdigit() && !b.is_ascii_uppercase()))
-                    .and_then(|hex| u128::from_str_radix(hex, 16).ok())
+                    .and_then(number)
                     .map(Self)
                     .ok_or_else(|| IdError { given: text.chars().take(64).collect(), kind: $kind, prefix: $prefix })
             }
@@ -65,7 +108,11 @@ macro_rules! id {
 
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                if to.is_human_readable() { to.collect_str(self) } else { self.0.serialize(to) }
+                if to.is_human_readable() {
+                    to.serialize_str(self.written(&mut Room::default()))
+                } else {
+                    self.0.serialize(to)
+                }
             }
         }
 
@@ -141,3 +188,19 @@ pub type Seq = u64;
 
 /// Milliseconds since the Unix epoch, as the log stamps them.
 pub type Millis = u64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_has_thirty_two_small_digits() {
+        for id in (0..=255).map(|byte| ConversationId(byte * (u128::MAX / 0x1ff))) {
+            assert_eq!(id.to_string(), format!("conv_{:032x}", id.0));
+            assert_eq!(id.to_string().parse(), Ok(id));
+        }
+        for first in ["", "00", "A", "g", "+", "/", ":", "`"] {
+            assert!(format!("agt_{first}{:031}", 0).parse::<AgentId>().is_err(), "{first}");
+        }
+    }
+}

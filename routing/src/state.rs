@@ -52,6 +52,7 @@ mod report;
 mod returns;
 mod rows;
 mod schedule;
+mod short_way;
 mod silence;
 mod since_3;
 mod snapshot;
@@ -205,9 +206,16 @@ impl State {
         {
             return Ok(first);
         }
-        let room = std::mem::take(&mut self.spare.events);
-        let (receipt, changes) = decide(tenant, moment, envelope, room)?;
-        self.spare.events = finish(envelope, tenant, changes, &receipt, events);
+        let mut told = std::mem::take(&mut self.spare.events);
+        let receipt = match tenant.short_way(&envelope.command, moment.at_ms, &mut told) {
+            Some(receipt) => receipt,
+            None => {
+                let (receipt, changes) = decide(tenant, moment, envelope, told)?;
+                told = tenant.commit(changes);
+                receipt
+            }
+        };
+        self.spare.events = finish(envelope, tenant, moment, (&receipt, told), events);
         Ok(receipt)
     }
 
@@ -215,7 +223,8 @@ impl State {
     fn found(&mut self, envelope: &Envelope, events: &mut Vec<TenantEvent>) -> Result<Receipt, Rejection> {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
-        finish(envelope, &mut tenant, changes, &receipt, events);
+        let told = tenant.commit(changes);
+        finish(envelope, &mut tenant, self.moment(), (&receipt, told), events);
         self.tenants.insert(envelope.tenant, tenant);
         Ok(receipt)
     }
@@ -338,16 +347,15 @@ impl State {
     }
 }
 
-/// Commits, remembers the answer, and hands the events on; gives back their room.
+/// Remembers the answer, and hands the events on; gives back their room.
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
-    changes: Changes,
-    receipt: &Receipt,
+    moment: Moment,
+    (receipt, mut told): (&Receipt, Vec<Event>),
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
-    let versioned = changes.version >= 3;
-    let mut told = tenant.commit(changes);
+    let versioned = moment.version >= 3;
     if let Some(key) = &envelope.key {
         let planned = versioned.then(|| Planned::of(&envelope.command));
         tenant.remember(key, (receipt, planned), &mut told);
@@ -709,14 +717,10 @@ impl Tenant {
         told: &mut Vec<Event>,
     ) {
         let window = (key.principal.clone(), key.instance);
-        if !self.kept.windows.contains(&window) {
+        let remember = |row: &mut window::Window| row.remember(key.number, receipt, planned);
+        if self.kept.windows.get_mut(&window).map(remember).is_none() {
             self.make_room_for(&key.principal);
-            self.kept
-                .windows
-                .put(window.clone(), Arc::new(window::Window::default()));
-        }
-        if let Some(row) = self.kept.windows.get_mut(&window) {
-            row.remember(key.number, receipt, planned);
+            self.kept.windows.change(window, remember);
         }
         if self.kept.forget_at_ms.is_none() {
             self.kept.forget_at_ms = Some(window::forget_at_ms(receipt.at_ms));

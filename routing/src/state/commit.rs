@@ -225,22 +225,24 @@ struct Pictures {
 
 impl Pictures {
     fn timers(&mut self, before: &[Due], after: &[Due]) {
-        let set = |dues: &[Due], timer: Timer| dues.iter().any(|due| due.timer == timer);
-        for due in before.iter().filter(|due| !set(after, due.timer)) {
-            self.timers.push(Event::TimerCleared { timer: due.timer });
-        }
-        self.timers.extend(
-            after
-                .iter()
-                .filter(|due| !before.contains(due))
-                .map(|due| Event::TimerSet(*due)),
-        );
+        tell_timers(before, after, &mut self.timers);
     }
 
     fn append_to(self, events: &mut Vec<Event>) {
         for mut part in [self.changed, self.ended, self.timers] {
             events.append(&mut part);
         }
+    }
+}
+
+/// Tells which timers are gone, and which are new or due at another time.
+pub(super) fn tell_timers(before: &[Due], after: &[Due], told: &mut Vec<Event>) {
+    let stays = |timer: Timer| after.iter().any(|due| due.timer == timer);
+    for due in before.iter().filter(|due| !stays(due.timer)) {
+        told.push(Event::TimerCleared { timer: due.timer });
+    }
+    for due in after.iter().filter(|due| !before.contains(due)) {
+        told.push(Event::TimerSet(*due));
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::report::Leg;
 use super::since_3;
 use crate::command::{Due, Explanation, Reader, Role, Schedule, ScheduleUntil, Timer, Value};
-use crate::event::{CloseOutcome, ConversationView, Phase};
+use crate::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use crate::settings::{Requirement, Selector};
 use crate::view::Demand;
@@ -252,6 +252,24 @@ pub(crate) struct Conversation {
 }
 
 impl Conversation {
+    /// Its next entry.
+    pub(crate) fn append(&mut self, kind: EntryKind, at_ms: Millis) -> Entry {
+        let (seq, prev_for_customer) = (self.last_seq + 1, self.last_seq_for_customer);
+        self.last_seq = seq;
+        if kind.for_customer() {
+            self.last_seq_for_customer = seq;
+        }
+        let entry = Entry {
+            conversation: self.id,
+            seq,
+            prev_for_customer,
+            at_ms,
+            kind,
+        };
+        self.entries_digest = super::digest::chain(self.entries_digest, &entry);
+        entry
+    }
+
     pub(crate) fn set_alarm(&mut self, alarm: Alarm, due_ms: Millis) {
         match self.alarms.binary_search_by_key(&alarm, |(a, _)| *a) {
             Ok(at) => self.alarms[at].1 = due_ms,

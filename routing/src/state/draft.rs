@@ -15,7 +15,7 @@ use super::tenant::{CalendarRow, Kept, Rules, Tenant};
 use super::{agent, since_3};
 use crate::command::Principal;
 use crate::documents::{Checkpoint, DocumentId};
-use crate::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event, Receipt};
+use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::files::Upload;
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, QueueId, Seq, SkillName};
 use crate::known_bugs;
@@ -327,20 +327,8 @@ impl<'a> Draft<'a> {
     /// A durable entry.
     pub(super) fn entry(&mut self, id: ConversationId, kind: EntryKind) -> Result<Seq, Rejection> {
         let at_ms = self.at_ms;
-        let row = self.conversation_mut(id)?;
-        let (seq, prev_for_customer) = (row.last_seq + 1, row.last_seq_for_customer);
-        row.last_seq = seq;
-        if kind.for_customer() {
-            row.last_seq_for_customer = seq;
-        }
-        let entry = Entry {
-            conversation: id,
-            seq,
-            prev_for_customer,
-            at_ms,
-            kind,
-        };
-        row.entries_digest = super::digest::chain(row.entries_digest, &entry);
+        let entry = self.conversation_mut(id)?.append(kind, at_ms);
+        let seq = entry.seq;
         self.tell(Event::Entry(entry));
         Ok(seq)
     }

@@ -17,7 +17,7 @@ use crate::document;
 use crate::documents::{Checkpoint, DocumentId};
 use crate::event::{AgentItem, ConversationView};
 use crate::files::Upload;
-use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, SkillName};
+use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
@@ -148,6 +148,11 @@ impl Tenant {
     /// One conversation, until it is archived.
     pub fn conversation(&self, id: ConversationId) -> Option<ConversationView> {
         self.kept.conversations.get(&id).map(|row| row.view())
+    }
+
+    /// Its last entry, as long as the state has it.
+    pub fn last_seq(&self, id: ConversationId) -> Option<Seq> {
+        self.kept.conversations.get(&id).map(|row| row.last_seq)
     }
 
     /// In order of their ids, from the one after `after`.

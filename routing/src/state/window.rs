@@ -1,5 +1,7 @@
 //! Idempotency: per (principal, instance) the answers to the last commands, so that a retry on any node gets the first one.
 
+use std::cmp::Ordering;
+
 use bincode::Options;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -15,11 +17,16 @@ use crate::settings::{Calendar, Classification};
 
 pub(crate) type WindowKey = (Principal, u64);
 
+/// An [`Answer`] with the highest numbers: 9 + 9 + 19 + 10 + 10 + 6.
+const ANSWER_MAX_BYTES: usize = 63;
+/// Around each of them.
+const LENGTHS_BYTES: usize = 2;
+
 /// Answers by number. Most who get one never ask again, and those of a million conversations are remembered for a day: they are packed,
 /// into a tenth of what they would take as values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Window {
-    /// Each [`Answer`], ascending by number.
+    /// Each [`Answer`], ascending by number; before and behind it its length, in one byte.
     packed: Vec<u8>,
     count: usize,
     /// The highest number with an answer.
@@ -144,7 +151,7 @@ impl Window {
         if number > self.newest {
             return Ok(None);
         }
-        match self.answers().find(|answer| answer.number == number) {
+        match self.place_of(number).ok().and_then(|at| take(&mut &self.packed[at..])) {
             Some(answer) if answer.planned.is_some_and(|first| first != planned()) => {
                 Err(Rejection::KeyReused { number })
             }
@@ -174,39 +181,57 @@ impl Window {
             epoch: receipt.epoch,
             planned,
         };
-        if self.count == 0 || number > self.newest {
-            self.push(&answer);
-        } else {
-            let mut all: Vec<Answer> = self.answers().collect();
-            let Err(at) = all.binary_search_by_key(&number, |answer| answer.number) else {
-                return;
-            };
-            all.insert(at, answer);
-            (self.packed, self.count) = (Vec::new(), 0);
-            all.iter().for_each(|answer| self.push(answer));
-        }
+        let Err(at) = self.place_of(number) else { return };
+        self.insert(at, &answer);
         if self.count > limits::IDEMPOTENCY_WINDOW {
             self.forget_oldest();
         }
     }
 
-    fn push(&mut self, answer: &Answer) {
-        let bytes = bincode::options().serialize(answer).expect("numbers fit into memory");
+    /// Where the answer with this number begins, or where it would. Looked for from the end: who has several commands on their way
+    /// gets them applied nearly in order.
+    fn place_of(&self, number: u64) -> Result<usize, usize> {
+        let mut end = self.packed.len();
+        while end > 0 && number <= self.newest {
+            let begin = end - usize::from(self.packed[end - 1]) - LENGTHS_BYTES;
+            match self.number_at(begin).cmp(&Some(number)) {
+                Ordering::Equal => return Ok(begin),
+                Ordering::Less => break,
+                Ordering::Greater => end = begin,
+            }
+        }
+        Err(end)
+    }
+
+    /// An answer begins with it.
+    fn number_at(&self, at: usize) -> Option<u64> {
+        bincode::options()
+            .allow_trailing_bytes()
+            .deserialize(&self.packed[at + 1..])
+            .ok()
+    }
+
+    fn insert(&mut self, at: usize, answer: &Answer) {
+        let mut bytes = [0; ANSWER_MAX_BYTES + LENGTHS_BYTES];
+        let mut rest = &mut bytes[1..=ANSWER_MAX_BYTES];
+        bincode::options()
+            .serialize_into(&mut rest, answer)
+            .expect("there is room for the longest");
+        let length = ANSWER_MAX_BYTES - rest.len();
+        (bytes[0], bytes[length + 1]) = (length as u8, length as u8);
+        let bytes = &bytes[..length + LENGTHS_BYTES];
         // Not twice the room, as vectors take when they grow: most windows have had their last answer.
         self.packed.reserve_exact(bytes.len());
-        self.packed.extend(bytes);
+        self.packed.extend_from_slice(bytes);
+        self.packed[at..].rotate_right(bytes.len());
         self.count += 1;
-        self.newest = answer.number;
+        self.newest = self.newest.max(answer.number);
     }
 
     fn forget_oldest(&mut self) {
-        let mut rest = self.packed.as_slice();
-        if let Some(oldest) = take(&mut rest) {
-            let length = self.packed.len() - rest.len();
-            self.packed.drain(..length);
-            self.count -= 1;
-            self.floor = Some(oldest.number);
-        }
+        self.floor = self.number_at(0);
+        self.packed.drain(..usize::from(self.packed[0]) + LENGTHS_BYTES);
+        self.count -= 1;
     }
 
     fn answers(&self) -> impl Iterator<Item = Answer> {
@@ -267,7 +292,9 @@ impl Window {
 
 /// The next answer, and what follows it. `None` at the end.
 fn take(packed: &mut &[u8]) -> Option<Answer> {
-    bincode::options().deserialize_from(packed).ok()
+    let length = usize::from(*packed.first()?);
+    let bytes = packed.split_off(..length + LENGTHS_BYTES)?;
+    bincode::options().deserialize(&bytes[1..=length]).ok()
 }
 
 /// The tenant's timer for looking through its windows.

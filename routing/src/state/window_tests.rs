@@ -233,3 +233,18 @@ fn a_retry_through_another_node_is_the_same_deed() {
         assert_eq!(Planned::of(&first), Planned::of(&again), "{first:?} and {again:?}");
     }
 }
+
+#[test]
+fn the_longest_answer_has_room() {
+    let mut window = Window::default();
+    window.remember(1, &receipt(1), None);
+    let longest = Receipt {
+        at_ms: 0,
+        conversation: Some(ConversationId(u128::MAX)),
+        seq: Some(u64::MAX),
+        epoch: Some(Epoch(u64::MAX)),
+        repeated: true,
+    };
+    window.remember(u64::MAX, &longest, Some(Planned(u32::MAX)));
+    assert_eq!(window.answer(u64::MAX, || Planned(u32::MAX)), Ok(Some(longest)));
+}

@@ -39,6 +39,8 @@ pub const READ_MAX_BYTES: usize = 1 << 20;
 pub const PROPOSER_QUEUE_BYTES: usize = 64 << 20;
 /// Appends of one shard that are on their way to one follower.
 pub const APPENDS_IN_FLIGHT: usize = 32;
+/// While entries flow, a follower may learn so much later that one of them is committed.
+pub const COMMIT_HELD: Duration = Duration::from_millis(10);
 /// Appends of one shard from one leader that wait for the raft core.
 pub const APPEND_LANE: usize = 128;
 /// One chunk of a snapshot in transfer, in bytes.
@@ -63,15 +65,17 @@ pub const ROW_KEY_MAX_BYTES: usize = 1 << 10;
 pub const ROWS_PENDING_MAX_BYTES: usize = 64 << 20;
 /// The row store's writer gives way to everybody else by so much (`nice`): nobody waits for it as long as there is room.
 pub const ROWS_WRITER_NICE: i32 = 5;
-/// Rows in one batch that the row store writes: it locks readers out meanwhile. A row that is in no run counts as
+/// Runs in one batch that the row store writes: it locks readers out meanwhile. A row that is in no run counts as
 /// [`ROWS_RUN_USUAL`].
 pub const ROWS_BATCH_MAX: usize = 16_384;
+/// The same in bytes; the last write of a batch may go beyond.
+pub const ROWS_BATCH_MAX_BYTES: usize = 8 << 20;
 /// Rows of a run that are usually kept together under load.
 pub const ROWS_RUN_USUAL: usize = 8;
 /// Rows of a run that are kept together, in bytes.
 pub const ROWS_RUN_MAX_BYTES: usize = 16 << 10;
-/// How long the row store waits for more rows before it writes a batch, unless somebody waits for that batch, or half of
-/// [`ROWS_PENDING_MAX_BYTES`] has gathered. Meanwhile they are read from memory; after a crash they are made again from the log.
+/// How long the row store waits for more rows before it writes a batch, unless somebody waits for that batch, or it is full.
+/// Meanwhile they are read from memory; after a crash they are made again from the log.
 pub const ROWS_GATHER: Duration = Duration::from_secs(2);
 /// Rows that one call of `export` looks at.
 pub const ROWS_EXPORT_LOOKED_AT_MAX: usize = 50_000;
@@ -120,12 +124,15 @@ pub const MEND_PAUSE_MIN: Duration = Duration::from_millis(500);
 pub const MEND_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// A leader asks the voters whether it still leads, for the reads that wait, for at most so long at a time.
 pub const ROUND: Duration = Duration::from_millis(500);
+/// A follower waits so long for the answer to its reads: the round that is under way, and its own.
+pub const QUESTION: Duration = ROUND.saturating_mul(2);
 /// A leader whose clock is further than this from the median of its peers hands leadership over, in milliseconds.
 pub const CLOCK_SKEW_MAX_MS: u64 = 500;
 
 // One row of the largest size beside a full run: sled must not take it for a blob (a quarter of a segment for 16 of them).
 const _: () = assert!(16 * (ROWS_RUN_MAX_BYTES + ROW_VALUE_MAX_BYTES + ROW_KEY_MAX_BYTES + 64) < (16 << 20) / 4);
 const _: () = assert!(BATCH_WORTH_IT[0] == 1 && BATCH_WORTH_IT[BATCH_WORTH_IT.len() - 1] <= BATCH_MAX_COMMANDS);
+const _: () = assert!(2 * ROWS_BATCH_MAX_BYTES <= ROWS_PENDING_MAX_BYTES);
 const _: () = assert!(COMMAND_MAX_BYTES <= BATCH_MAX_BYTES);
 const _: () = assert!(BATCH_MAX_BYTES * 4 < FRAME_MAX_BYTES);
 const _: () = assert!(READ_MAX_BYTES + 2 * BATCH_MAX_BYTES < FRAME_MAX_BYTES);

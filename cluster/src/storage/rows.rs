@@ -1,7 +1,7 @@
 //! The rows on disk, over sled 0.34: one database per node, one tree, so that one batch covers rows and applied index.
 //!
 //! ```text
-//!   write ──► queue + overlay ──► writer thread: one batch ──► sled     reads look into the overlay, then into sled
+//!   write ──► gathered batches ──► writer thread ──► sled     reads look into the batches, then into sled
 //!   barrier: the writer has come so far ──► flush ──► fdatasync on our own descriptor
 //! ```
 //!
@@ -12,6 +12,7 @@
 //! stay small and segments large, because what sled puts into its blobs folder is never synced by anybody.
 
 mod again;
+mod gathered;
 mod opening;
 mod writer;
 
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, RwLock};
 
 pub(crate) use self::again::ReopenedRows;
+use self::gathered::Gathered;
 use super::durable_file::FailStop;
 use super::rows_codec::{self, ExportPage};
 use super::{RowStore, measures};
@@ -73,8 +75,6 @@ struct Shared {
     hurry: Condvar,
     /// The writer has written something, or failed.
     written: Condvar,
-    /// Rows in the queue, with the number of the write that put them there. Locked after `queue`, never before.
-    overlay: RwLock<BTreeMap<Vec<u8>, (u64, Bytes)>>,
     sync: Mutex<SyncState>,
     synced: Condvar,
     durable: RwLock<BTreeMap<ShardId, u64>>,
@@ -83,7 +83,10 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    writes: VecDeque<Write>,
+    /// Takes the next write.
+    open: Gathered,
+    /// Oldest first; each stays until sled has it.
+    closed: VecDeque<Arc<Gathered>>,
     bytes: usize,
     /// Number of the last write that was queued, and of the last that sled has.
     queued: u64,
@@ -98,17 +101,46 @@ struct Queue {
 
 impl Queue {
     fn hurries(&self) -> bool {
-        self.is_closing || self.waiting > 0 || self.bytes > limits::ROWS_PENDING_MAX_BYTES / 2
+        self.is_closing || self.waiting > 0 || !self.closed.is_empty()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.open.is_empty() && self.closed.is_empty()
+    }
+
+    fn close_batch(&mut self) {
+        self.closed.push_back(Arc::new(std::mem::take(&mut self.open)));
+    }
+
+    fn newest_first(&self) -> impl Iterator<Item = &Gathered> {
+        std::iter::once(&self.open).chain(self.closed.iter().rev().map(Arc::as_ref))
     }
 }
 
-struct Write {
-    number: u64,
-    shard: ShardId,
-    /// `None` for rows that came from another replica.
-    index: Option<u64>,
-    rows: Vec<(Vec<u8>, Bytes)>,
-    bytes: usize,
+/// Rows of a range as they are stored, removed ones too, out of the places that may have them.
+struct Found<'a> {
+    from: &'a [u8],
+    until: &'a [u8],
+    /// Up to so many that are not removed, `rows` is right; beyond them it may lack some.
+    limit: usize,
+    rows: BTreeMap<Vec<u8>, Bytes>,
+}
+
+impl Found<'_> {
+    /// Takes the rows of a place that is older than those before it, in order; says whether more are wanted.
+    fn taker(&mut self) -> impl FnMut(&[u8], &[u8]) -> io::Result<bool> {
+        let mut present = 0;
+        move |key, stored| {
+            if key >= self.until {
+                return Ok(false);
+            }
+            if key >= self.from && !self.rows.contains_key(key) {
+                present += usize::from(rows_codec::read_row(stored)?.1.is_some());
+                self.rows.insert(key.to_vec(), Bytes::copy_from_slice(stored));
+            }
+            Ok(present < self.limit)
+        }
+    }
 }
 
 #[derive(Default)]
@@ -142,9 +174,9 @@ impl Shared {
         result.map_err(|error| self.fail(op, &error))
     }
 
-    /// Queues a write, when there is room for it. An index that is queued already is left out: its rows are here.
-    fn enqueue(&self, shard: ShardId, index: Option<u64>, rows: Vec<(Vec<u8>, Bytes)>) -> io::Result<()> {
-        let bytes = rows.iter().map(|(key, stored)| 2 * key.len() + stored.len() + 64).sum();
+    /// Queues a write, when there is room for it. An index that is queued already is left out: its rows are here. Rows
+    /// that came from another replica have none.
+    fn enqueue(&self, shard: ShardId, index: Option<u64>, put: impl FnOnce(&mut Gathered)) -> io::Result<()> {
         let mut queue = self.queue.lock();
         self.fail_stop.check()?;
         while queue.bytes > limits::ROWS_PENDING_MAX_BYTES {
@@ -157,22 +189,16 @@ impl Shared {
                 return Ok(());
             }
             *applied = index;
+            queue.open.applied.insert(shard, index);
         }
         queue.queued += 1;
-        let number = queue.queued;
-        let mut overlay = self.overlay.write();
-        for (key, stored) in &rows {
-            overlay.insert(key.clone(), (number, stored.clone()));
+        queue.open.last_write = queue.queued;
+        let before = queue.open.bytes;
+        put(&mut queue.open);
+        queue.bytes += queue.open.bytes - before;
+        if queue.open.is_full() {
+            queue.close_batch();
         }
-        drop(overlay);
-        queue.bytes += bytes;
-        queue.writes.push_back(Write {
-            number,
-            shard,
-            index,
-            rows,
-            bytes,
-        });
         self.work.notify_one();
         if queue.hurries() {
             self.hurry.notify_one();
@@ -238,40 +264,60 @@ impl Shared {
 
     fn stored(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
         self.fail_stop.check()?;
-        // In this order: a row leaves the overlay only when sled has it.
-        if let Some((_, stored)) = self.overlay.read().get(key) {
-            return Ok(Some(stored.clone()));
-        }
-        if !rows_codec::is_in_run(key) {
+        let until = [key, &[0]].concat();
+        let mut found = self.gathered(key, &until, 1)?;
+        if found.rows.is_empty() && !rows_codec::is_in_run(key) {
             let found = self.with_sled("rows_get", |db| db.get(key))?;
             return Ok(found.map(|stored| Bytes::copy_from_slice(&stored)));
         }
-        let mut found = None;
-        if let Some((first, kept)) = self.with_sled("rows_get", |db| run_before(db, key))? {
-            let look = rows_codec::each_row(&first, &kept, |row, stored| {
-                if row == key {
-                    found = Some(Bytes::copy_from_slice(stored));
+        if found.rows.is_empty() {
+            self.add_written("rows_get", &mut found)?;
+        }
+        Ok(found.rows.into_values().next())
+    }
+
+    /// Of the rows that wait. They are looked at first: a batch is let go only when sled has it.
+    fn gathered<'a>(&self, from: &'a [u8], until: &'a [u8], limit: usize) -> io::Result<Found<'a>> {
+        let rows = BTreeMap::new();
+        let mut found = Found {
+            from,
+            until,
+            limit,
+            rows,
+        };
+        for batch in self.queue.lock().newest_first() {
+            let mut take = found.taker();
+            for (key, kept) in batch.reaching(from) {
+                if !rows_codec::each_row(key, kept, &mut take)? {
+                    break;
                 }
-                Ok(row < key)
-            });
-            look.map_err(|error| self.damaged(error))?;
+            }
         }
         Ok(found)
     }
 
-    /// Rows of the overlay that a scan with this limit can meet.
-    fn overlay_range(&self, from: &[u8], until: &[u8], limit: usize) -> BTreeMap<Vec<u8>, Bytes> {
-        let overlay = self.overlay.read();
-        let mut found = BTreeMap::new();
-        let mut present = 0;
-        for (key, (_, stored)) in overlay.range::<[u8], _>((Bound::Included(from), Bound::Excluded(until))) {
-            if present == limit {
-                break;
+    /// Adds those that sled has.
+    fn add_written(&self, op: &'static str, found: &mut Found<'_>) -> io::Result<()> {
+        let (from, until) = (found.from, found.until);
+        let mut take = found.taker();
+        let damage = self.with_sled(op, |db| {
+            // A run that begins before the range may reach into it.
+            let before = if rows_codec::is_in_run(from) {
+                run_before(db, from)?
+            } else {
+                None
+            };
+            for row in db.range(before.as_ref().map_or(from, |(first, _)| first)..until) {
+                let (key, kept) = row?;
+                match rows_codec::each_row(&key, &kept, &mut take) {
+                    Ok(false) => break,
+                    Ok(true) => {}
+                    Err(error) => return Ok(Some(error)),
+                }
             }
-            present += usize::from(matches!(rows_codec::read_row(stored), Ok((_, Some(_)))));
-            found.insert(key.clone(), stored.clone());
-        }
-        found
+            Ok(None)
+        })?;
+        damage.map_or(Ok(()), |error| Err(self.damaged(error)))
     }
 
     fn damaged(&self, error: io::Error) -> io::Error {
@@ -302,9 +348,15 @@ fn run_sled<T>(act: impl FnOnce() -> sled::Result<T>) -> io::Result<T> {
 
 impl RowStore for SledRows {
     fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
-        let stored = |row: &Row| rows_codec::stored_row(shard, index, row).map(|(key, stored)| (key, stored.into()));
-        self.shared
-            .enqueue(shard, Some(index), rows.iter().map(stored).collect::<io::Result<_>>()?)
+        rows.iter().try_for_each(rows_codec::check)?;
+        self.shared.enqueue(shard, Some(index), |batch| {
+            let mut key = Vec::new();
+            for row in &rows {
+                rows_codec::put_row_key(&mut key, shard, row.table, &row.key);
+                let (head, value) = rows_codec::stored_parts(index, row);
+                batch.put(&key, [&head, value]);
+            }
+        })
     }
 
     fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
@@ -330,51 +382,10 @@ impl RowStore for SledRows {
             rows_codec::row_key(shard, table, from),
             rows_codec::row_key(shard, table, until),
         );
-        // In this order: a row leaves the overlay only when sled has it.
-        let mut merged = self.shared.overlay_range(&from, &until, limit);
-        // Beyond this key the overlay was not looked at; it has `limit` rows up to there.
-        let mut present = 0;
-        let mut last = None;
-        for (key, stored) in &merged {
-            present += usize::from(matches!(rows_codec::read_row(stored), Ok((_, Some(_)))));
-            if present == limit {
-                last = Some(key.clone());
-            }
-        }
-        let mut found = 0;
-        let mut take = |key: &[u8], stored: &[u8]| {
-            if found == limit || key >= &until[..] || last.as_deref().is_some_and(|last| key > last) {
-                return Ok(false);
-            }
-            if key >= &from[..] && !merged.contains_key(key) {
-                found += usize::from(rows_codec::read_row(stored)?.1.is_some());
-                merged.insert(key.to_vec(), Bytes::copy_from_slice(stored));
-            }
-            Ok(true)
-        };
-        let damage = self.shared.with_sled("rows_scan", |db| {
-            // A run that begins before the range may reach into it.
-            let before = if rows_codec::is_in_run(&from) {
-                run_before(db, &from)?
-            } else {
-                None
-            };
-            let start = before.map_or_else(|| from.clone(), |(first, _)| first.to_vec());
-            for row in db.range(start..until.clone()) {
-                let (key, kept) = row?;
-                match rows_codec::each_row(&key, &kept, &mut take) {
-                    Ok(false) => break,
-                    Ok(true) => {}
-                    Err(error) => return Ok(Some(error)),
-                }
-            }
-            Ok(None)
-        })?;
-        if let Some(error) = damage {
-            return Err(self.shared.damaged(error));
-        }
+        let mut found = self.shared.gathered(&from, &until, limit)?;
+        self.shared.add_written("rows_scan", &mut found)?;
         let mut rows = Vec::new();
-        for (key, stored) in merged {
+        for (key, stored) in found.rows {
             let (_, value) = rows_codec::read_row(&stored).map_err(|error| self.shared.damaged(error))?;
             if let Some(value) = value {
                 rows.push((key[5..].to_vec(), stored.slice_ref(value)));
@@ -386,7 +397,7 @@ impl RowStore for SledRows {
 
     fn barrier(&self, shard: ShardId, index: u64) -> io::Result<()> {
         // Without rows of its own, the index still becomes the applied one.
-        self.shared.enqueue(shard, Some(index), Vec::new())?;
+        self.shared.enqueue(shard, Some(index), |_| {})?;
         self.shared.wait_until_written()?;
         self.shared.sync()
     }
@@ -443,10 +454,11 @@ impl RowStore for SledRows {
                 .map_err(|error| self.shared.damaged(error))?
                 .is_none_or(|present| present < index)
             {
-                newer.push((key, stored.into()));
+                newer.push((key, stored));
             }
         }
-        self.shared.enqueue(shard, None, newer)
+        let put = |batch: &mut Gathered| newer.iter().for_each(|(key, stored)| batch.put(key, [&[], stored]));
+        self.shared.enqueue(shard, None, put)
     }
 
     fn clear(&self, shard: ShardId) -> io::Result<()> {

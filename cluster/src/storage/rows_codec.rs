@@ -21,6 +21,8 @@ pub(super) const SCHEMA_KEY: &[u8] = b"k";
 pub(super) const SCHEMA: u16 = 2;
 const EXPORT_SCHEMA: u16 = 1;
 const REMOVED: u64 = 1 << 63;
+/// Number and length of a row in a run.
+pub(super) const IN_RUN_HEAD_BYTES: usize = 12;
 
 pub(super) fn applied_key(shard: ShardId) -> [u8; 4] {
     shard.0.to_be_bytes()
@@ -28,10 +30,16 @@ pub(super) fn applied_key(shard: ShardId) -> [u8; 4] {
 
 pub(super) fn row_key(shard: ShardId, table: u8, key: &[u8]) -> Vec<u8> {
     let mut row_key = Vec::with_capacity(5 + key.len());
-    row_key.extend_from_slice(&applied_key(shard));
-    row_key.push(table);
-    row_key.extend_from_slice(key);
+    put_row_key(&mut row_key, shard, table, key);
     row_key
+}
+
+/// The same in place of what `room` had.
+pub(super) fn put_row_key(room: &mut Vec<u8>, shard: ShardId, table: u8, key: &[u8]) {
+    room.clear();
+    room.extend_from_slice(&applied_key(shard));
+    room.push(table);
+    room.extend_from_slice(key);
 }
 
 /// The first key after those of `shard`; `None` when there is none.
@@ -52,12 +60,15 @@ pub(super) fn split_run_key(key: &[u8]) -> io::Result<(&[u8], u64)> {
     }
 }
 
-/// Appends a row to a run.
-pub(super) fn add_to_run(run: &mut Vec<u8>, number: u64, stored: &[u8]) {
+/// Appends a row to a run; what is stored of it comes in two parts.
+pub(super) fn add_to_run(run: &mut Vec<u8>, number: u64, [head, value]: [&[u8]; 2]) {
+    let length = head.len() + value.len();
+    run.reserve(IN_RUN_HEAD_BYTES + length);
     run.extend_from_slice(&number.to_be_bytes());
     // A stored row is far below 4 GiB.
-    run.extend_from_slice(&(stored.len() as u32).to_be_bytes());
-    run.extend_from_slice(stored);
+    run.extend_from_slice(&(length as u32).to_be_bytes());
+    run.extend_from_slice(head);
+    run.extend_from_slice(value);
 }
 
 /// The rows of a run, in order: number, and what is stored.
@@ -104,6 +115,21 @@ pub(super) fn each_row<'a>(
 
 /// The row as it is stored.
 pub(super) fn stored_row(shard: ShardId, index: u64, row: &Row) -> io::Result<(Vec<u8>, Vec<u8>)> {
+    check(row)?;
+    let (head, value) = stored_parts(index, row);
+    Ok((row_key(shard, row.table, &row.key), [&head, value].concat()))
+}
+
+/// What is stored of a row: one part behind the other.
+pub(super) fn stored_parts(index: u64, row: &Row) -> ([u8; 8], &[u8]) {
+    match &row.value {
+        Some(value) => (index.to_be_bytes(), value),
+        None => ((index | REMOVED).to_be_bytes(), &[]),
+    }
+}
+
+/// Whether the row can be stored.
+pub(super) fn check(row: &Row) -> io::Result<()> {
     let value_len = row.value.as_ref().map_or(0, |value| value.len());
     if value_len > limits::ROW_VALUE_MAX_BYTES || row.key.len() > limits::ROW_KEY_MAX_BYTES {
         let reason = format!(
@@ -117,15 +143,7 @@ pub(super) fn stored_row(shard: ShardId, index: u64, row: &Row) -> io::Result<(V
         let reason = format!("row of table {}, which holds runs: no number, or a removal", row.table);
         return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
     }
-    let mut stored = Vec::with_capacity(8 + value_len);
-    match &row.value {
-        Some(value) => {
-            stored.extend_from_slice(&index.to_be_bytes());
-            stored.extend_from_slice(value);
-        }
-        None => stored.extend_from_slice(&(index | REMOVED).to_be_bytes()),
-    }
-    Ok((row_key(shard, row.table, &row.key), stored))
+    Ok(())
 }
 
 /// A stored row: the index that wrote it, and its value unless it was removed.

@@ -92,7 +92,6 @@ impl SledRows {
             work: Condvar::new(),
             hurry: Condvar::new(),
             written: Condvar::new(),
-            overlay: RwLock::default(),
             sync: Mutex::new(SyncState::default()),
             synced: Condvar::new(),
             durable: RwLock::default(),

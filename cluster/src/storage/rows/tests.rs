@@ -326,7 +326,7 @@ fn a_flood_waits_for_the_disk_and_memory_stays_bounded() {
         0,
         "nothing may go into blobs"
     );
-    assert!(rows.shared.overlay.read().is_empty());
+    assert!(rows.shared.queue.lock().is_empty());
 }
 
 #[test]

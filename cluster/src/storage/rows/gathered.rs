@@ -1,0 +1,132 @@
+//! Rows that wait for sled, in the form in which sled will keep them: a row of a run is copied once, to the end of its run.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use foldhash::HashMap;
+
+use super::super::rows_codec;
+use crate::limits;
+use crate::state_machine::ShardId;
+
+/// What a row of sled takes here beside its key and value, in bytes.
+const ROW_OVERHEAD_BYTES: usize = 128;
+
+/// One batch of sled: whole writes, and the indexes that they come up to.
+#[derive(Default)]
+pub(super) struct Gathered {
+    /// Number of the last write in it; 0: there is none.
+    pub(super) last_write: u64,
+    pub(super) applied: BTreeMap<ShardId, u64>,
+    /// What it takes of memory, about.
+    pub(super) bytes: usize,
+    /// Against [`limits::ROWS_BATCH_MAX`].
+    weight: usize,
+    /// By sled's key: the place in `values`.
+    places: BTreeMap<Vec<u8>, usize>,
+    values: Vec<Value>,
+    /// By what the keys of a run share: the place of the run with the highest numbers.
+    runs: HashMap<Vec<u8>, usize>,
+}
+
+struct Value {
+    kept: Vec<u8>,
+    /// Of a run: the number of its last row.
+    last: u64,
+}
+
+impl Gathered {
+    pub(super) fn is_empty(&self) -> bool {
+        self.last_write == 0
+    }
+
+    /// Whether the next write belongs into another batch.
+    pub(super) fn is_full(&self) -> bool {
+        self.weight >= limits::ROWS_BATCH_MAX || self.bytes >= limits::ROWS_BATCH_MAX_BYTES
+    }
+
+    /// Takes a row: its whole key, and what is stored, in two parts.
+    pub(super) fn put(&mut self, key: &[u8], stored: [&[u8]; 2]) {
+        self.bytes += rows_codec::IN_RUN_HEAD_BYTES + stored[0].len() + stored[1].len();
+        match rows_codec::is_in_run(key).then(|| rows_codec::split_run_key(key)) {
+            Some(Ok((shared, number))) => self.put_in_run(key, (shared, number), stored),
+            // Keys were checked when the rows were taken.
+            Some(Err(_)) => {}
+            None => {
+                let known = self.places.get(key).copied();
+                let place = known.unwrap_or_else(|| self.begin(key, limits::ROWS_RUN_USUAL));
+                self.values[place].kept = stored.concat();
+            }
+        }
+    }
+
+    /// Neighbours together, up to a size; a gap begins another run, so that the run of a row is the last that begins before it.
+    fn put_in_run(&mut self, key: &[u8], (shared, number): (&[u8], u64), stored: [&[u8]; 2]) {
+        let highest = self.runs.get(shared).map(|&place| (place, &self.values[place]));
+        let has_room = |run: &Value| run.kept.len() + stored[1].len() <= limits::ROWS_RUN_MAX_BYTES;
+        let place = match highest {
+            Some((place, run)) if run.last.checked_add(1) == Some(number) && has_room(run) => place,
+            // Another replica's rows, and the own log, may bring the same row; it never changes.
+            Some((_, run)) if number <= run.last => match self.before(key) {
+                Some((first, run)) if first.starts_with(shared) && number <= run.last => return,
+                _ => self.begin(key, 1),
+            },
+            _ => {
+                let place = self.begin(key, 1);
+                self.runs.insert(shared.to_vec(), place);
+                place
+            }
+        };
+        let run = &mut self.values[place];
+        rows_codec::add_to_run(&mut run.kept, number, stored);
+        run.last = number;
+    }
+
+    fn begin(&mut self, key: &[u8], weight: usize) -> usize {
+        self.weight += weight;
+        self.bytes += 2 * key.len() + ROW_OVERHEAD_BYTES;
+        let (place, kept) = (self.values.len(), Vec::new());
+        self.places.insert(key.to_vec(), place);
+        self.values.push(Value { kept, last: 0 });
+        place
+    }
+
+    /// The last that begins at `key` or before it.
+    fn before(&self, key: &[u8]) -> Option<(&[u8], &Value)> {
+        let mut up_to = self.places.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        up_to.next_back().map(|(key, &place)| (&key[..], &self.values[place]))
+    }
+
+    /// Keys and values as sled keeps them, in order; from the one on that may hold the row of `key`.
+    pub(super) fn reaching<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let first = self.before(key).map_or(key, |(first, _)| first);
+        let rest = self.places.range::<[u8], _>((Bound::Included(first), Bound::Unbounded));
+        rest.map(|(key, &place)| (&key[..], &self.values[place].kept[..]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state_machine::RUN_TABLES_FROM;
+
+    #[test]
+    fn runs_never_overlap_however_their_rows_come() {
+        let mut gathered = Gathered::default();
+        for number in [4u64, 5, 1, 5, 2, 4, 6, 9, 1, 10] {
+            let key = rows_codec::row_key(ShardId(1), RUN_TABLES_FROM, &number.to_be_bytes());
+            gathered.put(&key, [&[], &[number as u8]]);
+        }
+        let rows_of = |(key, kept)| {
+            let mut rows: Vec<u8> = Vec::new();
+            let each = |_: &[u8], stored| {
+                rows.extend(stored);
+                Ok(true)
+            };
+            rows_codec::each_row(key, kept, each).unwrap();
+            rows
+        };
+        let runs: Vec<_> = gathered.reaching(&[]).map(rows_of).collect();
+        assert_eq!(runs, [vec![1], vec![2], vec![4, 5, 6], vec![9, 10]]);
+    }
+}

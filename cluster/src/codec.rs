@@ -53,10 +53,17 @@ pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
     let size = options().serialized_size(value).unwrap_or(0);
     let mut out = Vec::with_capacity(head.len() + usize::try_from(size).unwrap_or(0));
     out.extend_from_slice(head);
-    options()
-        .serialize_into(&mut out, value)
-        .expect("a type with a derived Serialize can be encoded");
+    encode_into(&mut out, value);
     out.into()
+}
+
+/// The same at the end of `out`.
+///
+/// # Panics
+/// As [`encode`].
+pub fn encode_into<T: Serialize>(out: &mut Vec<u8>, value: &T) {
+    let written = options().serialize_into(out, value);
+    written.expect("a type with a derived Serialize can be encoded");
 }
 
 /// Reads a value that takes exactly these bytes. At most `limit` bytes are looked at, and what is allocated is in

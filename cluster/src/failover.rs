@@ -6,7 +6,7 @@
 //! a delay by rank, so that the first survivor in the order of nodes usually wins without a split vote.
 //!
 //! Only this node's own lease is dropped: a follower that still hears the leader refuses its vote, so a single bad link
-//! deposes nobody. Silent deaths (power, partition) refuse no connection and wait for the timeout.
+//! deposes nobody. Silent deaths (power, partition) refuse no connection: `shards/silence.rs` finds those.
 //!
 //! openraft has no call for dropping a lease as such. `handle_transfer_leader`, which a leader sends to all when it hands
 //! over, does it as its first half on every node that is not the one to take over; it is what is used here.
@@ -93,10 +93,15 @@ fn leads_something(inner: &Inner, peer: NodeId) -> bool {
 
 fn leader_is_gone(inner: &Arc<Inner>, dead: NodeId) {
     for replica in inner.replicas() {
-        if replica.leader() == Some(dead) && replica.is_member() {
-            let low = inner.disk_low.load(Ordering::Relaxed);
-            inner.tasks.spawn(stand(replica, inner.node, dead, low));
-        }
+        stand_against(inner, replica, dead);
+    }
+}
+
+/// Stands for election, if `dead` leads this shard.
+pub(crate) fn stand_against(inner: &Inner, replica: Arc<Replica>, dead: NodeId) {
+    if replica.leader() == Some(dead) && replica.is_member() {
+        let low = inner.disk_low.load(Ordering::Relaxed);
+        inner.tasks.spawn(stand(replica, inner.node, dead, low));
     }
 }
 
@@ -131,7 +136,6 @@ async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
         if tokio::time::timeout(wait, changed).await.is_ok() {
             return;
         }
-        // A heartbeat of the old leader since then would have renewed the lease; then this round asks nobody.
         if replica.raft.trigger().elect(true).await.is_err() {
             return;
         }

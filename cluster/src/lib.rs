@@ -42,4 +42,5 @@ pub mod state_machine;
 pub mod status;
 pub mod storage;
 pub mod transport;
+pub mod turns;
 pub mod version;

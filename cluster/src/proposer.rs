@@ -15,7 +15,6 @@ use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +29,7 @@ use crate::raft::frames::{ProposeAnswer, pack};
 use crate::raft::machine::AppliedMark;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Reply};
+use crate::turns::behind_the_ready;
 
 /// What a caller at the bound is told to wait.
 const RETRY_AFTER_MS: u64 = 100;
@@ -64,14 +64,50 @@ pub(crate) enum Answer {
     Here(oneshot::Sender<ProposeAnswer>),
     /// Another node, which keeps the deadline itself: no task of ours waits with it.
     There(ShardId, Reply),
+    /// The same, for the command at this place of a bundle.
+    InBundle(Arc<BundleAnswers>, usize),
+}
+
+/// The answers to a bundle; they are sent when no command of it waits any more.
+pub(crate) struct BundleAnswers {
+    shard: ShardId,
+    answers: Mutex<Vec<ProposeAnswer>>,
+    reply: Option<Reply>,
+}
+
+impl Drop for BundleAnswers {
+    fn drop(&mut self) {
+        if let Some(reply) = self.reply.take() {
+            reply.send(pack(self.shard, self.answers.get_mut()));
+        }
+    }
+}
+
+/// What [`Answer::Here`] is told in time.
+pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver<ProposeAnswer>) -> ProposeAnswer {
+    match tokio::time::timeout_at(deadline, answered).await {
+        Ok(Ok(answer)) => answer,
+        Ok(Err(_)) | Err(_) => ProposeAnswer::Unknown,
+    }
 }
 
 impl Answer {
+    /// One for each command of a bundle.
+    pub(crate) fn of_bundle(shard: ShardId, commands: usize, reply: Reply) -> impl Iterator<Item = Self> {
+        let all = Arc::new(BundleAnswers {
+            shard,
+            answers: Mutex::new(vec![ProposeAnswer::Unknown; commands]),
+            reply: Some(reply),
+        });
+        (0..commands).map(move |place| Self::InBundle(all.clone(), place))
+    }
+
     pub(crate) fn send(self, answer: ProposeAnswer) {
         match self {
             // A caller that stopped waiting is no error.
             Self::Here(to) => _ = to.send(answer),
             Self::There(shard, reply) => reply.send(pack(shard, &answer)),
+            Self::InBundle(all, place) => all.answers.lock()[place] = answer,
         }
     }
 }
@@ -230,7 +266,8 @@ impl Proposer {
         mark: watch::Receiver<AppliedMark>,
         stop: CancellationToken,
     ) {
-        let mut in_flight: FuturesUnordered<JoinHandle<()>> = FuturesUnordered::new();
+        let measures = Measures::new(self.shard);
+        let mut in_flight = FuturesUnordered::new();
         loop {
             while self.may_propose(in_flight.len()) {
                 let batch = self.queues.lock().take_batch(Instant::now());
@@ -238,19 +275,18 @@ impl Proposer {
                     break;
                 }
                 let stamp = (mark.borrow().version, clock.now_ms());
-                let outcome = self.clone().propose(raft.clone(), stamp, batch).await;
-                in_flight.push(tokio::spawn(outcome));
+                in_flight.push(propose(&raft, stamp, batch, &measures).await);
             }
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 Some(_) = in_flight.next() => {}
-                () = self.arrived.notified(), if in_flight.len() < BATCH_WORTH_IT.len() => {}
+                () = self.arrived.notified(), if in_flight.len() < BATCH_WORTH_IT.len() => behind_the_ready().await,
             }
         }
         self.queues.lock().closed = true;
         self.refuse_all(None);
-        // What is on its way is answered, or dropped, which its callers read as "outcome unknown".
+        // What is on its way is dropped, which its callers read as "outcome unknown".
     }
 
     /// Whether another batch may go out while so many are on their way.
@@ -259,32 +295,45 @@ impl Proposer {
             .get(in_flight)
             .is_some_and(|&least| self.pending() >= least)
     }
+}
 
-    /// Hands a batch to openraft, under a version and a time; the future that is returned waits for its outcome and answers
-    /// everybody.
-    async fn propose(
-        self: Arc<Self>,
-        raft: Raft,
-        (version, at_ms): (u16, u64),
-        batch: Vec<Waiting>,
-    ) -> impl Future<Output = ()> + Send + 'static {
-        let entry = CommandBatch::new(version, at_ms, batch.iter().map(|waiting| &waiting.command));
-        let shard = self.shard.to_string();
-        metrics::histogram!("kaiwa_raft_batch_entries", "shard" => shard.clone(), "stage" => "propose")
-            .record(batch.len() as f64);
-        let started = Instant::now();
-        let (responder, outcome) = ProgressResponder::complete_only();
-        let sent = raft.client_write_ff(entry, Some(responder)).await;
-        async move {
-            let outcome = match sent {
-                Ok(()) => outcome.await.ok(),
-                Err(_) => None,
-            };
-            let result = answer_all(batch, outcome);
-            metrics::counter!("kaiwa_raft_proposals_total", "shard" => shard.clone(), "result" => result).increment(1);
-            metrics::histogram!("kaiwa_raft_commit_duration_seconds", "shard" => shard)
-                .record(started.elapsed().as_secs_f64());
+struct Measures {
+    commands: metrics::Histogram,
+    seconds: metrics::Histogram,
+    results: BTreeMap<&'static str, metrics::Counter>,
+}
+
+impl Measures {
+    fn new(shard: ShardId) -> Self {
+        let shard = || shard.to_string();
+        let counter = |result| metrics::counter!("kaiwa_raft_proposals_total", "shard" => shard(), "result" => result);
+        Self {
+            commands: metrics::histogram!("kaiwa_raft_batch_entries", "shard" => shard(), "stage" => "propose"),
+            seconds: metrics::histogram!("kaiwa_raft_commit_duration_seconds", "shard" => shard()),
+            results: RESULTS.map(|result| (result, counter(result))).into(),
         }
+    }
+}
+
+/// Hands a batch to openraft, under a version and a time; the future that is returned waits for its outcome and answers everybody.
+async fn propose(
+    raft: &Raft,
+    (version, at_ms): (u16, u64),
+    batch: Vec<Waiting>,
+    measures: &Measures,
+) -> impl Future<Output = ()> {
+    let entry = CommandBatch::new(version, at_ms, batch.iter().map(|waiting| &waiting.command));
+    measures.commands.record(batch.len() as f64);
+    let started = Instant::now();
+    let (responder, outcome) = ProgressResponder::complete_only();
+    let sent = raft.client_write_ff(entry, Some(responder)).await;
+    async move {
+        let outcome = match sent {
+            Ok(()) => outcome.await.ok(),
+            Err(_) => None,
+        };
+        measures.results[answer_all(batch, outcome)].increment(1);
+        measures.seconds.record(started.elapsed().as_secs_f64());
     }
 }
 

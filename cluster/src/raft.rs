@@ -8,6 +8,7 @@
 //!   drops that leader's lease early, so nothing may ever answer a read from a lease; and openraft's own ReadIndex can
 //!   count what was answered before the read.
 
+pub(crate) mod commits;
 pub(crate) mod digests;
 pub(crate) mod entry;
 pub(crate) mod frames;

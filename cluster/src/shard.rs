@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use crate::clock::{ShardClock, WallClock};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::error::StartError;
-use crate::proposer::{Answer, Lane, Proposer};
+use crate::proposer::{Answer, Lane, Proposer, answer_within};
 use crate::raft::digests::Digests;
 use crate::raft::frames::ProposeAnswer;
 use crate::raft::inbound::Inbound;
@@ -108,6 +108,8 @@ pub(crate) struct Replica {
     pub(crate) promised: Promised,
     /// Reads that wait until this node is known to lead.
     pub(crate) rounds: Rounds,
+    /// Reads that wait for the ReadIndex of another node.
+    pub(crate) questions: Rounds,
     pub(crate) digests: Digests,
     pub(crate) links: Links,
     /// Not kept from being closed.
@@ -152,6 +154,7 @@ impl Replica {
             snapshots: parts.snapshots,
             blocking: parts.blocking,
             streams: parts.streams,
+            awaited: Default::default(),
         };
         let log_engine = Arc::downgrade(&parts.engine);
         let log = LogStore::new(parts.engine, trouble.clone(), flush_times.clone())?;
@@ -180,6 +183,7 @@ impl Replica {
             flush_times,
             promised,
             rounds: Rounds::default(),
+            questions: Rounds::default(),
             digests,
             links,
             log: log_engine,
@@ -315,10 +319,7 @@ impl Replica {
     ) -> ProposeAnswer {
         let (answer, answered) = oneshot::channel();
         self.offer(group, lane, command, deadline, Answer::Here(answer));
-        match tokio::time::timeout_at(deadline, answered).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_)) | Err(_) => ProposeAnswer::Unknown,
-        }
+        answer_within(deadline, answered).await
     }
 
     /// The same for who waits elsewhere.

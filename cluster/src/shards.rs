@@ -1,6 +1,7 @@
 //! All shards of one node: opening them, proposing to them, reading from them, moving them.
 
 mod ageing;
+mod bundles;
 mod comparing;
 mod forward;
 mod founding;
@@ -12,6 +13,7 @@ mod reading;
 mod refilling;
 mod room;
 mod router;
+mod silence;
 mod slow;
 mod spreading;
 mod standing;
@@ -53,7 +55,7 @@ use crate::status::{Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
 use crate::storage::RowStore;
 use crate::transport::tls::TlsError;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose, Transport};
-use crate::version::{FIRST, NAMED_ADDRESSES, Versions};
+use crate::version::{NAMED_ADDRESSES, Versions};
 
 /// Between two attempts while a shard has no leader.
 const RETRY: Duration = Duration::from_millis(20);
@@ -179,6 +181,8 @@ pub(crate) struct Inner {
     /// Replicas that are closed, as they stood last; each says why.
     closed: Mutex<BTreeMap<ShardId, ShardStatus>>,
     refills: Refills,
+    bundles: bundles::Bundles,
+    silences: silence::Silences,
     versions: KnownVersions,
     /// See [`Config::checkpoint_every`].
     checkpoint_every: Option<Duration>,
@@ -415,6 +419,8 @@ impl Shards {
             leaderships: Mutex::default(),
             closed: Mutex::default(),
             refills: Refills::default(),
+            bundles: Default::default(),
+            silences: Default::default(),
             versions: KnownVersions::new(config.reads, config.switch_after),
             checkpoint_every: config.checkpoint_every,
             broken: watch::channel(None).0,
@@ -450,6 +456,7 @@ impl Shards {
         inner
             .tasks
             .spawn(mending::mend(inner.clone(), inner.stop.child_token()));
+        inner.look_after(silence::watch(inner.clone(), config.raft));
         inner.tasks.spawn(slow::watch(inner.clone(), inner.stop.child_token()));
         Ok(shards)
     }
@@ -539,7 +546,8 @@ impl Shards {
                 // Certainly not proposed: try again where the leader is, or when there is one.
                 ProposeAnswer::NotLeader(leader) => hint = leader,
             }
-            self.inner.wait_for_leader(shard, deadline).await;
+            // Boxed: it is seldom needed, and would be copied with every command.
+            Box::pin(self.inner.wait_for_leader(shard, deadline)).await;
         }
         Err(ProposeError::NoLeader(shard))
     }
@@ -558,7 +566,7 @@ impl Shards {
                 break;
             }
             let answer = match self.inner.ask(shard, hint, attempt) {
-                Some(to) => self.inner.read_once(to, shard, deadline).await,
+                Some(to) => self.inner.read_once(to, &replica, deadline).await,
                 None => ReadAnswer::NotLeader(None),
             };
             match answer {
@@ -646,13 +654,7 @@ impl Shards {
     /// The version in force in a shard, as far as is applied here. While its replica is closed, that of the others: versions are
     /// switched on in all shards together.
     pub fn version(&self, shard: ShardId) -> u16 {
-        let inner = &self.inner;
-        if let Some(replica) = inner.replica(shard) {
-            return replica.version();
-        }
-        let open = inner.replicas().into_iter().map(|replica| replica.version()).max();
-        let closed = inner.closed.lock().values().map(|status| status.version).max();
-        open.max(closed).unwrap_or(FIRST).max(FIRST)
+        self.inner.version(shard)
     }
 
     /// What the build of a node reads; `None`: it has not said so lately.

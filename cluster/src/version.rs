@@ -22,6 +22,8 @@ pub const FIRST: u16 = 1;
 pub(crate) const NAMED_ADDRESSES: u16 = 3;
 /// Nodes say what they hold, and may lack some shards.
 pub(crate) const PLACED: u16 = 3;
+/// Commands travel in bundles, a follower vouches for its own reads, and voters ask each other whether their leader is silent.
+pub(crate) const SHORT_WAYS: u16 = 3;
 
 /// What a build can read, and propose once it is switched on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

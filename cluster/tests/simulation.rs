@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use self::harness::faults::FAULTS;
 use self::harness::run::{Report, Settings, run, run_all};
+use self::harness::stillness::Stillness;
 
 /// Enough for every fault to meet every other a few times.
 const SEEDS: u64 = 16;
@@ -112,4 +113,24 @@ fn a_node_with_a_fast_clock_does_not_go_on_leading() {
             "seed {seed}: {report:?}"
         );
     }
+}
+
+#[test]
+fn a_leader_that_stands_still_is_replaced_soon_and_one_that_is_slow_stays() {
+    let replaced_after_ms = |core, links, ms| {
+        let length = Duration::from_millis(ms);
+        let report = run(Settings {
+            stillness: Some(Stillness { core, links, length }),
+            faults_for: Duration::ZERO,
+            ..Settings::new(0)
+        });
+        assert!(report.violations.is_empty(), "{:#?}", report.violations);
+        report.replaced_after_ms
+    };
+    let all = usize::MAX;
+    let stopped = replaced_after_ms(true, all, 1_000);
+    assert!(stopped.is_some_and(|ms| ms <= 400), "{stopped:?}");
+    assert_eq!(replaced_after_ms(true, all, 150), None, "for a moment");
+    assert_eq!(replaced_after_ms(true, 0, 500), None, "its process answers");
+    assert_eq!(replaced_after_ms(false, 1, 1_000), None, "one bad link");
 }

@@ -65,6 +65,12 @@ pub(crate) mod kind {
     pub(crate) const HELD: u16 = 115;
     /// That node is to hold a shard, or to let it go.
     pub(crate) const PLACE: u16 = 116;
+    /// Commands for the leader, answered together.
+    pub(crate) const PROPOSE_MANY: u16 = 117;
+    /// The leader's ReadIndex, for a replica that says which term it has promised.
+    pub(crate) const READ_INDEX_VOUCHED: u16 = 118;
+    /// Does that node hear nothing of this leader, either?
+    pub(crate) const SILENT: u16 = 119;
     /// The user's kinds begin here.
     pub(crate) const USER: u16 = 1000;
 }

@@ -18,6 +18,7 @@ use openraft::raft::{
 use openraft::{BasicNode, OptionalSend};
 use serde::de::DeserializeOwned;
 
+use super::commits::{Awaited, thinned};
 use super::frames::{kind, pack, unpack};
 use super::machine::SnapshotFile;
 use super::transfer;
@@ -38,6 +39,7 @@ pub(crate) struct Links {
     pub(crate) blocking: Blocking,
     /// Numbers the append streams, so that the follower tells a new one from the tail of a broken one.
     pub(crate) streams: Arc<AtomicU64>,
+    pub(crate) awaited: Awaited,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Links {
@@ -198,7 +200,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         };
         let heartbeat = self.heartbeat;
         // `call` queues the frame at once, in the order of the requests; `buffered` keeps that order for the answers.
-        let answers = input
+        let answers = Box::pin(thinned(input, target, &self.links.awaited))
             .map(move |request| {
                 let body = if heartbeat {
                     pack(shard, &request)

@@ -10,12 +10,24 @@ use tokio::time::Instant;
 
 use super::{Inner, RETRY};
 use crate::known_bugs::put_in;
-use crate::raft::frames::{ChangeAnswer, ChangeFrame, ProposeAnswer, ProposeFrame, ReadAnswer, kind, pack, unpack};
+use crate::limits::COMMAND_MAX_BYTES;
+use crate::raft::frames::{ChangeAnswer, ChangeFrame, ProposeAnswer, ProposeFrame, kind, pack, unpack};
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, Purpose};
+use crate::version;
 
 /// A leader that hands over answers what it was asked before, and does so quickly.
 const SUCCEEDED_GRACE: Duration = Duration::from_millis(200);
+
+/// What became of a command whose call failed.
+pub(super) fn not_answered(error: &CallError) -> ProposeAnswer {
+    match error {
+        CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeAnswer::NotLeader(None),
+        CallError::OutcomeUnknown(..) => ProposeAnswer::Unknown,
+        CallError::Busy(_) => ProposeAnswer::Overloaded { retry_after_ms: 100 },
+        CallError::Refused(_) | CallError::Unreachable(..) => ProposeAnswer::NotLeader(None),
+    }
+}
 
 impl Inner {
     /// The node to ask for `shard`'s leader: the leader if it is known here, else any other node in turn.
@@ -62,7 +74,7 @@ impl Inner {
     }
 
     pub(super) async fn propose_once(
-        &self,
+        self: &Arc<Self>,
         to: NodeId,
         shard: ShardId,
         frame: ProposeFrame,
@@ -74,6 +86,14 @@ impl Inner {
                 None => ProposeAnswer::NotLeader(None),
             };
         }
+        // One that is too large for a frame must not take others with it.
+        if frame.command.len() <= COMMAND_MAX_BYTES && self.version(shard) >= version::SHORT_WAYS {
+            return self.propose_in_bundle(to, shard, frame, deadline).await;
+        }
+        Box::pin(self.propose_alone(to, shard, frame, deadline)).await
+    }
+
+    async fn propose_alone(&self, to: NodeId, shard: ShardId, frame: ProposeFrame, deadline: Instant) -> ProposeAnswer {
         let left = deadline.duration_since(Instant::now());
         let frame = ProposeFrame {
             deadline_ms: left.as_millis() as u64,
@@ -84,17 +104,14 @@ impl Inner {
             .await
         {
             Ok(body) => unpack(&body).map_or(ProposeAnswer::Unknown, |(_, answer)| answer),
-            Err(CallError::OutcomeUnknown(..)) if put_in("cluster::forward_repeated") => ProposeAnswer::NotLeader(None),
-            Err(CallError::OutcomeUnknown(..)) => ProposeAnswer::Unknown,
-            Err(CallError::Busy(_)) => ProposeAnswer::Overloaded { retry_after_ms: 100 },
-            Err(CallError::Refused(_) | CallError::Unreachable(..)) => ProposeAnswer::NotLeader(None),
+            Err(error) => not_answered(&error),
         }
     }
 
     /// Calls the node that leads `shard` as far as is known here; the outcome is unknown when another has succeeded it
     /// meanwhile. A process that stands still keeps its links, and everybody who asked it before would wait for their
     /// deadline.
-    async fn call_leader(
+    pub(super) async fn call_leader(
         &self,
         to: NodeId,
         shard: ShardId,
@@ -120,18 +137,6 @@ impl Inner {
             return std::future::pending().await;
         }
         tokio::time::sleep(SUCCEEDED_GRACE).await;
-    }
-
-    pub(super) async fn read_once(self: &Arc<Self>, to: NodeId, shard: ShardId, deadline: Instant) -> ReadAnswer {
-        if to == self.node {
-            return self.read_index(shard, deadline).await;
-        }
-        let left = deadline.duration_since(Instant::now());
-        let body = pack(shard, &(left.as_millis() as u64));
-        match self.call_leader(to, shard, kind::READ_INDEX, body, left).await {
-            Ok(body) => unpack(&body).map_or(ReadAnswer::NotLeader(None), |(_, answer)| answer),
-            Err(_) => ReadAnswer::NotLeader(None),
-        }
     }
 
     pub(super) async fn change_once(

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::Inner;
 use crate::error::StartError;
 use crate::limits::{MEND_PAUSE_MAX, MEND_PAUSE_MIN};
-use crate::raft::frames::ReadAnswer;
+use crate::raft::frames::{ReadAnswer, kind};
 use crate::raft::trouble::Cause;
 use crate::shard::Replica;
 use crate::state_machine::ShardId;
@@ -154,9 +154,12 @@ impl Inner {
         let nodes = self.identity.get().map(|known| known.nodes).unwrap_or_default();
         let others: Vec<_> = nodes.into_keys().filter(|&node| node != self.node).collect();
         for shard in closed {
-            let deadline = Instant::now() + ASK_DEADLINE;
             let asked = others.iter().map(|&node| async move {
-                match self.read_once(node, shard, deadline).await {
+                let left_ms = ASK_DEADLINE.as_millis() as u64;
+                match self
+                    .ask_peer(node, shard, kind::READ_INDEX, &left_ms, ASK_DEADLINE)
+                    .await?
+                {
                     ReadAnswer::Index(_) => Some(node),
                     ReadAnswer::NotLeader(leader) => leader.filter(|&leader| leader != self.node),
                 }

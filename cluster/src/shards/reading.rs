@@ -10,6 +10,9 @@
 //! with a majority of such, nobody else has acknowledged anything yet. openraft's own ReadIndex is not used: its replication
 //! takes an answer to an earlier append for one to a later append that ends at the same entry, so that a leader which was
 //! stopped (SIGSTOP) and woke could be confirmed by what it had been told before.
+//!
+//! A follower's reads share their questions in the same way. Its question says what it has promised, after those reads began: with the
+//! leader that is a majority of three, and nobody else is asked.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,16 +20,20 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Inner;
 use crate::known_bugs::put_in;
-use crate::limits::ROUND;
-use crate::raft::frames::{ReadAnswer, kind};
+use crate::limits::{QUESTION, ROUND};
+use crate::raft::frames::{ReadAnswer, kind, pack, unpack};
 use crate::shard::Replica;
 use crate::state_machine::ShardId;
-use crate::transport::NodeId;
+use crate::transport::{NodeId, Purpose};
+use crate::turns::behind_the_ready;
+use crate::version;
 
 /// Reads of one shard that wait for the next round.
 #[derive(Default)]
@@ -55,6 +62,18 @@ impl Rounds {
         waiting.runs = !waiting.reads.is_empty();
         waiting.runs.then(|| std::mem::take(&mut waiting.reads))
     }
+
+    /// One round after the other, as long as somebody waits.
+    async fn run<Round: Future<Output = ReadAnswer>>(&self, mut round: impl FnMut() -> Round) {
+        behind_the_ready().await;
+        while let Some(reads) = self.next() {
+            let answer = round().await;
+            for read in reads {
+                // Whose deadline has passed hears nothing more.
+                let _ = read.send(answer.clone());
+            }
+        }
+    }
 }
 
 /// Whether these are a majority of each set.
@@ -63,18 +82,23 @@ fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
 }
 
 impl Inner {
-    /// The index that a read which begins now must see, if this node leads the shard.
-    pub(super) async fn read_index(self: &Arc<Self>, shard: ShardId, deadline: Instant) -> ReadAnswer {
-        let Some(replica) = self.replica(shard) else {
-            return ReadAnswer::NotLeader(None);
-        };
-        let leader = replica.leader();
-        if leader != Some(self.node) {
-            return ReadAnswer::NotLeader(leader);
-        }
-        let (answer, must_run) = replica.rounds.join();
+    /// The index that a read which begins now must see, as `leader` says it.
+    pub(super) async fn read_once(
+        self: &Arc<Self>,
+        leader: NodeId,
+        replica: &Arc<Replica>,
+        deadline: Instant,
+    ) -> ReadAnswer {
+        let is_here = leader == self.node;
+        let (answer, must_run) = if is_here { &replica.rounds } else { &replica.questions }.join();
         if must_run {
-            self.tasks.spawn(self.clone().run_rounds(replica));
+            let (inner, replica) = (self.clone(), replica.clone());
+            self.tasks.spawn(async move {
+                match is_here {
+                    true => replica.rounds.run(|| inner.round(&replica, None)).await,
+                    false => replica.questions.run(|| inner.question(&replica, leader)).await,
+                }
+            });
         }
         match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(answer)) => answer,
@@ -82,18 +106,48 @@ impl Inner {
         }
     }
 
-    async fn run_rounds(self: Arc<Self>, replica: Arc<Replica>) {
-        while let Some(reads) = replica.rounds.next() {
-            let answer = self.round(&replica).await;
-            for read in reads {
-                // Whose deadline has passed hears nothing more.
-                let _ = read.send(answer.clone());
-            }
-        }
+    /// Asks who leads by now, for all reads that began before.
+    async fn question(&self, replica: &Replica, hint: NodeId) -> ReadAnswer {
+        let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
+        let (kind, said) = match replica.version() >= version::SHORT_WAYS {
+            true => (kind::READ_INDEX_VOUCHED, replica.promised.term()),
+            false => (kind::READ_INDEX, QUESTION.as_millis() as u64),
+        };
+        let mut leadership = replica.leadership.subscribe();
+        let answer = tokio::select! {
+            biased;
+            answer = self.transport.call(leader, Purpose::Commands, kind, pack(shard, &said), QUESTION) => answer.ok(),
+            // One that stands still keeps its links; a read can be asked for again at once.
+            Ok(_) = leadership.wait_for(|now| now.leader.is_some_and(|now| now != leader)) => None,
+        };
+        answer
+            .and_then(|body| unpack(&body))
+            .map_or(ReadAnswer::NotLeader(None), |(_, answer)| answer)
     }
 
-    /// One answer for all reads that began before.
-    async fn round(&self, replica: &Replica) -> ReadAnswer {
+    /// Answers the question of a follower, which may have said what it has promised.
+    pub(super) async fn read_index_for(
+        self: &Arc<Self>,
+        follower: NodeId,
+        promised: Option<u64>,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> ReadAnswer {
+        let Some(replica) = self.replica(shard) else {
+            return ReadAnswer::NotLeader(None);
+        };
+        let answer = match promised {
+            Some(term) => self.round(&replica, Some((follower, term))).await,
+            None => self.read_once(self.node, &replica, deadline).await,
+        };
+        if let ReadAnswer::Index(index) = answer {
+            replica.links.awaited.note(follower, index);
+        }
+        answer
+    }
+
+    /// One answer for all reads that began before. `vouched`: who has said since which term it has promised.
+    async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadAnswer {
         let now = *replica.leadership.borrow();
         if now.leader != Some(self.node) {
             return ReadAnswer::NotLeader(now.leader);
@@ -104,38 +158,39 @@ impl Inner {
         }
         // What this leader acknowledged is applied here.
         let index = replica.mark.borrow().index;
-        if put_in("cluster::lease_read") || self.is_followed(replica, now.term).await {
+        if put_in("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
             return ReadAnswer::Index(index);
         }
         ReadAnswer::NotLeader(replica.leader().filter(|&leader| leader != self.node))
     }
 
-    /// Whether a majority has promised no term after `term`, at a moment after the call.
-    async fn is_followed(&self, replica: &Replica, term: u64) -> bool {
-        if replica.promised.term() > term {
-            return false;
-        }
-        let sets = replica.voter_sets();
+    /// Whether a majority has promised no term after `term`, at a moment after the reads began.
+    async fn is_followed(&self, replica: &Replica, term: u64, vouched: Option<(NodeId, u64)>) -> bool {
+        let follows = move |promised: u64| promised <= term;
         let mut follow = BTreeSet::from([self.node]);
+        follow.extend(vouched.filter(|(_, promised)| follows(*promised)).map(|(node, _)| node));
+        follows(replica.promised.term()) && self.majority_says(replica, follow, (kind::PROMISED, ()), follows).await
+    }
+
+    /// Whether those who `agree` become a majority when the other voters are asked. Nobody is asked if they are one already.
+    pub(super) async fn majority_says<T: DeserializeOwned>(
+        &self,
+        replica: &Replica,
+        mut agree: BTreeSet<NodeId>,
+        (kind, question): (u16, impl Serialize + Copy),
+        is_yes: impl Fn(T) -> bool,
+    ) -> bool {
+        let sets = replica.voter_sets();
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().collect();
-        let asked = voters
-            .into_iter()
-            .filter(|&voter| voter != self.node)
-            .map(|voter| async move {
-                let promised = self.ask_peer::<u64>(voter, replica.shard, kind::PROMISED, &(), ROUND);
-                (voter, promised.await)
-            });
-        let mut answers: FuturesUnordered<_> = asked.collect();
-        while !is_quorum(&sets, &follow) {
-            let Some((voter, promised)) = answers.next().await else {
+        let ask =
+            |voter: NodeId| async move { (voter, self.ask_peer(voter, replica.shard, kind, &question, ROUND).await) };
+        let mut answers: FuturesUnordered<_> = (&voters - &agree).into_iter().map(ask).collect();
+        while !is_quorum(&sets, &agree) {
+            let Some((voter, answer)) = answers.next().await else {
                 return false;
             };
-            match promised {
-                Some(promised) if promised > term => return false,
-                Some(_) => {
-                    follow.insert(voter);
-                }
-                None => {}
+            if answer.is_some_and(&is_yes) {
+                agree.insert(voter);
             }
         }
         true

@@ -187,6 +187,7 @@ impl Inner {
     /// Everything that the leader has, into the files of a closed replica.
     async fn take_state(&self, shard: ShardId, snapshots: Arc<dyn SnapshotFiles>) -> io::Result<()> {
         let receiver = Arc::new(Receiver::new(Links {
+            awaited: Default::default(),
             shard,
             transport: self.transport.clone(),
             rows: self.rows.clone(),

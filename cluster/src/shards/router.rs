@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Inner;
+use crate::limits::QUESTION;
 use crate::proposer::Answer;
 use crate::raft::frames::{
     ChangeFrame, OpenFrame, PlaceFrame, ProposeAnswer, ProposeFrame, kind, pack, shard_of, unpack,
@@ -37,6 +38,7 @@ impl Handler for Router {
         let Some(inner) = self.inner() else {
             return;
         };
+        inner.silences.heard(from.node);
         match kind {
             kind::FILLING => {
                 let receiver = shard_of(&body).and_then(|shard| inner.refills.receiver(shard));
@@ -53,10 +55,15 @@ impl Handler for Router {
                     replica.inbound.take(from, kind, body, reply);
                 }
             }
-            // The most frequent call by far: no task waits for it.
+            // The most frequent calls by far: no task waits for them.
             kind::PROPOSE => {
                 if let Some((shard, frame)) = unpack::<ProposeFrame>(&body) {
-                    propose(&inner, shard, frame, Answer::There(shard, reply));
+                    propose(&inner, shard, [(Answer::There(shard, reply), frame)]);
+                }
+            }
+            kind::PROPOSE_MANY => {
+                if let Some((shard, frames)) = unpack::<Vec<ProposeFrame>>(&body) {
+                    propose(&inner, shard, Answer::of_bundle(shard, frames.len(), reply).zip(frames));
                 }
             }
             // Nor for this one, which comes with every round of reads.
@@ -102,11 +109,14 @@ fn packed<T: Serialize>(shard: ShardId, answer: T) -> Option<Bytes> {
     Some(pack(shard, &answer))
 }
 
-fn propose(inner: &Inner, shard: ShardId, frame: ProposeFrame, answer: Answer) {
-    let deadline = Instant::now() + Duration::from_millis(frame.deadline_ms);
-    match inner.replica(shard) {
-        Some(replica) => replica.offer(frame.group, frame.lane, frame.command, deadline, answer),
-        None => answer.send(ProposeAnswer::NotLeader(None)),
+fn propose(inner: &Inner, shard: ShardId, commands: impl IntoIterator<Item = (Answer, ProposeFrame)>) {
+    let (now, replica) = (Instant::now(), inner.replica(shard));
+    for (answer, frame) in commands {
+        let deadline = now + Duration::from_millis(frame.deadline_ms);
+        match &replica {
+            Some(replica) => replica.offer(frame.group, frame.lane, frame.command, deadline, answer),
+            None => answer.send(ProposeAnswer::NotLeader(None)),
+        }
     }
 }
 
@@ -115,7 +125,20 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
         kind::READ_INDEX => {
             let (shard, deadline_ms) = unpack::<u64>(body)?;
             let deadline = Instant::now() + Duration::from_millis(deadline_ms);
-            packed(shard, inner.read_index(shard, deadline).await)
+            packed(shard, inner.read_index_for(from, None, shard, deadline).await)
+        }
+        kind::READ_INDEX_VOUCHED => {
+            let (shard, promised) = unpack::<u64>(body)?;
+            packed(
+                shard,
+                inner
+                    .read_index_for(from, Some(promised), shard, Instant::now() + QUESTION)
+                    .await,
+            )
+        }
+        kind::SILENT => {
+            let (shard, leader) = unpack::<NodeId>(body)?;
+            packed(shard, inner.silences.is_silent(leader))
         }
         kind::OPEN => {
             let (shard, frame) = unpack::<OpenFrame>(body)?;

@@ -96,6 +96,16 @@ pub(super) async fn watch(inner: Arc<Inner>) {
 }
 
 impl Inner {
+    /// See [`super::Shards::version`].
+    pub(super) fn version(&self, shard: ShardId) -> u16 {
+        if let Some(replica) = self.replica(shard) {
+            return replica.version();
+        }
+        let open = self.replicas().into_iter().map(|replica| replica.version()).max();
+        let closed = self.closed.lock().values().map(|status| status.version).max();
+        open.max(closed).unwrap_or(FIRST).max(FIRST)
+    }
+
     async fn hear_versions(&self) {
         let nodes = self.identity.get().map(|known| known.nodes).unwrap_or_default();
         self.versions.told.lock().retain(|node, _| nodes.contains_key(node));

@@ -17,6 +17,7 @@ mod links;
 mod members;
 mod oracle;
 pub(crate) mod run;
+pub(crate) mod stillness;
 mod watch;
 mod watched_log;
 mod world;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, RngSeed};
 
+use super::stillness::Stillness;
 use super::world::World;
 
 /// What is run.
@@ -22,6 +23,8 @@ pub(crate) struct Settings {
     pub leader_restore: Option<bool>,
     /// This node's clock is ten seconds ahead of the others'.
     pub fast_clock: Option<u64>,
+    /// Before anything else happens.
+    pub stillness: Option<Stillness>,
 }
 
 impl Settings {
@@ -33,6 +36,7 @@ impl Settings {
             quiet_for: Duration::ZERO,
             leader_restore: Some(false),
             fast_clock: None,
+            stillness: None,
         }
     }
 
@@ -72,6 +76,8 @@ pub(crate) struct Report {
     pub fired: BTreeMap<&'static str, u64>,
     /// Who led when the run ended.
     pub last_leader: Option<u64>,
+    /// From the beginning of [`Settings::stillness`] until another led.
+    pub replaced_after_ms: Option<u64>,
 }
 
 impl Report {

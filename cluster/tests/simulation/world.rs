@@ -133,12 +133,17 @@ impl World {
             self.oracle.violated(format!("I: the cluster is not made: {error}"));
             return self.oracle.report();
         }
+        let mut replaced_after_ms = None;
+        if let Some(still) = self.settings.stillness {
+            replaced_after_ms = super::stillness::replaced_after_ms(&self, still).await;
+        }
         self.run_clients();
         let changes = faults::run(&self).await;
         tokio::time::sleep(self.settings.quiet_for).await;
         self.heal(changes).await;
         Report {
             last_leader: self.leader(),
+            replaced_after_ms,
             ..self.oracle.report()
         }
     }
@@ -331,7 +336,7 @@ fn config(node: u64) -> Config {
         raft: RaftTimes::default(),
         snapshot_entries: 25,
         keep_entries: 10,
-        reads: Versions::UNTOLD,
+        reads: Versions::up_to(3),
         switch_after: None,
         checkpoint_every: None,
         forgotten_within: None,

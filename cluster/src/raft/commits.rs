@@ -1,0 +1,134 @@
+//! Telling followers what is committed, without a call of its own while entries flow.
+//!
+//! openraft follows each commit with an append without entries: half of all that a busy leader and its followers say to each other. The
+//! next entries tell the same. So while they come close after each other, such an append is held back for them: for [`COMMIT_HELD`] at
+//! most, and not at all when a read waits for it. No acknowledgement depends on it.
+
+use std::collections::BTreeMap;
+
+use futures::{Stream, StreamExt, stream};
+use openraft::raft::AppendEntriesRequest;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::TypeConfig;
+use crate::limits::COMMIT_HELD;
+use crate::transport::NodeId;
+
+type Append = AppendEntriesRequest<TypeConfig>;
+
+/// Entries flow after so many appends in a row, each within [`COMMIT_HELD`] of the one before.
+const FLOWING_FROM: u32 = 8;
+
+/// The highest index that a read waits for, by follower. Clones are the same.
+#[derive(Clone, Default)]
+pub(crate) struct Awaited(watch::Sender<BTreeMap<NodeId, u64>>);
+
+impl Awaited {
+    pub(crate) fn note(&self, follower: NodeId, index: u64) {
+        self.0.send_if_modified(|all| {
+            let awaited = all.entry(follower).or_default();
+            std::mem::replace(awaited, index.max(*awaited)) < index
+        });
+    }
+}
+
+struct Thinning<S> {
+    appends: S,
+    follower: NodeId,
+    awaited: watch::Receiver<BTreeMap<NodeId, u64>>,
+    /// Committed, as the follower was told last.
+    told: u64,
+    entries_at: Instant,
+    in_a_row: u32,
+}
+
+/// The appends of one stream to a follower, without those that a later one makes needless. openraft takes an answer for one to all
+/// appends that end at or before the same entry.
+pub(super) fn thinned<S: Stream<Item = Append> + Unpin>(
+    appends: S,
+    follower: NodeId,
+    awaited: &Awaited,
+) -> impl Stream<Item = Append> + use<S> {
+    let thinning = Thinning {
+        appends: appends.fuse(),
+        follower,
+        awaited: awaited.0.subscribe(),
+        told: 0,
+        entries_at: Instant::now(),
+        in_a_row: 0,
+    };
+    stream::unfold(thinning, |mut thinning| async {
+        Some((thinning.next().await?, thinning))
+    })
+}
+
+impl<S: Stream<Item = Append> + Unpin> Thinning<S> {
+    async fn next(&mut self) -> Option<Append> {
+        let mut append = self.appends.next().await?;
+        let mut held = std::pin::pin!(sleep(COMMIT_HELD));
+        while append.entries.is_empty() && self.in_a_row >= FLOWING_FROM {
+            let is_awaited =
+                |all: &BTreeMap<NodeId, u64>| all.get(&self.follower).is_some_and(|index| *index > self.told);
+            tokio::select! {
+                biased;
+                later = self.appends.next() => match later {
+                    Some(later) => append = later,
+                    None => break,
+                },
+                _ = self.awaited.wait_for(is_awaited) => break,
+                () = &mut held => break,
+            }
+        }
+        if !append.entries.is_empty() {
+            let before = std::mem::replace(&mut self.entries_at, Instant::now());
+            let is_close = self.entries_at - before <= COMMIT_HELD;
+            self.in_a_row = if is_close { self.in_a_row.saturating_add(1) } else { 0 };
+        }
+        self.told = append.leader_commit.map_or(0, |id| id.index);
+        Some(append)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use futures::channel::mpsc::unbounded;
+
+    use super::super::{CommittedLeaderId, Entry, LogId, Payload, Vote};
+    use super::*;
+
+    fn append(entries: usize, index: u64) -> Append {
+        let leader_id = CommittedLeaderId::new(1);
+        let log_id = LogId { leader_id, index };
+        let payload = Payload::Blank;
+        Append {
+            vote: Vote::new(1, 1),
+            prev_log_id: None,
+            entries: vec![Entry { log_id, payload }; entries],
+            leader_commit: Some(log_id),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_waits_only_while_entries_flow_and_nobody_reads() {
+        let (awaited, (to, appends)) = (Awaited::default(), unbounded());
+        let mut sent = std::pin::pin!(thinned(appends, NodeId(2), &awaited));
+        let mut told = |append: Option<Append>| {
+            append.into_iter().for_each(|append| to.unbounded_send(append).unwrap());
+            Some(sent.next().now_or_never()??.leader_commit?.index)
+        };
+        assert_eq!(told(Some(append(0, 1))), Some(1), "it is quiet");
+        (0..FLOWING_FROM).for_each(|_| assert_eq!(told(Some(append(1, 1))), Some(1)));
+        assert_eq!(told(Some(append(0, 2))), None);
+        assert_eq!(told(Some(append(1, 3))), Some(3), "with the next entries");
+        assert_eq!(told(Some(append(0, 4))), None);
+        awaited.note(NodeId(3), 4);
+        assert_eq!(told(None), None, "another's read");
+        awaited.note(NodeId(2), 4);
+        assert_eq!(told(None), Some(4));
+        assert_eq!(told(Some(append(0, 5))), None);
+        sleep(2 * COMMIT_HELD).await;
+        assert_eq!(told(None), Some(5), "no entries came");
+    }
+}

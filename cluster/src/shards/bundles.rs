@@ -1,0 +1,92 @@
+//! Commands that are on their way to the same leader at the same moment travel as one call: a call costs as much as a command does.
+//!
+//! Nobody waits for company. A bundle leaves when the tasks that were ready with its first command have had their turn.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::Inner;
+use super::forward::not_answered;
+use crate::limits::{BATCH_MAX_BYTES, BATCH_MAX_COMMANDS};
+use crate::proposer::{Lane, answer_within};
+use crate::raft::frames::{ProposeAnswer, ProposeFrame, kind, pack, unpack};
+use crate::state_machine::ShardId;
+use crate::transport::NodeId;
+use crate::turns::behind_the_ready;
+
+/// A bundle is answered as a whole: so groups and lanes, which do not wait for each other, have bundles of their own.
+type Way = (NodeId, ShardId, u64, Lane);
+
+/// Commands that have not left yet.
+#[derive(Default)]
+pub(super) struct Bundles(Mutex<BTreeMap<Way, Vec<Bundle>>>);
+
+#[derive(Default)]
+struct Bundle {
+    frames: Vec<ProposeFrame>,
+    callers: Vec<(Instant, oneshot::Sender<ProposeAnswer>)>,
+    bytes: usize,
+}
+
+impl Bundles {
+    /// `true`: it is the first on this way, and the caller sees to it that they leave.
+    fn add(&self, way: Way, frame: ProposeFrame, caller: (Instant, oneshot::Sender<ProposeAnswer>)) -> bool {
+        let mut ways = self.0.lock();
+        let bundles = ways.entry(way).or_default();
+        let is_first = bundles.is_empty();
+        let bundle = match bundles.last_mut() {
+            Some(last) if last.frames.len() < BATCH_MAX_COMMANDS && last.bytes < BATCH_MAX_BYTES => last,
+            _ => bundles.push_mut(Bundle::default()),
+        };
+        bundle.bytes += frame.command.len();
+        bundle.frames.push(frame);
+        bundle.callers.push(caller);
+        is_first
+    }
+}
+
+impl Inner {
+    /// Has `to` propose a command, with whatever else goes there now.
+    pub(super) async fn propose_in_bundle(
+        self: &Arc<Self>,
+        to: NodeId,
+        shard: ShardId,
+        frame: ProposeFrame,
+        deadline: Instant,
+    ) -> ProposeAnswer {
+        let way = (to, shard, frame.group, frame.lane);
+        let (answer, answered) = oneshot::channel();
+        if self.bundles.add(way, frame, (deadline, answer)) {
+            let inner = self.clone();
+            self.look_after(async move {
+                behind_the_ready().await;
+                let bundles = inner.bundles.0.lock().remove(&way).unwrap_or_default();
+                futures::future::join_all(bundles.into_iter().map(|bundle| inner.send_bundle(to, shard, bundle))).await;
+            });
+        }
+        answer_within(deadline, answered).await
+    }
+
+    async fn send_bundle(&self, to: NodeId, shard: ShardId, mut bundle: Bundle) {
+        let now = Instant::now();
+        let mut last = now;
+        for (frame, (deadline, _)) in bundle.frames.iter_mut().zip(&bundle.callers) {
+            frame.deadline_ms = deadline.duration_since(now).as_millis() as u64;
+            last = last.max(*deadline);
+        }
+        let body = pack(shard, &bundle.frames);
+        let answers: Vec<ProposeAnswer> = match self.call_leader(to, shard, kind::PROPOSE_MANY, body, last - now).await
+        {
+            Ok(body) => unpack(&body).map(|(_, answers)| answers).unwrap_or_default(),
+            Err(error) => vec![not_answered(&error); bundle.callers.len()],
+        };
+        // Who is told nothing reads "outcome unknown"; who stopped waiting is no error.
+        for ((_, caller), answer) in bundle.callers.into_iter().zip(answers) {
+            let _ = caller.send(answer);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Failing over from a leader that stands still: its process is stopped, or its machine or its network is gone.
+//!
+//! Raft waits for the lease and then for the election timeout, because missing heartbeats may be those of a leader that is only slow.
+//! A follower can tell sooner: when heartbeats are missing it asks the leader's process for the time, which needs neither its disk nor
+//! its raft core. One that says nothing at all for `election_min_ms`, and to a majority of voters, is taken for gone ([`crate::failover`]).
+//! The others are asked first because openraft never gives a lease back within a term: one bad link must not cost it.
+//!
+//! Silence is counted in looks, not in time: a node that stood still itself holds it against nobody.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::Inner;
+use crate::config::RaftTimes;
+use crate::raft::frames::kind;
+use crate::shard::Replica;
+use crate::transport::NodeId;
+use crate::version;
+
+/// Looks within `election_min_ms`: after so many in silence a leader is gone.
+const LOOKS: u32 = 12;
+/// From so many on it is asked; a heartbeat is overdue by then.
+const ASKED_FROM: u32 = LOOKS / 2;
+/// The looks of two nodes are not in step.
+const AGREED_FROM: u32 = LOOKS - 2;
+
+/// Looks since a node that leads was heard last.
+#[derive(Default)]
+pub(super) struct Silences(Mutex<BTreeMap<NodeId, u32>>);
+
+impl Silences {
+    pub(super) fn heard(&self, node: NodeId) {
+        self.0.lock().entry(node).and_modify(|looks| *looks = 0);
+    }
+
+    pub(super) fn is_silent(&self, node: NodeId) -> bool {
+        self.0.lock().get(&node).is_some_and(|looks| *looks >= AGREED_FROM)
+    }
+
+    /// One look more at these; others are forgotten.
+    fn look(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
+        let mut all = self.0.lock();
+        let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));
+        *all = leaders.into_iter().map(one_more).collect();
+        all.clone()
+    }
+}
+
+/// Looks as long as the node runs.
+pub(super) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
+    let patience = Duration::from_millis(times.election_min_ms);
+    let mut looks = interval(patience / LOOKS);
+    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        looks.tick().await;
+        let led_by_another = |replica: Arc<Replica>| {
+            let leader = replica.leader().filter(|&leader| leader != inner.node)?;
+            (replica.version() >= version::SHORT_WAYS).then_some((leader, replica))
+        };
+        let led: Vec<_> = inner.replicas().into_iter().filter_map(led_by_another).collect();
+        let silences = inner.silences.look(led.iter().map(|(leader, _)| *leader).collect());
+        for (leader, replica) in led {
+            let here = inner.clone();
+            match silences[&leader] {
+                ASKED_FROM => inner.look_after(async move {
+                    let time = here.ask_peer::<u64>(leader, replica.shard, kind::TIME, &(), patience);
+                    if time.await.is_some() {
+                        here.silences.heard(leader);
+                    }
+                }),
+                // Later, Raft's own timeout has come.
+                looks if (LOOKS..2 * LOOKS).contains(&looks) => inner.look_after(here.ask_the_others(replica, leader)),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Inner {
+    async fn ask_the_others(self: Arc<Self>, replica: Arc<Replica>, leader: NodeId) {
+        let agrees = |is_silent: bool| is_silent;
+        let agreed = self.majority_says(&replica, BTreeSet::from([self.node]), (kind::SILENT, leader), agrees);
+        if agreed.await && self.silences.is_silent(leader) {
+            crate::failover::stand_against(&self, replica, leader);
+        }
+    }
+}

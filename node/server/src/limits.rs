@@ -110,6 +110,8 @@ pub const MADE_KEPT_FOR: Duration = Duration::from_secs(5);
 pub const MADE_KEPT_MAX: usize = 10_000;
 /// One mail, in bytes: a file of ten MiB in Base64, and some words.
 pub const MAIL_MAX_BYTES: usize = 16 << 20;
+/// Connections of mail servers, each of which may hold a whole mail; more wait to be accepted.
+pub const MAIL_CONNECTIONS_MAX: usize = 256;
 /// Mailboxes to which one mail may come at once.
 pub const MAIL_RECIPIENTS_MAX: usize = 100;
 /// Between looks at how far calendars reach, and by which rules they were made.

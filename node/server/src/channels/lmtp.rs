@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::letterbox::{Boxes, MailBoxOf, Taken, take};
 use super::mail::untagged;
 use crate::api::ApiState;
-use crate::limits::{MAIL_MAX_BYTES, MAIL_RECIPIENTS_MAX};
+use crate::limits::{MAIL_CONNECTIONS_MAX, MAIL_MAX_BYTES, MAIL_RECIPIENTS_MAX};
 
 /// A mail server says its next word within this time (RFC 5321, 4.5.3.2).
 const NEXT_WORD: Duration = Duration::from_secs(300);
@@ -18,7 +19,8 @@ const LINE_MAX: usize = 4_096;
 
 /// Takes mail until the process ends.
 pub(crate) async fn serve(listener: TcpListener, state: ApiState, boxes: Arc<Boxes>) {
-    loop {
+    let places = Arc::new(Semaphore::new(MAIL_CONNECTIONS_MAX));
+    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
         let Ok((socket, from)) = listener.accept().await else {
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
@@ -34,6 +36,7 @@ pub(crate) async fn serve(listener: TcpListener, state: ApiState, boxes: Arc<Box
             if let Err(error) = session.run(BufReader::new(from_server), to_server).await {
                 tracing::debug!(%from, %error, "a mail server went away");
             }
+            drop(place);
         });
     }
 }

@@ -6,6 +6,7 @@
 mod convert;
 mod from_client;
 mod from_server;
+mod usual;
 
 pub use crate::attribute::Attribute;
 pub use crate::conversation::{

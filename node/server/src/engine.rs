@@ -1,4 +1,6 @@
 //! All that a face (REST, gateway, channel, command line) may do: commands in, queries out, on any node.
+//!
+//! A command, and what it seldom waits for, are boxed: a future is as large as the largest thing in it, and is copied for every message.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +14,7 @@ use cluster::limits::COMMAND_MAX_BYTES;
 use cluster::shards::{Lane, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
+use futures::TryFutureExt;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::Receipt;
 use routing::ids::{AgentId, TenantId};
@@ -126,14 +129,13 @@ impl Engine {
 
     /// Proposes a command to the tenant's shard and waits until it is applied. The reply is the acknowledgement:
     /// what it says is on disk at a majority. A repeat of `key` gets the first answer.
-    pub async fn command(
+    pub fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError> {
-        self.have_applied(tenant, key, command)
-            .await
+    ) -> impl Future<Output = Result<Receipt, EngineError>> {
+        self.have_applied(tenant, key, Box::new(command))
             .inspect_err(metrics::not_served)
     }
 
@@ -141,7 +143,7 @@ impl Engine {
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
-        mut command: Command,
+        mut command: Box<Command>,
     ) -> Result<Receipt, EngineError> {
         let traced = traces::name_of(&command).zip(traces::begin());
         let shard = self.shard_of(tenant).await?;
@@ -157,7 +159,7 @@ impl Engine {
             traces::command(tenant, name, began, receipt);
         }
         if sets_masks && result.is_ok() {
-            self.tell_of_masks(tenant).await;
+            Box::pin(self.tell_of_masks(tenant)).await;
         }
         result.map_err(EngineError::Rejected)
     }
@@ -364,7 +366,7 @@ impl Engine {
     }
 
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {
-        match self.inner.shards.read_barrier(shard, Duration::from_secs(2)).await {
+        match Box::pin(self.inner.shards.read_barrier(shard, Duration::from_secs(2))).await {
             Ok(_) => Ok(()),
             Err(ReadError::Stopped) => Err(EngineError::Stopping),
             Err(_) => Err(EngineError::NoLeader),
@@ -413,7 +415,7 @@ impl Engine {
             if let Some(shard) = place {
                 if !self.inner.shards.is_here(shard) && !self.inner.rosters.has(tenant) {
                     // It is tried again soon, and needed for names alone as long as nobody's rights change.
-                    let _ = self.read_roster(tenant, None).await;
+                    let _ = Box::pin(self.read_roster(tenant, None)).await;
                 }
                 return Ok(shard);
             }
@@ -511,7 +513,7 @@ impl Engine {
         // Before anybody can write anything: what is written without keys is never sealed. Where their version is not on yet, the leader
         // sees to it once it is.
         let begin = Command::BeginKeys { seed: rand::random() };
-        match self.have_applied(tenant, None, begin).await {
+        match self.have_applied(tenant, None, Box::new(begin)).await {
             Err(EngineError::Rejected(Rejection::AlreadyExists { .. }) | EngineError::NotSwitchedOn { .. }) => Ok(()),
             begun => begun.map(|_| ()),
         }

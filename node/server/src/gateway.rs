@@ -36,6 +36,7 @@ pub mod backend;
 mod connection;
 pub mod delivery;
 pub mod hub;
+pub mod inbox;
 pub mod node;
 mod outbound;
 mod socket;
@@ -128,8 +129,9 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
     match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
         Ok(upgrade) => upgrade
             .protocols([SUBPROTOCOL])
-            .read_buffer_size(4 << 10)
-            .write_buffer_size(8 << 10)
+            // Kept as long as the socket is; what comes in bulk is read ahead by the door.
+            .read_buffer_size(512)
+            .write_buffer_size(32 << 10)
             .max_write_buffer_size(2 * FRAME_MAX_BYTES)
             // What is a little too long is read, to be refused; see `socket`.
             .max_message_size(2 * FRAME_MAX_BYTES)

@@ -300,18 +300,24 @@ pub async fn carry_out(core: &dyn Core, identity: &Identity, mut asked: Asked) -
 }
 
 /// Has a command carried out. A refusal tells its giver no more than they may know.
-pub async fn submit(
+pub fn submit(
     core: &dyn Core,
     identity: &Identity,
     key: Option<IdempotencyKey>,
     command: Command,
-) -> Result<Receipt, Problem> {
+) -> impl Future<Output = Result<Receipt, Problem>> {
     let (tenant, conversation) = (identity.tenant, refusal::named(&command));
-    match core.command(tenant, key, command).await {
-        Ok(receipt) => Ok(receipt),
-        Err(error) => {
-            let ask = |query| core.query(tenant, query);
-            Err(refusal::refusal(identity, conversation, error, ask).await.into())
+    // Outside of the future, which would keep room for the command.
+    let applied = core.command(tenant, key, command);
+    async move {
+        match applied.await {
+            Ok(receipt) => Ok(receipt),
+            Err(error) => {
+                let ask = |query| core.query(tenant, query);
+                Err(Box::pin(refusal::refusal(identity, conversation, error, ask))
+                    .await
+                    .into())
+            }
         }
     }
 }
@@ -353,14 +359,16 @@ async fn on_conversation(
         Some(view) if permit_on(identity, action, &view).is_ok() => Some(view),
         // What the connection knows may be old; a plain agent's acts that lack only an epoch are left to the state.
         _ if matches!(identity.who, Who::Agent { .. }) && by_author(&frame) => {
-            match self::view(core, identity, conversation, Action::Read).await {
+            match Box::pin(self::view(core, identity, conversation, Action::Read)).await {
                 Ok(view) => Some(Arc::new(view)),
                 // Perhaps the repeat of what a participant said before they left.
                 Err(problem) if problem.status == 404 && matches!(frame, ClientFrame::Message { .. }) => None,
                 Err(problem) => return Err(problem),
             }
         }
-        _ => Some(Arc::new(self::view(core, identity, conversation, action).await?)),
+        _ => Some(Arc::new(
+            Box::pin(self::view(core, identity, conversation, action)).await?,
+        )),
     };
     let request = OnConversation {
         identity,

@@ -59,8 +59,9 @@ impl ShardHost {
 
 impl StateMachine for ShardHost {
     fn apply(&mut self, batch: Batch<'_>) -> Applied {
-        let mut events = Vec::new();
+        let mut events = Vec::with_capacity(batch.commands.len());
         let mut applied = Applied::default();
+        applied.replies.reserve(batch.commands.len());
         let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
         let mut of_agents = false;
         let mut state = self.state.write();
@@ -119,7 +120,8 @@ pub(crate) fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &m
         sealer.keys_changed();
     }
     let mut writing = Writing {
-        rows: Vec::new(),
+        // A message has two: itself, and its item of the feed.
+        rows: Vec::with_capacity(2 * events.len()),
         state,
         sealer,
     };

@@ -11,16 +11,16 @@
 //! That cipher stands the same nonce again: equal rows look equal, and nothing else is told. All replicas write the same bytes.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
 use aes_gcm_siv::aead::{AeadInPlace, KeyInit};
 use aes_gcm_siv::{Aes128GcmSiv, Nonce, Tag};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
+use foldhash::HashMap;
 use routing::documents::DocumentId;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
 use routing::keys::{CustomerNumber, Keys, Place, Seed};
@@ -84,9 +84,7 @@ pub fn report_key(tenant: TenantId, quarter_ms: Millis, index: u64, place: u32) 
 
 /// Key of an item of the feed, or of a record of the audit log.
 pub fn feed_key(tenant: TenantId, number: u64) -> Vec<u8> {
-    let mut key = tenant.0.to_be_bytes().to_vec();
-    key.extend_from_slice(&number.to_be_bytes());
-    key
+    [&tenant.0.to_be_bytes()[..], &number.to_be_bytes()].concat()
 }
 
 /// Key of a version of a document.
@@ -172,6 +170,8 @@ const PLAIN: [u8; 6] = [0, 2, 0, 0, 0, 0];
 /// What a sealed one begins with.
 const SEALED: [u8; 2] = [0, 3];
 const SEALED_HEAD_BYTES: usize = 18;
+/// Most sealed rows are shorter.
+const SEALED_USUAL_BYTES: usize = 512;
 /// So much longer is what is sealed.
 pub const TAG_BYTES: usize = 16;
 
@@ -186,13 +186,13 @@ impl Cipher {
     }
 
     /// Seals what is behind `head`; `about` has to be the same to open it.
-    pub fn seal(&self, about: &[u8], mut bytes: BytesMut, head: usize) -> Bytes {
+    pub fn seal(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
         let sealed = self
             .0
             .encrypt_in_place_detached(&Nonce::default(), about, &mut bytes[head..]);
         let tag = sealed.expect("it fails beyond 64 GiB");
         bytes.extend_from_slice(&tag);
-        bytes.freeze()
+        bytes.into()
     }
 
     /// Opens what [`Self::seal`] has made.
@@ -231,10 +231,10 @@ impl Sealer {
             }
             self.0.insert((tenant, place), Cipher::new(&keys.key(place)?));
         }
-        let mut head = [0; SEALED_HEAD_BYTES];
-        head[..2].copy_from_slice(&SEALED);
-        head[2..].copy_from_slice(&place.0.to_be_bytes());
-        let row = BytesMut::from(codec::encode_after(&head, value));
+        let mut row = Vec::with_capacity(SEALED_USUAL_BYTES);
+        row.extend_from_slice(&SEALED);
+        row.extend_from_slice(&place.0.to_be_bytes());
+        codec::encode_into(&mut row, value);
         Some(self.0.get(&(tenant, place))?.seal(&[], row, SEALED_HEAD_BYTES))
     }
 }

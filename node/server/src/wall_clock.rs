@@ -23,9 +23,8 @@ pub fn agreed(time: Agreed) {
 
 /// Unix milliseconds; 0 on a host whose clock stands before 1970.
 pub fn now_ms() -> Millis {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let plain = since.map_or(0, millis);
-    going_on(*AGREED.read(), Instant::now()).unwrap_or(plain)
+    let plain = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, millis);
+    going_on(*AGREED.read(), Instant::now()).unwrap_or_else(plain)
 }
 
 /// By RFC 3339, in UTC. What is no date stays a number.

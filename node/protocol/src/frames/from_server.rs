@@ -267,6 +267,10 @@ pub struct AgentTarget {
 impl ServerFrame {
     /// Writes a text frame.
     pub fn to_text(&self) -> String {
+        super::usual::written(self).unwrap_or_else(|| self.by_serde())
+    }
+
+    pub(super) fn by_serde(&self) -> String {
         #[derive(Serialize)]
         struct Out<'a> {
             v: u16,

@@ -36,6 +36,8 @@ struct Row {
 pub struct Gathering<'a> {
     fan_out: &'a FanOut,
     frames: BTreeMap<NodeId, BytesMut>,
+    /// Room for one push.
+    encoded: Vec<u8>,
 }
 
 impl FanOut {
@@ -54,6 +56,7 @@ impl FanOut {
         Gathering {
             fan_out: self,
             frames: BTreeMap::new(),
+            encoded: Vec::new(),
         }
     }
 
@@ -87,11 +90,11 @@ impl Gathering<'_> {
     /// For each of the nodes.
     pub fn push(&mut self, nodes: impl Iterator<Item = NodeId>, push: &WirePushRef<'_>) {
         fail::fail_point!("actors::fan_out");
-        let mut encoded: Option<Bytes> = None;
+        self.encoded.clear();
+        codec::encode_into(&mut self.encoded, push);
         for node in nodes {
-            let encoded = encoded.get_or_insert_with(|| codec::encode(push));
             let frame = self.frames.entry(node).or_default();
-            put(frame, encoded);
+            put(frame, &self.encoded);
             if frame.len() >= FRAME_FULL_BYTES {
                 let full = std::mem::take(frame);
                 self.fan_out.send(node, &full);

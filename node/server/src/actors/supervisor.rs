@@ -4,7 +4,6 @@ mod leader_context;
 mod restarts;
 mod shard_actors;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use cluster::state_machine::ShardId;
 use cluster::status::Leadership;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
+use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
@@ -240,7 +240,12 @@ impl ShardSupervisor {
 
     async fn batch(&self, batch: Arc<EventBatch>, state: &mut Supervising) {
         let Some(actors) = &mut state.actors else { return };
-        let mut tenants: Vec<TenantId> = batch.events.iter().map(|e| e.tenant).chain(batch.mark).collect();
+        // What is said decides nothing: no queue manager is woken for that alone.
+        let deciding = batch
+            .events
+            .iter()
+            .filter(|e| !matches!(e.event, Event::Entry(_) | Event::Read { .. }));
+        let mut tenants: Vec<TenantId> = deciding.map(|e| e.tenant).chain(batch.mark).collect();
         tenants.sort_unstable();
         tenants.dedup();
         let mut lost = false;
@@ -275,7 +280,7 @@ impl ShardSupervisor {
                     incarnation: call.incarnation,
                     heard_at: Instant::now(),
                     stale: false,
-                    counts: HashMap::new(),
+                    counts: Default::default(),
                 },
             );
         }

@@ -1,9 +1,11 @@
 //! A client's connection, with its place: what comes and what nobody takes is noted on the way.
 
 use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -16,15 +18,37 @@ pub(super) type Connection = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// What rustls keeps of what it has taken, at most.
 const KEPT_BY_TLS: usize = 64 << 10;
+/// Read of a WebSocket at a time.
+const READ_AHEAD_BYTES: usize = 16 << 10;
 
 pub(super) struct Stream {
     connection: Connection,
     place: Place,
+    /// Read, and not yet asked for.
+    ahead: Bytes,
 }
 
 impl Stream {
     pub(super) fn new(connection: Connection, place: Place) -> Self {
-        Self { connection, place }
+        Self {
+            connection,
+            place,
+            ahead: Bytes::new(),
+        }
+    }
+
+    /// Most WebSockets are idle, and have little room to read into. What comes in bulk is still taken by one call to the system, and
+    /// takes memory only until it is asked for.
+    fn read_ahead(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.ahead.is_empty() {
+            let mut room = [MaybeUninit::uninit(); READ_AHEAD_BYTES];
+            let mut read = ReadBuf::uninit(&mut room);
+            ready!(Pin::new(&mut self.connection).poll_read(context, &mut read))?;
+            self.ahead = Bytes::copy_from_slice(read.filled());
+        }
+        let taken = self.ahead.len().min(buffer.remaining());
+        buffer.put_slice(&self.ahead.split_to(taken));
+        Poll::Ready(Ok(()))
     }
 
     /// What became of a write of `bytes`.
@@ -53,12 +77,12 @@ impl AsyncRead for Stream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.place.visit().is_settled() {
+            return self.read_ahead(context, buffer);
+        }
         let before = buffer.filled().len();
         let result = Pin::new(&mut self.connection).poll_read(context, buffer);
         let visit = self.place.visit();
-        if visit.is_settled() {
-            return result;
-        }
         if result.is_pending() && visit.is_cut_or_wakes(context) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }

@@ -66,6 +66,14 @@ pub(crate) fn answer(
             after,
             limit,
         } => {
+            // Most reads only make sure that no push was lost.
+            let last_seq = state
+                .read()
+                .tenant(tenant_id)
+                .and_then(|tenant| tenant.last_seq(conversation));
+            if last_seq.is_some_and(|last| last <= after) {
+                return Ok(Answer::Entries(Vec::new()));
+            }
             let (from, until) = (
                 entry_key(tenant_id, conversation, after.saturating_add(1)),
                 entry_key(tenant_id, conversation, u64::MAX),

@@ -6,13 +6,13 @@
 //! Who repeats a command under its key after the masks have changed may be told `key_reused`: it says something else by then. Nothing is done
 //! twice.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::codec;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
+use foldhash::HashMap;
 use futures::future::join_all;
 use parking_lot::RwLock;
 use policy::documents::{Document, Mask, Masks};
@@ -114,7 +114,7 @@ impl Engine {
         {
             return Ok(known.masks.clone());
         }
-        self.read_masks(tenant).await
+        Box::pin(self.read_masks(tenant)).await
     }
 
     /// Reads them behind a barrier: this node's replica may be behind when it begins.

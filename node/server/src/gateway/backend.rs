@@ -4,9 +4,9 @@ use async_trait::async_trait;
 use routing::command::Reader;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::settings::Classification;
-use tokio::sync::mpsc;
 
-use super::hub::{ListenAs, Push};
+use super::hub::ListenAs;
+use super::inbox::Inbox;
 use crate::api::problem::Problem;
 use crate::auth::SignedBy;
 use crate::requests::{Core, Start};
@@ -48,12 +48,12 @@ pub trait Backend: Core {
         tenant: TenantId,
         conversation: ConversationId,
         listen_as: ListenAs,
-        to: mpsc::Sender<Push>,
+        to: Inbox,
     ) -> Guard;
     /// [`super::hub::Hub::follow_agent`].
-    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: mpsc::Sender<Push>) -> Guard;
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard;
     /// [`super::hub::Hub::watch_drain`].
-    fn watch_drain(&self, to: mpsc::Sender<Push>) -> Guard;
+    fn watch_drain(&self, to: Inbox) -> Guard;
     /// [`super::hub::Hub::typing`].
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
     /// This node takes no new connections.

@@ -3,27 +3,29 @@
 //! All that waits is a future in `jobs`; its result comes back as a [`Done`]. Commands about one conversation are a lane:
 //! the next starts when the one before is answered. [`super::socket`] drives this and moves the bytes.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
+use foldhash::HashMap;
+use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
-use tokio::sync::mpsc;
 
 use self::following::{AgentFollowed, Followed};
 use self::rights::Rights;
 use super::backend::{Backend, Caller, Guard};
-use super::hub::Push;
+use super::inbox::{Inbox, Pushed};
 use super::outbound::Outbound;
 use crate::api::problem::Problem;
 use crate::limits::COMMANDS_IN_FLIGHT_MAX;
 use crate::metrics;
 use crate::query::{AgentStream, WaitingPlace};
 use crate::requests::{self, Asked, Start};
-use protocol::access::{Action, Who};
+use protocol::access::{Action, Identity, Who};
 use protocol::frames::{Ack, ClientFrame, FromClient, Resume, ServerFrame, Targets, Text};
 
 mod desk;
@@ -92,7 +94,7 @@ pub(super) struct Connection {
     backend: Arc<dyn Backend>,
     caller: Arc<Caller>,
     instance: u64,
-    pushes: mpsc::Sender<Push>,
+    pushes: Inbox,
     pub(super) jobs: FuturesUnordered<BoxFuture<'static, Done>>,
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
@@ -115,7 +117,7 @@ impl Connection {
         (caller, token): (Arc<Caller>, String),
         instance: u64,
         resume: Resume,
-        pushes: mpsc::Sender<Push>,
+        pushes: Inbox,
     ) -> Self {
         let drain = backend.watch_drain(pushes.clone());
         let mut connection = Self {
@@ -124,10 +126,10 @@ impl Connection {
             instance,
             pushes,
             jobs: FuturesUnordered::new(),
-            lanes: HashMap::new(),
+            lanes: HashMap::default(),
             commands: 0,
-            conversations: HashMap::new(),
-            remembered: HashMap::new(),
+            conversations: HashMap::default(),
+            remembered: HashMap::default(),
             wanting: VecDeque::new(),
             reads: 0,
             rounds: 0,
@@ -137,6 +139,22 @@ impl Connection {
         };
         connection.begin(resume);
         connection
+    }
+
+    /// Waits for a job or a push, and gives all there are of both: an acknowledgement and its entry go out in one write. May be dropped at
+    /// any point.
+    pub(super) fn news(&mut self) -> impl Future<Output = (Vec<Done>, Pushed)> {
+        std::future::poll_fn(|context| {
+            let mut done = Vec::new();
+            while let Poll::Ready(Some(one)) = self.jobs.poll_next_unpin(context) {
+                done.push(one);
+            }
+            match self.pushes.poll_take(context) {
+                Poll::Ready(pushed) => Poll::Ready((done, pushed)),
+                Poll::Pending if done.is_empty() => Poll::Pending,
+                Poll::Pending => Poll::Ready((done, Pushed::default())),
+            }
+        })
     }
 
     /// Whether it takes another frame now; otherwise the socket is not read.
@@ -217,13 +235,17 @@ impl Connection {
             instance: self.instance,
             known,
         };
-        let work = carry_out(Arc::clone(&self.backend), Arc::clone(&self.caller), asked);
+        let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.jobs.push(Box::pin(async move {
+            let result = match started {
+                true => Box::pin(start(&*backend, &caller.identity, asked)).await,
+                false => requests::carry_out(&*backend, &caller.identity, asked).await,
+            };
             Done::Command {
                 id,
                 lane,
                 started,
-                result: work.await,
+                result,
             }
         }));
     }
@@ -333,33 +355,29 @@ pub(super) fn fail(id: u64, problem: Problem, out: &mut Outbound) {
     out.push(&problem.frame(Some(id)));
 }
 
-async fn carry_out(backend: Arc<dyn Backend>, caller: Arc<Caller>, asked: Asked) -> Result<Receipt, Problem> {
-    let (identity, instance) = (&caller.identity, asked.instance);
-    let (number, mut start) = match asked.frame {
-        ClientFrame::Start {
-            number,
-            channel,
-            attributes,
-            message,
-            schedule,
-            callback,
-        } => {
-            let Who::Customer(customer) = &identity.who else {
-                return Err(Problem::forbidden("conversations are started by customers"));
-            };
-            let start = Start::new(identity, customer.clone(), channel, attributes, schedule)?;
-            let start = Start {
-                message,
-                callback,
-                ..start
-            };
-            (number, start)
-        }
-        frame => return requests::carry_out(&*backend, identity, Asked { frame, ..asked }).await,
+async fn start(backend: &dyn Backend, identity: &Identity, asked: Asked) -> Result<Receipt, Problem> {
+    let ClientFrame::Start {
+        number,
+        channel,
+        attributes,
+        message,
+        schedule,
+        callback,
+    } = asked.frame
+    else {
+        return Err(Problem::internal());
+    };
+    let Who::Customer(customer) = &identity.who else {
+        return Err(Problem::forbidden("conversations are started by customers"));
+    };
+    let mut start = Start {
+        message,
+        callback,
+        ..Start::new(identity, customer.clone(), channel, attributes, schedule)?
     };
     let classification = backend.classify(identity.tenant, &mut start).await?;
-    let key = Some(identity.key(instance, number));
-    requests::submit(&*backend, identity, key, start.command(classification)).await
+    let key = Some(identity.key(asked.instance, number));
+    requests::submit(backend, identity, key, start.command(classification)).await
 }
 
 /// Refused before the log is troubled with it.

@@ -7,21 +7,22 @@
 
 mod telling;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use cluster::codec;
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use routing::command::Reader;
 use routing::event::{AgentItem, ConversationView, Entry};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 
 use self::telling::ShardListening;
+use super::inbox::Inbox;
 use crate::actors::fan_out::open_pushes;
 use crate::calls::{Followed, Listeners, TYPING, TypingFrame, WirePush, WirePushKind};
 use crate::directory::SharedDirectory;
@@ -76,14 +77,14 @@ type Key = (TenantId, Followed);
 struct Followers {
     by_key: HashMap<Key, Vec<Follower>>,
     /// Every socket of the node, by the number of its following.
-    drains: HashMap<u64, mpsc::Sender<Push>>,
+    drains: HashMap<u64, Inbox>,
     shards: BTreeMap<ShardId, ShardListening>,
 }
 
 struct Follower {
     number: u64,
     listen_as: ListenAs,
-    to: mpsc::Sender<Push>,
+    to: Inbox,
 }
 
 /// Ends the following when dropped.
@@ -124,21 +125,20 @@ impl Hub {
         let _ = self.inner.shards.set(shards);
     }
 
-    /// Follows a conversation. Pushes go to `to` with `try_send`; a full channel loses the push and closes nothing: the
-    /// socket sees the gap by `prev`, and must cut itself off when it cannot keep up. Follow first, then read.
+    /// Follows a conversation. Pushes go to `to`. Follow first, then read.
     pub fn follow_conversation(
         &self,
         tenant: TenantId,
         conversation: ConversationId,
         listen_as: ListenAs,
-        to: mpsc::Sender<Push>,
+        to: Inbox,
     ) -> Following {
         self.follow((tenant, Followed::Conversation(conversation)), listen_as, to)
     }
 
     /// Follows an agent's stream, and is one of the agent's connections: when the last of all nodes is gone, the agent's
     /// presence lease begins to run; when one is back in time, it ends.
-    pub fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: mpsc::Sender<Push>) -> Following {
+    pub fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Following {
         self.follow((tenant, Followed::Agent(agent)), ListenAs::Staff, to)
     }
 
@@ -161,8 +161,8 @@ impl Hub {
         }
     }
 
-    /// A channel that receives [`Push::Drain`] when this node drains.
-    pub fn watch_drain(&self, to: mpsc::Sender<Push>) -> Following {
+    /// An inbox that receives [`Push::Drain`] when this node drains.
+    pub fn watch_drain(&self, to: Inbox) -> Following {
         let number = self.next_number();
         self.inner.followers.lock().drains.insert(number, to);
         Following {
@@ -175,8 +175,8 @@ impl Hub {
     /// Tells every socket to go elsewhere.
     pub fn drain(&self, elsewhere: Option<String>) {
         for to in self.inner.followers.lock().drains.values() {
-            // A socket whose channel is full is closed soon anyway.
-            let _ = to.try_send(Push::Drain(elsewhere.clone()));
+            // A socket whose inbox is full is closed soon anyway.
+            to.put(Push::Drain(elsewhere.clone()));
         }
     }
 
@@ -207,7 +207,7 @@ impl Hub {
                 listening.wake.notify_one();
             }
         }
-        for push in &pushes {
+        for push in pushes {
             match push {
                 Some(push) => followers.give(push),
                 None => {
@@ -229,7 +229,7 @@ impl Hub {
         self.inner.directory.read().shard_of(tenant)
     }
 
-    fn follow(&self, key: Key, listen_as: ListenAs, to: mpsc::Sender<Push>) -> Following {
+    fn follow(&self, key: Key, listen_as: ListenAs, to: Inbox) -> Following {
         let number = self.next_number();
         let mut followers = self.inner.followers.lock();
         followers
@@ -317,15 +317,16 @@ impl Followers {
         listeners
     }
 
-    fn give(&self, WirePush { tenant, what }: &WirePush) {
+    fn give(&self, WirePush { tenant, what }: WirePush) {
+        let key = (tenant, what.followed());
         let push = match what {
-            WirePushKind::Entry(entry) => Push::Entry(entry.clone()),
-            WirePushKind::Conversation(view) => Push::Conversation(view.clone()),
-            WirePushKind::Read(id, reader, seq) => Push::Read(*id, *reader, *seq),
-            WirePushKind::Typing(id, who, typing) => Push::Typing(*id, *who, *typing),
-            WirePushKind::AgentItem(item) => Push::AgentItem(item.clone()),
+            WirePushKind::Entry(entry) => Push::Entry(entry),
+            WirePushKind::Conversation(view) => Push::Conversation(view),
+            WirePushKind::Read(id, reader, seq) => Push::Read(id, reader, seq),
+            WirePushKind::Typing(id, who, typing) => Push::Typing(id, who, typing),
+            WirePushKind::AgentItem(item) => Push::AgentItem(item),
         };
-        self.give_all(&(*tenant, what.followed()), &push);
+        self.give_all(&key, &push);
     }
 
     fn resync(&self, key: &Key) {
@@ -338,8 +339,7 @@ impl Followers {
 
     fn give_all(&self, key: &Key, push: &Push) {
         for follower in self.by_key.get(key).into_iter().flatten() {
-            // A full channel loses the push; the socket notices by `prev`, or is cut off as too slow.
-            let _ = follower.to.try_send(push.clone());
+            follower.to.put(push.clone());
         }
     }
 }
@@ -371,7 +371,7 @@ mod tests {
         };
         Arc::make_mut(&mut directory.write()).tenants.insert(TENANT, place);
         let hub = Hub::new(1, directory);
-        let (to, _pushes) = mpsc::channel(1);
+        let to = Inbox::default();
         let id = ConversationId(7);
         let key = (TENANT, Followed::Conversation(id));
 

@@ -8,10 +8,10 @@ use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::settings::AgentSettings;
 use routing::settings::Classification;
-use tokio::sync::mpsc;
 
 use super::backend::{Backend, Caller, Guard};
-use super::hub::{ListenAs, Push};
+use super::hub::ListenAs;
+use super::inbox::Inbox;
 use crate::api::caller::{identify, verify};
 use crate::api::problem::Problem;
 use crate::api::seams::{self, Authority};
@@ -131,7 +131,7 @@ impl Backend for NodeBackend {
         tenant: TenantId,
         conversation: ConversationId,
         listen_as: ListenAs,
-        to: mpsc::Sender<Push>,
+        to: Inbox,
     ) -> Guard {
         Box::new(
             self.engine
@@ -140,11 +140,11 @@ impl Backend for NodeBackend {
         )
     }
 
-    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: mpsc::Sender<Push>) -> Guard {
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard {
         Box::new(self.engine.hub().follow_agent(tenant, agent, to))
     }
 
-    fn watch_drain(&self, to: mpsc::Sender<Push>) -> Guard {
+    fn watch_drain(&self, to: Inbox) -> Guard {
         Box::new(self.engine.hub().watch_drain(to))
     }
 

@@ -9,7 +9,6 @@ use axum::http::StatusCode;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{FutureExt, SinkExt, StreamExt};
 use rand::Rng;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_tungstenite::tungstenite;
 
@@ -18,9 +17,10 @@ use super::admission::Place;
 use super::backend::Caller;
 use super::connection::{Connection, fail, role_of};
 use super::hub::Push;
+use super::inbox::Inbox;
 use super::outbound::Outbound;
 use crate::api::problem::Problem;
-use crate::limits::{PAGE_SILENCE_MAX, PUSHES_PENDING_MAX};
+use crate::limits::PAGE_SILENCE_MAX;
 use crate::metrics;
 use protocol::frames::{BadFrame, ClientFrame, ErrorFrame, FromClient, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
@@ -93,7 +93,7 @@ struct Socket {
     reported_bytes: usize,
 }
 
-/// Serves one socket until it ends. `stranger`: the origin of its page, where a token has to name it.
+/// Has one socket served until it ends. `stranger`: the origin of its page, where a token has to name it.
 pub(super) async fn serve(
     gateway: Arc<Gateway>,
     socket: WebSocket,
@@ -116,21 +116,30 @@ pub(super) async fn serve(
         answers: false,
         reported_bytes: 0,
     };
-    let (role, ending) = match socket.greeting(token, &mut place).await {
-        Ok((greeted, instance, resume)) => {
-            let role = role_of(&greeted.0);
+    match socket.greeting(token, &mut place).await {
+        Ok(((caller, token), instance, resume)) => {
+            let role = role_of(&caller);
             metrics::connection_opened(role, TRANSPORT);
-            (role, socket.converse(greeted, instance, resume).await)
+            let (backend, caller) = (Arc::clone(&socket.gateway.backend), Arc::new(caller));
+            let mut connection = Connection::new(
+                backend,
+                (Arc::clone(&caller), token),
+                instance,
+                resume,
+                Inbox::default(),
+            );
+            // A task keeps room for all that it ever had: that of upgrade and greeting ends here.
+            tokio::spawn(async move {
+                let ending = socket.converse(&mut connection, &caller).await;
+                drop(connection);
+                Box::pin(socket.end(place, role, ending)).await;
+            });
         }
         Err(ending) => {
             metrics::connection_opened("none", TRANSPORT);
-            ("none", ending)
+            socket.end(place, "none", ending).await;
         }
-    };
-    metrics::connection_closed(role, TRANSPORT, ending.reason);
-    tracing::debug!(role, reason = ending.reason, "connection ends");
-    drop(place);
-    socket.goodbye(ending).await;
+    }
 }
 
 impl Socket {
@@ -226,23 +235,21 @@ impl Socket {
         }
     }
 
-    async fn converse(&mut self, (caller, token): Greeted, instance: u64, resume: Resume) -> Ending {
-        let settings = self.gateway.settings.clone();
+    async fn converse(&mut self, connection: &mut Connection, caller: &Caller) -> Ending {
+        let settings = &self.gateway.settings;
         let now = Instant::now();
         let left_ms = caller.expires_at_ms.saturating_sub(self.gateway.backend.now_ms());
         let token_ends = now + Duration::from_millis(left_ms.min(365 * 86_400_000));
-        let (to, mut pushes) = mpsc::channel(PUSHES_PENDING_MAX);
-        let backend = Arc::clone(&self.gateway.backend);
         let allowance = settings.rates.of(&caller.identity);
-        let mut connection = Connection::new(backend, (Arc::new(caller), token), instance, resume, to);
         let mut offences = 0;
         let mut leave_at: Option<Instant> = None;
-        let mut batch = Vec::new();
         (self.heard_at, self.wrote_at, self.ping_at) = (now, now, now + settings.idle / 3);
         let mut sweep_at = now + Duration::from_secs(1);
         let timer = sleep_until(sweep_at);
         tokio::pin!(timer);
         loop {
+            // Neither pushes nor jobs count against the time that tokio gives a task.
+            tokio::task::coop::consume_budget().await;
             connection.look_at_rights();
             if connection.is_over() {
                 return Ending::cut("access_ended", close::POLICY);
@@ -251,11 +258,11 @@ impl Socket {
             if let Some(reason) = self.out.given_up() {
                 return Ending::told(reason, close::TRY_AGAIN);
             }
-            self.report_pending();
             // At once, whatever has gathered; only what the socket does not take is waited for below.
             if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
                 return Ending::gone("broken");
             }
+            self.report_pending();
             // What the socket took at once is no burden, however much came together.
             if self.out.is_over() {
                 metrics::slow_consumer_disconnect("client");
@@ -278,7 +285,7 @@ impl Socket {
                             match allowance.take(self.heard_at) {
                                 Ok(()) => {
                                     offences = 0;
-                                    self.frame(&mut connection, &text);
+                                    self.frame(connection, &text);
                                 }
                                 Err(retry_after_ms) => {
                                     offences += 1;
@@ -294,24 +301,18 @@ impl Socket {
                         next = more.then(|| self.stream.next().now_or_never()).flatten();
                     }
                 },
-                came = pushes.recv_many(&mut batch, PUSHES_PENDING_MAX) => {
-                    // A full channel may have lost pushes, the last of them without a later one that shows it.
-                    let lost = came + pushes.len() >= PUSHES_PENDING_MAX;
-                    for push in batch.drain(..) {
+                (done, pushed) = connection.news() => {
+                    for done in done {
+                        connection.done(done, &mut self.out);
+                    }
+                    for push in pushed.pushes {
                         match push {
                             Push::Drain(url) => leave_at = Some(self.drain(url)),
                             push => connection.pushed(push, &mut self.out),
                         }
                     }
-                    if lost {
+                    if pushed.lost {
                         connection.resync_all();
-                    }
-                }
-                Some(done) = connection.jobs.next(), if !connection.jobs.is_empty() => {
-                    let mut next = Some(done);
-                    while let Some(done) = next {
-                        connection.done(done, &mut self.out);
-                        next = connection.jobs.next().now_or_never().flatten();
                     }
                 }
                 result = write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at), if writing => {
@@ -476,7 +477,10 @@ impl Socket {
         }
     }
 
-    async fn goodbye(mut self, ending: Ending) {
+    async fn end(mut self, place: Place, role: &'static str, ending: Ending) {
+        metrics::connection_closed(role, TRANSPORT, ending.reason);
+        tracing::debug!(role, reason = ending.reason, "connection ends");
+        drop(place);
         if let Some(code) = ending.code {
             let rest = async {
                 while ending.write_rest && !self.out.is_empty() {

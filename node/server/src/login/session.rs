@@ -3,7 +3,6 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bytes::BytesMut;
 use protocol::token::{TenantKey, unix_now_s};
 use routing::ids::TenantId;
 use serde::{Deserialize, Serialize};
@@ -40,7 +39,7 @@ impl Session {
     /// As a cookie's value; `None`: no browser would keep it.
     pub fn seal(&self, tenant: TenantId, key: &TenantKey) -> Option<String> {
         let said = serde_json::to_vec(self).ok()?;
-        let sealed = cipher(key).seal(ABOUT, BytesMut::from(&said[..]), 0);
+        let sealed = cipher(key).seal(ABOUT, said, 0);
         let cookie = format!("{tenant}~{}", URL_SAFE_NO_PAD.encode(sealed));
         Some(cookie).filter(|cookie| cookie.len() <= COOKIE_MAX_BYTES)
     }

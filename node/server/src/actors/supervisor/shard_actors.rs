@@ -1,11 +1,12 @@
 //! The children of one time of leading, and which nodes listen to what.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use cluster::transport::NodeId;
+use foldhash::HashMap;
 use ractor::ActorId;
 use routing::event::{Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
@@ -67,12 +68,12 @@ impl ShardActors {
         Self {
             leader,
             queue_managers: BTreeMap::new(),
-            conversations: HashMap::new(),
-            customers_seen: HashMap::new(),
-            agents: HashMap::new(),
-            children: HashMap::new(),
+            conversations: HashMap::default(),
+            customers_seen: HashMap::default(),
+            agents: HashMap::default(),
+            children: HashMap::default(),
             nodes: BTreeMap::new(),
-            listening: HashMap::new(),
+            listening: HashMap::default(),
             measures,
         }
     }

@@ -28,6 +28,7 @@ use crate::engine::answer;
 use crate::error::EngineError;
 use crate::gateway::backend::{Backend, Caller, Guard};
 use crate::gateway::hub::{ListenAs, Push};
+use crate::gateway::inbox::Inbox;
 use crate::gateway::{GatewaySettings, router};
 use crate::query::{Answer, ConversationFilter, Query, QueueRecord, WaitingPlace, page_of};
 use crate::requests::{Core, Start};
@@ -64,7 +65,7 @@ struct Follower {
     number: u64,
     what: What,
     reader: Option<Reader>,
-    to: mpsc::Sender<Push>,
+    to: Inbox,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -231,7 +232,7 @@ impl World {
             .unwrap_or_default()
     }
 
-    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: mpsc::Sender<Push>) -> Guard {
+    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: Inbox) -> Guard {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         self.inner.lock().followers.push(Follower {
             number,
@@ -254,7 +255,7 @@ impl World {
             .iter()
             .filter(|f| f.what == What::Drain(node))
         {
-            let _ = follower.to.try_send(Push::Drain(url.clone()));
+            follower.to.put(Push::Drain(url.clone()));
         }
     }
 
@@ -320,7 +321,7 @@ impl World {
 impl Inner {
     fn tell(&self, what: What, push: &Push) {
         for follower in self.followers.iter().filter(|follower| follower.what == what) {
-            let _ = follower.to.try_send(push.clone());
+            follower.to.put(push.clone());
         }
     }
 
@@ -376,7 +377,7 @@ impl Inner {
                 let after = Duration::from_millis(rng.random_range(0..20));
                 tokio::spawn(async move {
                     tokio::time::sleep(after).await;
-                    let _ = to.try_send(match what {
+                    to.put(match what {
                         What::Agent(agent) => Push::ResyncAgent(agent),
                         What::Conversation(conversation) => Push::Resync(conversation),
                         What::Drain(_) => return,
@@ -384,9 +385,9 @@ impl Inner {
                 });
                 continue;
             }
-            let _ = follower.to.try_send(push.clone());
+            follower.to.put(push.clone());
             if dice < 2 * faults_percent {
-                let _ = follower.to.try_send(push.clone());
+                follower.to.put(push.clone());
             }
         }
     }
@@ -509,22 +510,16 @@ impl Backend for Node {
         })
     }
 
-    fn follow_conversation(
-        &self,
-        _: TenantId,
-        conversation: ConversationId,
-        listen_as: ListenAs,
-        to: mpsc::Sender<Push>,
-    ) -> Guard {
+    fn follow_conversation(&self, _: TenantId, conversation: ConversationId, listen_as: ListenAs, to: Inbox) -> Guard {
         let reader = (listen_as == ListenAs::Customer).then_some(Reader::Customer);
         self.world.follow(What::Conversation(conversation), reader, to)
     }
 
-    fn follow_agent(&self, _: TenantId, agent: AgentId, to: mpsc::Sender<Push>) -> Guard {
+    fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> Guard {
         self.world.follow(What::Agent(agent), None, to)
     }
 
-    fn watch_drain(&self, to: mpsc::Sender<Push>) -> Guard {
+    fn watch_drain(&self, to: Inbox) -> Guard {
         self.world.follow(What::Drain(self.number), None, to)
     }
 
@@ -535,7 +530,7 @@ impl Backend for Node {
             .iter()
             .filter(|f| f.what == What::Conversation(conversation));
         for follower in others.filter(|f| f.reader != Some(who)) {
-            let _ = follower.to.try_send(Push::Typing(conversation, who, typing));
+            follower.to.put(Push::Typing(conversation, who, typing));
         }
     }
 

@@ -10,7 +10,6 @@ use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Epoch, Millis, TenantId};
 use routing::settings::{AgentSettings, Classification, Membership, QueueSettings, WrapUp};
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
 
 use crate::api::problem::Problem;
 use crate::api::seams::Authority;
@@ -18,7 +17,8 @@ use crate::api::tests::rig::{self, AIKO, BERT, OURS, OneNode, QUEUE, Rig, SUE, T
 use crate::error::EngineError;
 use crate::gateway::backend::{Backend, Caller, Guard};
 use crate::gateway::connection::Connection;
-use crate::gateway::hub::{ListenAs, Push};
+use crate::gateway::hub::ListenAs;
+use crate::gateway::inbox::Inbox;
 use crate::gateway::node::caller_of;
 use crate::gateway::outbound::Outbound;
 use crate::query::{Answer, Query};
@@ -197,15 +197,15 @@ impl Backend for Sockets {
         })
     }
 
-    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: mpsc::Sender<Push>) -> Guard {
+    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> Guard {
         Box::new(())
     }
 
-    fn follow_agent(&self, _: TenantId, _: AgentId, _: mpsc::Sender<Push>) -> Guard {
+    fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> Guard {
         Box::new(())
     }
 
-    fn watch_drain(&self, _: mpsc::Sender<Push>) -> Guard {
+    fn watch_drain(&self, _: Inbox) -> Guard {
         Box::new(())
     }
 
@@ -242,7 +242,7 @@ impl Line {
             authority: Arc::clone(&rig.authority),
         });
         let caller = backend.identify(token).await.expect("a good token");
-        let (to, _) = mpsc::channel(1);
+        let to = Inbox::default();
         let greeted = (Arc::new(caller), token.to_owned());
         let mut line = Self {
             connection: Connection::new(backend, greeted, 7, Resume::default(), to),

@@ -15,6 +15,10 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+/// What the generator spends, a cluster on the same machine lacks.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Load on a cluster of real processes, and simulations of the routing core.
 #[derive(Debug, Parser)]
 #[command(name = "kaiwa-bench", version, arg_required_else_help = true)]
@@ -37,6 +41,8 @@ enum Command {
     FindMax(find_max::FindMaxArgs),
     /// Messages both ways between customers and agents over WebSocket, on three nodes on this machine
     Messages(messages::MessagesArgs),
+    /// Instructions that a message costs a node, counted by callgrind
+    Instructions(messages::instructions::InstructionsArgs),
     #[command(flatten)]
     Mode(modes::Mode),
     /// The routing core on virtual time, against exact results of queueing theory
@@ -52,6 +58,7 @@ fn main() -> ExitCode {
         Command::Compare(args) => compare::run(&args),
         Command::FindMax(args) => find_max::run(&args),
         Command::Messages(args) => messages::run(&args).map(code),
+        Command::Instructions(args) => messages::instructions::run(&args).map(code),
         Command::Mode(mode) => modes::run(&mode),
         Command::Sim(args) => sim::run(&args).map(code),
     };

@@ -2,6 +2,7 @@
 //! on a schedule that does not wait for answers.
 
 mod drive;
+pub(crate) mod instructions;
 mod ledger;
 mod report;
 mod schedule;
@@ -11,11 +12,12 @@ mod standing;
 mod talker;
 
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use client::local::LocalOptions;
 use serde_json::json;
 
 use crate::machine;
@@ -103,9 +105,10 @@ pub(crate) fn run(args: &MessagesArgs) -> Result<bool> {
     runtime.block_on(measure(args))
 }
 
-async fn measure(args: &MessagesArgs) -> Result<bool> {
-    let binary = match &args.binary {
-        Some(binary) => binary.clone(),
+/// The one that is named, or the one beside this program.
+fn binary(named: Option<&Path>) -> Result<PathBuf> {
+    let binary = match named {
+        Some(binary) => binary.to_owned(),
         None => std::env::current_exe()?.with_file_name("kaiwa"),
     };
     ensure!(
@@ -113,6 +116,10 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         "{} is not there: cargo build --release -p kaiwa -p kaiwa-bench",
         binary.display()
     );
+    Ok(binary)
+}
+
+async fn measure(args: &MessagesArgs) -> Result<bool> {
     let temporary = tempfile::tempdir()?;
     let dir = args.dir.clone().unwrap_or_else(|| temporary.path().to_owned());
     let crowd = Crowd {
@@ -120,7 +127,11 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         per_customer: args.per_customer.into(),
         per_agent: args.per_agent.into(),
     };
-    let stage = Stage::set(&binary, &dir, crowd)
+    let options = LocalOptions {
+        shards: 4,
+        ..LocalOptions::new(binary(args.binary.as_deref())?, &dir, stage::NODES as u64)
+    };
+    let stage = Stage::set(options, crowd)
         .await
         .context("the cluster was not made ready")?;
     let pids: Vec<u32> = stage

@@ -24,6 +24,10 @@ const LATE_MAX: Duration = Duration::from_secs(2);
 const SETTLING: Duration = Duration::from_secs(30);
 /// Between two looks at the memory of the nodes.
 const MEMORY_EVERY: Duration = Duration::from_secs(5);
+/// Above so many messages a second the sender wakes once in a [`TICK`] at most: waking would cost more than sending. What a message waits
+/// for that counts as its latency.
+const TICKS_ABOVE: f64 = 10_000.0;
+const TICK: Duration = Duration::from_millis(1);
 
 /// A run to make.
 #[derive(Clone, Copy, Debug)]
@@ -192,7 +196,7 @@ impl Sender {
         while let Some(first) = schedule.peek() {
             let wait = (self.started + first.at).saturating_duration_since(Instant::now());
             if !wait.is_zero() {
-                thread::sleep(wait);
+                thread::sleep(if rate > TICKS_ABOVE { wait.max(TICK) } else { wait });
             }
             let now = self.started.elapsed();
             while let Some(planned) = schedule.next_if(|planned| planned.at <= now) {
@@ -206,7 +210,8 @@ impl Sender {
                 (ids.collect::<Vec<_>>(), ledger.open())
             });
             let Some((ids, open)) = sent else { return true };
-            ids.into_iter().for_each(|id| self.send(id));
+            ids.into_iter()
+                .for_each(|id| say(&self.pairs, run, id, self.plan.bytes));
             let late = self.over.load(Ordering::Relaxed) && self.started.elapsed() > length + LATE_MAX;
             if open > behind_max || late {
                 return true;
@@ -214,24 +219,27 @@ impl Sender {
         }
         false
     }
-
-    fn send(&self, id: MessageId) {
-        let pair = &self.pairs[id.sender / 2];
-        let (talker, epoch) = match id.side() {
-            Side::Customer => (&pair.customer, None),
-            Side::Agent => (&pair.agent, Some(pair.epoch)),
-        };
-        talker.say(Spoken {
-            run: self.plan.run,
-            id,
-            conversation: Arc::clone(&pair.conversation),
-            epoch,
-            bytes: self.plan.bytes,
-        });
-    }
 }
 
-async fn settle(stage: &Stage, run: u64) {
+/// Has the message's sender say it.
+pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
+    let pair = &pairs[id.sender / 2];
+    let (talker, epoch) = match id.side() {
+        Side::Customer => (&pair.customer, None),
+        Side::Agent => (&pair.agent, Some(pair.epoch)),
+    };
+    let conversation = Arc::clone(&pair.conversation);
+    talker.say(Spoken {
+        run,
+        id,
+        conversation,
+        epoch,
+        bytes,
+    });
+}
+
+/// Waits until no message of the run is on its way, or for too long.
+pub(super) async fn settle(stage: &Stage, run: u64) {
     let until = Instant::now() + SETTLING;
     while Instant::now() < until {
         match stage.board.ledger(run, |ledger, _| ledger.open()) {

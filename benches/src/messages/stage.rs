@@ -21,7 +21,8 @@ use crate::run::account::Side;
 const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
 const KID: &str = "bench-1";
-const NODES: usize = 3;
+/// And groups of people; with fewer nodes, groups share them.
+pub(super) const NODES: usize = 3;
 /// Queue and customers of conversations that stand.
 pub(super) const STANDING: &str = "standing";
 /// Time for everybody to come.
@@ -163,17 +164,17 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// Starts three nodes of `binary` with everything in `dir`, and opens the conversations.
-    pub(super) async fn set(binary: &Path, dir: &Path, crowd: Crowd) -> Result<Self> {
+    /// Starts the nodes, and opens the conversations.
+    pub(super) async fn set(options: LocalOptions, crowd: Crowd) -> Result<Self> {
+        let dir = options.dir.clone();
         let cluster = LocalCluster::start(LocalOptions {
-            shards: 4,
             log: "warn".to_owned(),
             more: MORE.to_owned(),
-            ..LocalOptions::new(binary, dir, NODES as u64)
+            ..options
         })
         .await?;
         let places = places(crowd.conversations, crowd.per_agent);
-        load_tenant(&cluster, dir, &places)?;
+        load_tenant(&cluster, &dir, &places)?;
         let mut stage = Self {
             cluster,
             pairs: Arc::default(),
@@ -193,7 +194,10 @@ impl Stage {
         for (group, places) in places.iter().enumerate() {
             for _ in places {
                 let number = agents.len();
-                let (url, token) = (&urls[(group + 1) % NODES], token(Role::Agent, &agent_name(number))?);
+                let (url, token) = (
+                    &urls[(group + 1) % urls.len()],
+                    token(Role::Agent, &agent_name(number))?,
+                );
                 let agent = Talker::connect(url, token, self.board.clone(), Side::Agent, number).await?;
                 let sign_in = ClientFrame::SignIn {
                     number: 0,
@@ -207,7 +211,14 @@ impl Stage {
                 let now = coming.min(per_customer);
                 let number = self.customers;
                 let token = token(Role::Customer, &format!("customer-{number}"))?;
-                let customer = Talker::connect(&urls[group], token, self.board.clone(), Side::Customer, number).await?;
+                let customer = Talker::connect(
+                    &urls[group % urls.len()],
+                    token,
+                    self.board.clone(),
+                    Side::Customer,
+                    number,
+                )
+                .await?;
                 self.customers += 1;
                 let started = futures::future::join_all((0..now).map(|_| customer.command(start()))).await;
                 for conversation in started {

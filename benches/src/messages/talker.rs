@@ -338,7 +338,7 @@ fn text_of(out: &mut String, run: u64, id: MessageId, bytes: usize) {
     let from = out.len();
     let _ = write!(out, "{run}:{}:{}:", id.sender, id.number);
     let short = bytes.saturating_sub(out.len() - from);
-    out.extend(std::iter::repeat_n('x', short));
+    out.push_str(&"x".repeat(short));
 }
 
 fn id_of(text: &str) -> Option<(u64, MessageId)> {

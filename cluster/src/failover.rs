@@ -128,7 +128,7 @@ async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
     if replica.raft.handle_transfer_leader(drop_lease).await.is_err() {
         return;
     }
-    tracing::info!(shard = %replica.shard, %dead, rank, "the leader's process is gone, standing for election");
+    tracing::info!(shard = %replica.shard, %dead, rank, "the leader is gone or silent, standing for election");
     let mut leadership = replica.leadership.subscribe();
     let mut wait = RANK_DELAY * rank + if low { LOW_DELAY } else { Duration::ZERO };
     for _ in 0..ATTEMPTS {
@@ -141,4 +141,8 @@ async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
         }
         wait = RANK_DELAY * (2 + rank);
     }
+    // A leader that was silent may have woken in time, and die later in the same term.
+    let _ = replica
+        .stood_against
+        .compare_exchange(vote.leader_id.term, 0, Ordering::Relaxed, Ordering::Relaxed);
 }

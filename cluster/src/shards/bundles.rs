@@ -1,6 +1,7 @@
 //! Commands that are on their way to the same leader at the same moment travel as one call: a call costs as much as a command does.
 //!
-//! Nobody waits for company. A bundle leaves when the tasks that were ready with its first command have had their turn.
+//! Nobody waits for company. A bundle leaves when the tasks that were ready with its first command have had their turn. It is answered
+//! as a whole: while one of its commands is in doubt, the outcome of all is unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 use crate::turns::behind_the_ready;
 
-/// A bundle is answered as a whole: so groups and lanes, which do not wait for each other, have bundles of their own.
+/// Groups and lanes must not wait for each other, and have bundles of their own.
 type Way = (NodeId, ShardId, u64, Lane);
 
 /// Commands that have not left yet.

@@ -3,7 +3,8 @@
 //! Raft waits for the lease and then for the election timeout, because missing heartbeats may be those of a leader that is only slow.
 //! A follower can tell sooner: when heartbeats are missing it asks the leader's process for the time, which needs neither its disk nor
 //! its raft core. One that says nothing at all for `election_min_ms`, and to a majority of voters, is taken for gone ([`crate::failover`]).
-//! The others are asked first because openraft never gives a lease back within a term: one bad link must not cost it.
+//! The others are asked first because openraft never gives a lease back within a term: one bad link must not cost it. A leader that
+//! wakes at the last moment may still go on with a follower that has given up its lease, and that follower then votes for whoever asks.
 //!
 //! Silence is counted in looks, not in time: a node that stood still itself holds it against nobody.
 
@@ -23,7 +24,7 @@ use crate::version;
 
 /// Looks within `election_min_ms`: after so many in silence a leader is gone.
 const LOOKS: u32 = 12;
-/// From so many on it is asked; a heartbeat is overdue by then.
+/// From so many on it is asked, with each look.
 const ASKED_FROM: u32 = LOOKS / 2;
 /// The looks of two nodes are not in step.
 const AGREED_FROM: u32 = LOOKS - 2;
@@ -63,10 +64,11 @@ pub(super) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
         };
         let led: Vec<_> = inner.replicas().into_iter().filter_map(led_by_another).collect();
         let silences = inner.silences.look(led.iter().map(|(leader, _)| *leader).collect());
+        let mut asked = BTreeSet::new();
         for (leader, replica) in led {
             let here = inner.clone();
             match silences[&leader] {
-                ASKED_FROM => inner.look_after(async move {
+                ASKED_FROM..LOOKS if asked.insert(leader) => inner.look_after(async move {
                     let time = here.ask_peer::<u64>(leader, replica.shard, kind::TIME, &(), patience);
                     if time.await.is_some() {
                         here.silences.heard(leader);

@@ -111,10 +111,6 @@ impl Queue {
     fn close_batch(&mut self) {
         self.closed.push_back(Arc::new(std::mem::take(&mut self.open)));
     }
-
-    fn newest_first(&self) -> impl Iterator<Item = &Gathered> {
-        std::iter::once(&self.open).chain(self.closed.iter().rev().map(Arc::as_ref))
-    }
 }
 
 /// Rows of a range as they are stored, removed ones too, out of the places that may have them.
@@ -127,6 +123,17 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
+    fn add(&mut self, batch: &Gathered) -> io::Result<()> {
+        let rows = batch.reaching(self.from);
+        let mut take = self.taker();
+        for (key, kept) in rows {
+            if !rows_codec::each_row(key, kept, &mut take)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Takes the rows of a place that is older than those before it, in order; says whether more are wanted.
     fn taker(&mut self) -> impl FnMut(&[u8], &[u8]) -> io::Result<bool> {
         let mut present = 0;
@@ -285,14 +292,12 @@ impl Shared {
             limit,
             rows,
         };
-        for batch in self.queue.lock().newest_first() {
-            let mut take = found.taker();
-            for (key, kept) in batch.reaching(from) {
-                if !rows_codec::each_row(key, kept, &mut take)? {
-                    break;
-                }
-            }
-        }
+        let closed = {
+            let queue = self.queue.lock();
+            found.add(&queue.open)?;
+            queue.closed.clone()
+        };
+        closed.iter().rev().try_for_each(|batch| found.add(batch))?;
         Ok(found)
     }
 

@@ -15,6 +15,8 @@ use crate::limits::{MAIL_CONNECTIONS_MAX, MAIL_MAX_BYTES, MAIL_RECIPIENTS_MAX};
 
 /// A mail server says its next word within this time (RFC 5321, 4.5.3.2).
 const NEXT_WORD: Duration = Duration::from_secs(300);
+/// No connection keeps its place for longer. A mail that had no 250 by then comes again.
+const SESSION_MAX: Duration = Duration::from_secs(1_800);
 const LINE_MAX: usize = 4_096;
 
 /// Takes mail until the process ends.
@@ -33,7 +35,8 @@ pub(crate) async fn serve(listener: TcpListener, state: ApiState, boxes: Arc<Box
         };
         tokio::spawn(async move {
             let (from_server, to_server) = socket.into_split();
-            if let Err(error) = session.run(BufReader::new(from_server), to_server).await {
+            let ended = timeout(SESSION_MAX, session.run(BufReader::new(from_server), to_server)).await;
+            if let Err(error) = ended.unwrap_or_else(|late| Err(late.into())) {
                 tracing::debug!(%from, %error, "a mail server went away");
             }
             drop(place);

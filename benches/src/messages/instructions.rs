@@ -1,10 +1,12 @@
 //! `kaiwa-bench instructions`: what a message costs a node, in instructions as callgrind counts them, from the sender's socket through
-//! engine, log, `apply`, rows and hub to both readers' sockets. A busy machine hardly changes the figure, so CI can hold it to a bound.
+//! engine, Raft, `apply` and hub to both readers' sockets. A busy machine hardly changes the figure, so CI can hold it to a bound.
 //!
-//! One node: under callgrind it is too slow to stay the leader of others. Messages go in waves that fill its batches.
+//! One node: under callgrind it is too slow to stay the leader of others. Messages go in waves that fill its batches. The threads that
+//! write log and rows to the disk are left out: how much they do goes by the clock.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
@@ -25,7 +27,6 @@ const CROWD: Crowd = Crowd {
 const BYTES: usize = 200;
 /// Until both sides have spoken, and what the cluster remembers of each connection's answers is full.
 const WARM_UP_WAVES: usize = 3;
-const WAVES: usize = 30;
 
 /// What to count.
 #[derive(Debug, Args)]
@@ -33,6 +34,9 @@ pub(crate) struct InstructionsArgs {
     /// Fails when a message takes more
     #[arg(long, value_name = "INSTRUCTIONS")]
     at_most: Option<u64>,
+    /// Waves that are counted, of 192 messages each
+    #[arg(long, default_value = "30")]
+    waves: NonZeroUsize,
     /// The `kaiwa` binary; the one beside this program if not given
     #[arg(long)]
     binary: Option<PathBuf>,
@@ -64,9 +68,15 @@ async fn count(args: &InstructionsArgs) -> Result<u64> {
     let dir = tempfile::tempdir()?;
     let out = format!("--callgrind-out-file={}/profile", dir.path().display());
     let place = Place {
-        launcher: ["valgrind", "--tool=callgrind", "--instr-atstart=no", &out]
-            .map(OsString::from)
-            .into(),
+        launcher: [
+            "valgrind",
+            "--tool=callgrind",
+            "--instr-atstart=no",
+            "--separate-threads=yes",
+            &out,
+        ]
+        .map(OsString::from)
+        .into(),
         // Its threads take turns anyway, and the figure should not depend on the number of cores.
         environment: [("TOKIO_WORKER_THREADS".to_owned(), "1".into())].into(),
         ..Place::default()
@@ -77,14 +87,13 @@ async fn count(args: &InstructionsArgs) -> Result<u64> {
     };
     let stage = Stage::set(options, CROWD).await?;
     let pid = stage.cluster.pid(1).context("the node has ended")?;
-    tell(pid, "instrumentation on")?;
     waves(&stage, 1, WARM_UP_WAVES).await?;
-    tell(pid, "zero")?;
-    let messages = waves(&stage, 2, WAVES).await?;
+    tell(pid, "instrumentation on")?;
+    let messages = waves(&stage, 2, args.waves.get()).await?;
     tell(pid, "dump")?;
-    let profile = dir.path().join("profile.1");
+    let profile = profile_of_the_worker(dir.path())?;
     if let Some(kept) = &args.profile {
-        std::fs::copy(&profile, kept).with_context(|| format!("{} was not written", kept.display()))?;
+        std::fs::write(kept, &profile).with_context(|| format!("{} was not written", kept.display()))?;
     }
     Ok(total(&profile)? / messages)
 }
@@ -129,9 +138,18 @@ fn tell(pid: u32, command: &str) -> Result<()> {
     Ok(())
 }
 
-fn total(profile: &Path) -> Result<u64> {
-    let text = std::fs::read_to_string(profile).context("callgrind wrote no profile")?;
-    let total = text
+/// Each thread has one.
+fn profile_of_the_worker(dir: &Path) -> Result<String> {
+    let files = std::fs::read_dir(dir)?.flatten();
+    let profiles = files.filter(|file| file.file_name().to_string_lossy().starts_with("profile.1-"));
+    let mut texts = profiles.filter_map(|file| std::fs::read_to_string(file.path()).ok());
+    texts
+        .find(|text| text.contains("ShardHost"))
+        .context("callgrind saw no thread apply anything: has the binary its symbols?")
+}
+
+fn total(profile: &str) -> Result<u64> {
+    let total = profile
         .lines()
         .find_map(|line| line.strip_prefix("totals: ")?.parse().ok());
     total.context("the profile has no total")

@@ -65,6 +65,7 @@ pub fn install() -> io::Result<()> {
 /// What is there before anything happens.
 fn begin() {
     draining(false);
+    outbound_pending_bytes(0);
     for (name, labels) in table::AT_START {
         let labels: Vec<Label> = labels.iter().map(Label::from).collect();
         counter!(*name, labels).increment(0);

@@ -162,9 +162,16 @@ impl Talk {
     }
 
     /// No further message; waits until all are settled.
-    pub(crate) async fn end(self) -> Result<Talked> {
+    pub(crate) async fn end(mut self) -> Result<Talked> {
         self.over.store(true, Ordering::Relaxed);
-        self.playing.await?
+        (&mut self.playing).await?
+    }
+}
+
+impl Drop for Talk {
+    /// A run that fails ends here. The runtime waits for the talker's thread before the failure can be told.
+    fn drop(&mut self) {
+        self.over.store(true, Ordering::Relaxed);
     }
 }
 

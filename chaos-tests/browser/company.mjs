@@ -149,6 +149,15 @@ try {
   const { shard } = (await tenants.json()).tenants.find(({ id }) => id === tenant);
   const state = await cluster.state();
   const leader = state.seen.nodes.find(({ shards }) => shards.some((one) => one.shard === shard && one.role === "leader"));
+  const moved = await sue.run(`(() => {
+    const [banner, top] = [document.querySelector("#banner"), () => document.querySelector("#actions").getBoundingClientRect().top];
+    const before = top();
+    banner.hidden = false;
+    const moved = top() - before;
+    banner.hidden = true;
+    return moved;
+  })()`);
+  if (moved) throw new Error(`the word of a lost connection moves the buttons by ${moved} px`);
   await cluster.kill(leader.id);
   await sue.does("Barge in");
   await sue.sees("you take part from above");

@@ -1,5 +1,6 @@
 //! `kaiwa-bench instructions`: what a message costs a node, in instructions as callgrind counts them, from the sender's socket through
-//! engine, Raft, `apply` and hub to both readers' sockets. A busy machine hardly changes the figure, so CI can hold it to a bound.
+//! engine, Raft, `apply` and hub to both readers' sockets. It is a real process, whose timers and batches differ from run to run:
+//! by a tenth on a busy machine, where times differ by half.
 //!
 //! One node: under callgrind it is too slow to stay the leader of others. Messages go in waves that fill its batches. The threads that
 //! write log and rows to the disk are left out: how much they do goes by the clock.
@@ -19,13 +20,10 @@ use super::drive::{say, settle};
 use super::ledger::{Ledger, Window};
 use super::stage::{Crowd, Current, Stage};
 
-const CROWD: Crowd = Crowd {
-    conversations: 96,
-    per_customer: 32,
-    per_agent: 32,
-};
+/// Of one customer, and of one agent.
+const CONVERSATIONS_EACH: usize = 32;
 const BYTES: usize = 200;
-/// Until both sides have spoken, and what the cluster remembers of each connection's answers is full.
+/// Until both sides have spoken, and callgrind has seen the code.
 const WARM_UP_WAVES: usize = 3;
 
 /// What to count.
@@ -34,7 +32,10 @@ pub(crate) struct InstructionsArgs {
     /// Fails when a message takes more
     #[arg(long, value_name = "INSTRUCTIONS")]
     at_most: Option<u64>,
-    /// Waves that are counted, of 192 messages each
+    /// Each has two messages in a wave. A wave that takes seconds, as in a build for tests, is proposed again and counts twice
+    #[arg(long, default_value = "96")]
+    conversations: NonZeroUsize,
+    /// Waves that are counted
     #[arg(long, default_value = "30")]
     waves: NonZeroUsize,
     /// The `kaiwa` binary; the one beside this program if not given
@@ -85,10 +86,16 @@ async fn count(args: &InstructionsArgs) -> Result<u64> {
         places: [(1, place)].into(),
         ..LocalOptions::new(super::binary(args.binary.as_deref())?, dir.path(), 1)
     };
-    let stage = Stage::set(options, CROWD).await?;
+    let crowd = Crowd {
+        conversations: args.conversations.get(),
+        per_customer: CONVERSATIONS_EACH,
+        per_agent: CONVERSATIONS_EACH,
+    };
+    let stage = Stage::set(options, crowd).await?;
     let pid = stage.cluster.pid(1).context("the node has ended")?;
-    waves(&stage, 1, WARM_UP_WAVES).await?;
     tell(pid, "instrumentation on")?;
+    waves(&stage, 1, WARM_UP_WAVES).await?;
+    tell(pid, "zero")?;
     let messages = waves(&stage, 2, args.waves.get()).await?;
     tell(pid, "dump")?;
     let profile = profile_of_the_worker(dir.path())?;

@@ -227,6 +227,7 @@ try {
   await mia.sees("青がいいです", "#entries");
 
   // A phone's keyboard leaves half of the screen.
+  await ann.front();
   await ann.attached(async (ask) => {
     await ask("Emulation.setDeviceMetricsOverride", { width: 360, height: 380, deviceScaleFactor: 1, mobile: true });
     const expression = `innerHeight === 380 && [${ann.$("#text")}, ${ann.$("#entries")}.lastChild]

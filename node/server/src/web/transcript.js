@@ -14,7 +14,7 @@ export class Transcript {
     this.tail = [];
     this.follows = true;
     list.addEventListener("scroll", () => {
-      if (list.clientHeight === this.height) this.follows = this.isAtEnd(); // otherwise nobody has scrolled
+      this.stillFollows();
       if (list.scrollTop < 200 && this.from > 0) this.further();
     }, { passive: true });
     // A phone's keyboard takes half of the room.
@@ -28,7 +28,7 @@ export class Transcript {
   show(which, entries, tail = []) {
     const { list } = this;
     const isNew = which !== this.which || entries.length < this.from + this.made.length;
-    const atEnd = isNew || this.isAtEnd();
+    const atEnd = isNew || this.stillFollows();
     if (isNew) {
       this.which = which;
       this.from = Math.max(0, entries.length - PAGE);
@@ -58,13 +58,17 @@ export class Transcript {
     this.toEnd();
   }
 
-  isAtEnd() {
+  /** Only who scrolls up leaves the end: not a list that has become shorter or narrower. */
+  stillFollows() {
     const { scrollHeight, scrollTop, clientHeight } = this.list;
-    return scrollHeight - scrollTop - clientHeight < NEAR_PX;
+    const wentUp = scrollTop < this.top && clientHeight === this.height;
+    this.follows = scrollHeight - scrollTop - clientHeight < NEAR_PX || (this.follows && !wentUp);
+    return this.follows;
   }
 
   toEnd() {
     this.list.scrollTop = this.list.scrollHeight;
+    Object.assign(this, { top: this.list.scrollTop, follows: true });
   }
 
   one(entry) {

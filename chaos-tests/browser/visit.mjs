@@ -230,9 +230,14 @@ try {
   await ann.front();
   await ann.attached(async (ask) => {
     await ask("Emulation.setDeviceMetricsOverride", { width: 360, height: 380, deviceScaleFactor: 1, mobile: true });
-    const expression = `innerHeight === 380 && [${ann.$("#text")}, ${ann.$("#entries")}.lastChild]
-      .map((one) => one.getBoundingClientRect()).every(({ top, bottom }) => top >= 0 && bottom <= 380)`;
-    await soon("the field and the last words are in sight", async () => (await ask("Runtime.evaluate", { expression })).result.value === true);
+    const expression = `({ height: innerHeight, seen: visualViewport.height, page: document.visibilityState,
+      places: [${ann.$("#panel")}, ${ann.$("#text")}, ${ann.$("#entries")}.lastChild].map((one) => one.getBoundingClientRect()).map(({ top, bottom }) => [top, bottom]) })`;
+    let now;
+    await soon("the field and the last words are in sight", async () => {
+      await ask("Page.captureScreenshot"); // a page learns of its new size when it is painted, and here nobody looks
+      now = (await ask("Runtime.evaluate", { expression, returnByValue: true })).result.value;
+      return now.height === 380 && now.places.every(([top, bottom]) => top >= 0 && bottom <= 380);
+    }).catch((error) => Promise.reject(new Error(`${error.message}: ${JSON.stringify(now)}`)));
     await ask("Emulation.clearDeviceMetricsOverride");
   });
 

@@ -54,7 +54,7 @@ const BUGS: [Bug; 10] = [
     Bug {
         name: "cluster::lease_read",
         what: "a leader answers reads without asking a quorum",
-        seed: 48,
+        seed: 101,
     },
     Bug {
         name: "cluster::forward_repeated",

@@ -79,7 +79,7 @@ try {
       const tab = await chrome.open("about:blank");
       await tab.attached((ask) => ask("Page.navigate", { url }));
       await until("the page", 10000, () => tab.run(`location.href !== "about:blank" && document.readyState !== "loading"`).catch(() => false));
-      if (name === "kaiwa") await tab.run(`window.kaiwa.push(["open"]) && true`);
+      if (name === "kaiwa") await tab.run(`(window.kaiwa ??= []).push(["open"]) && true`);
       told[name].took.push(OTHERS[name] === null ? "–" : await tab.run(READY));
       if (OTHERS[name] === null) await pause(1000);
       told[name].files = await tab.run(`performance.getEntriesByType("resource").map(({ name }) => name)`);

@@ -190,6 +190,8 @@ try {
   const [{ conversation }] = (await cluster.ask("/v1/me", agent)).conversations;
 
   // Who comes for the second time is spoken to at the cart, on a site that loads no pages.
+  // A node tells pages for some seconds what it told the last one.
+  await soon("somebody is known to be there", async () => (await (await fetch(`${home.api}/v1/widgets/${tenant}/staffed`)).json()).availability.staffed);
   await shy.run(`localStorage.setItem("kaiwa:${tenant}/staffed", JSON.stringify({ visits: 1, lastMs: 0 }))`);
   const again = await visit("staffed");
   await again.run(`history.pushState(null, "", "/cart/7")`);

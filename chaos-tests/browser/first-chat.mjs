@@ -5,18 +5,9 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
-import { parseArgs } from "node:util";
 import { Chrome, end, until } from "./chrome.mjs";
 import { freePorts } from "./cluster.mjs";
-
-const { values: options } = parseArgs({
-  strict: false, // those of away.mjs may be given to all
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-    shots: { type: "string" },
-  },
-});
+import { options } from "./scene.mjs";
 
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-first-"));
 const first = await freePorts();

@@ -4,18 +4,10 @@
 import { execFileSync, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
+import { join } from "node:path";
 import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster } from "./cluster.mjs";
-
-const { values: options } = parseArgs({
-  strict: false, // those of away.mjs may be given to both
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-  },
-});
+import { options } from "./scene.mjs";
 const NEW = 4;
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-joined-"));
 const cluster = new Cluster();

@@ -4,19 +4,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
+import { join } from "node:path";
 import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster } from "./cluster.mjs";
-
-const { values: options } = parseArgs({
-  strict: false,
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-    shots: { type: "string" },
-  },
-});
+import { options } from "./scene.mjs";
 
 // A name of a famous story, and one without a place to break it.
 const NAME = "寿限無寿限無五劫の擦り切れ海砂利水魚の水行末雲来末風来末";

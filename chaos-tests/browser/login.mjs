@@ -3,23 +3,14 @@
 
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
+import { join } from "node:path";
 import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster, freePorts } from "./cluster.mjs";
+import { options } from "./scene.mjs";
 
 const { Provider } = await import("oidc-provider").catch((error) => {
   console.log(`SKIPPED: npm's oidc-provider cannot be used: ${error.message}`);
   process.exit(0);
-});
-
-const { values: options } = parseArgs({
-  strict: false, // those of away.mjs may be given to all
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-    shots: { type: "string" },
-  },
 });
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-login-"));
 const cluster = new Cluster();

@@ -9,18 +9,9 @@ import { randomBytes } from "node:crypto";
 import { spawn } from "node:child_process";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
 import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster, freePorts } from "./cluster.mjs";
-
-const { values: options } = parseArgs({
-  strict: false, // those of away.mjs may be given to all
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-    shots: { type: "string" },
-  },
-});
+import { options } from "./scene.mjs";
 
 const maker = (() => {
   try {

@@ -4,19 +4,10 @@
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
+import { join } from "node:path";
 import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster } from "./cluster.mjs";
-
-const { values: options } = parseArgs({
-  strict: false,
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-    shots: { type: "string" },
-  },
-});
+import { options } from "./scene.mjs";
 
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-practice-"));
 const cluster = new Cluster();

@@ -2,25 +2,11 @@
 // that customer and agent are connected to is killed. Then the agent has two chats side by side. README.md beside this file says how to run it.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
-import { Chrome, end, until } from "./chrome.mjs";
-import { Cluster } from "./cluster.mjs";
+import { join } from "node:path";
+import { IN_WIDGET, play, shot, soon } from "./scene.mjs";
 
-const { values: options } = parseArgs({
-  strict: false,
-  options: {
-    kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
-    shots: { type: "string" },
-  },
-});
-
-const SECRET = "a secret that is long enough for everybody here";
 const NOT_TODAY = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"][(new Date().getUTCDay() + 3) % 7];
 const mugs = (days, origin) => `
   [tenant]
@@ -88,48 +74,15 @@ const mugs = (days, origin) => `
   [[system]]
   name = "orders"
   shows = { url = "'${origin}/orders'", cards = "answer" }
-  [[key]]
-  kid = "mugs"
-  algorithm = "HS256"
-  secret = "${SECRET}"
 `;
 
-const folder = mkdtempSync(join(tmpdir(), "kaiwa-visit-"));
-const cluster = new Cluster();
-let chrome, site;
-
-const soon = (what, check) => until(what, 20000, check);
-const shot = (name) => options.shots && join(options.shots, name);
-const WIDGET = `document.querySelector("kaiwa-widget")`;
-
-/** A tab, with what people do there; `root` has its elements. */
-async function open(url, root = "document") {
-  const tab = await chrome.open(url);
-  const $ = (selector) => `${root}?.querySelector(${JSON.stringify(selector)})`;
-  const has = (what, expression) => soon(what, () => tab.run(`Boolean(${expression})`).catch(() => false));
-  const hits = (selector, text = "") => tab.front().then(() =>
-    tab.click(`[...${root}?.querySelectorAll(${JSON.stringify(selector)}) ?? []].find((one) => one.textContent.includes(${JSON.stringify(text)}))`));
-  const fills = (selector, text) => hits(selector).then(() => tab.type(text));
-  return Object.assign(tab, {
-    $, has, hits, fills,
-    sees: (text, where = "#page") => has(`"${text}" in ${where}`, `${$(where)}.innerText.includes(${JSON.stringify(text)})`),
-    writes: (text, field = "#text") => fills(field, text).then(() => tab.press("Enter")),
-  });
-}
-
-try {
-  await cluster.start(options.kaiwa, folder);
-  site = createServer();
+await play("visit", async (scene) => {
+  const { chrome, cluster, folder } = scene;
+  const site = createServer();
+  scene.after(() => site.close());
   await new Promise((done) => site.listen(0, "127.0.0.1", done));
   const origin = `http://127.0.0.1:${site.address().port}`;
-  const env = { ...process.env, KAIWA_ADMIN_KEY: cluster.admin.key, SECRET };
-  const kaiwa = (...words) => execFileSync(options.kaiwa, words, { env, encoding: "utf8" }).trim();
-  const load = (days) => {
-    writeFileSync(join(folder, "mugs.toml"), mugs(days, origin));
-    return kaiwa("tenant", "load", join(folder, "mugs.toml"), "--admin", cluster.admin.url);
-  };
-  const [tenant] = /ten_\w+/.exec(load(NOT_TODAY));
-  const token = (role, sub) => kaiwa("token", "issue", "--tenant", tenant, "--role", role, "--sub", sub, "--kid", "mugs", "--secret-env", "SECRET");
+  const tenant = scene.load(mugs(NOT_TODAY, origin));
   const { nodes } = (await cluster.state()).seen;
   const [other, home] = nodes;
   const post = async (path, bearer, said) => {
@@ -145,9 +98,8 @@ try {
     const widget = url === "/elsewhere" ? "" : `<script async src="${home.api}/widget.js" data-widget="${tenant}${url}"></script>`;
     return answer.end(`<!doctype html><html lang="en"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Mugs</title><h1>Mugs</h1>${widget}`);
   });
-  chrome = await Chrome.start(options.browser);
   const visit = async (widget) => {
-    const tab = await open(`${origin}/${widget}`, `${WIDGET}?.shadowRoot`);
+    const tab = await scene.open(`${origin}/${widget}`, IN_WIDGET);
     await tab.has("the widget", `${tab.$("#bubble")}.ariaLabel`);
     return tab;
   };
@@ -175,9 +127,9 @@ try {
   await second.sees("Do you have so many?");
 
   // It opens. The rules have seen a number and a language.
-  load("mon-sun");
-  const agent = token("agent", "mia");
-  const mia = await open(`${home.api}/desk#token=${agent}`);
+  scene.load(mugs("mon-sun", origin));
+  const agent = scene.token("agent", "mia");
+  const mia = await scene.open(`${home.api}/desk#token=${agent}`);
   await mia.sees("mia", "#title");
   await mia.run(`window.tones = 0; OscillatorNode.prototype.start = () => (tones += 1); true`);
   await mia.hits("#sign-in");
@@ -268,7 +220,7 @@ try {
   await soon("the transcript is saved", () => existsSync(saved) && readFileSync(saved, "utf8").includes("Long Lane 7"));
 
   // Two chats side by side: each answer goes to its own.
-  const bob = await open(`${other.api}/chat#token=${token("customer", "bob")}`);
+  const bob = await scene.open(`${other.api}/chat#token=${scene.token("customer", "bob")}`);
   await bob.fills("#start-text", "Is the blue mug back?");
   await bob.hits("#start-form .primary");
   await mia.hits("#offers .primary");
@@ -285,7 +237,7 @@ try {
   await ann.look(shot("visit"));
 
   // Who hands over sees how long the wait is there.
-  await post("/v1/conversations", token("customer", "cleo"), { message: { text: "It is broken." } });
+  await post("/v1/conversations", scene.token("customer", "cleo"), { message: { text: "It is broken." } });
   await mia.hits("#actions button", "Transfer");
   await mia.sees("1 waiting, for up to 1 min", "#choices");
   await mia.press("Escape");
@@ -308,12 +260,4 @@ try {
   await mia.run(`{ const { now } = Date; Date.now = () => now() + 25 * 3600000; } dispatchEvent(new Event("focus")); new Promise((done) =>
     setTimeout(() => done(${mia.$("#send")}.hidden), 31))`).then((hidden) => assert.ok(hidden, "a day later the service takes no answer"));
   console.log("a visitor was served through a closed shop, two tabs, a link away and the death of their node; two chats stood side by side");
-} catch (error) {
-  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
-  process.exitCode = 1;
-} finally {
-  await chrome?.stop();
-  site?.close();
-  await end(cluster.process, 60000);
-  if (!process.exitCode) rmSync(folder, { recursive: true, force: true });
-}
+});

@@ -1,6 +1,7 @@
 //! The pages: an index, the customer's chat, the agent's desk, and the widget that pages of others have. Static files inside the binary;
 //! no build step, and nothing fetched from elsewhere.
 
+use std::path::Path;
 use std::sync::LazyLock;
 
 use axum::Router;
@@ -112,8 +113,14 @@ fn policy(host: Option<&HeaderValue>, nodes: &[String]) -> HeaderValue {
     HeaderValue::from_str(&policy).unwrap_or(HeaderValue::from_static("default-src 'none'"))
 }
 
+/// For those who work on the pages: a debug build has scripts and style sheets from the folder `KAIWA_PAGES_DIR`, as they are now.
+fn being_written(path: &str) -> Option<String> {
+    let folder = std::env::var_os("KAIWA_PAGES_DIR").filter(|_| cfg!(debug_assertions))?;
+    std::fs::read_to_string(Path::new(&folder).join(path.strip_prefix("/web/")?)).ok()
+}
+
 fn page(at: usize, asked: &HeaderMap, policy: HeaderValue) -> Response {
-    let (_, media_type, text) = FILES[at];
+    let (path, media_type, text) = FILES[at];
     let Packed { gzip, tag } = &PACKED[at];
     let says = |name: HeaderName, word: &str| {
         let values = asked.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
@@ -130,6 +137,9 @@ fn page(at: usize, asked: &HeaderMap, policy: HeaderValue) -> Response {
         // Pages of others have the widget; there is no secret in any of it.
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*")),
     ];
+    if let Some(text) = being_written(path) {
+        return (headers, text).into_response();
+    }
     if says(header::IF_NONE_MATCH, tag.to_str().unwrap_or_default()) {
         return (StatusCode::NOT_MODIFIED, headers).into_response();
     }

@@ -61,6 +61,9 @@ pub enum SimulationError {
         /// When it was already later.
         now_ms: Millis,
     },
+    /// The sink.
+    #[error("it takes too long, and was given up")]
+    GivenUp,
     /// The core.
     #[error("the queue manager does not become quiet at {at_ms}")]
     NeverQuiet {
@@ -137,6 +140,9 @@ impl World {
         let mut coming = workload.into_iter().peekable();
         let mut last_input_ms = self.now_ms;
         loop {
+            if sink.gives_up() {
+                return Err(SimulationError::GivenUp);
+            }
             self.become_quiet(sink)?;
             let input_ms = coming.peek().map(|input| input.at_ms);
             last_input_ms = input_ms.unwrap_or(last_input_ms);

@@ -16,6 +16,11 @@ pub trait Sink {
 
     /// Every event, as the state tells it.
     fn event(&mut self, _at_ms: Millis, _event: &Event) {}
+
+    /// Asked before each step; `true` ends the run with an error.
+    fn gives_up(&self) -> bool {
+        false
+    }
 }
 
 /// One conversation's story.

@@ -1,6 +1,7 @@
 //! What is compared: waits, service level, occupancy, fairness.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use routing::ids::{AgentId, Millis, QueueId};
 use routing::simulation::{End, Outcome, Sink};
@@ -144,6 +145,8 @@ pub struct Gatherer {
     /// (available, with work) in milliseconds.
     agents: BTreeMap<AgentId, (u64, u64)>,
     beyond: u64,
+    /// When the run is given up.
+    pub deadline: Option<Instant>,
 }
 
 impl Gatherer {
@@ -158,6 +161,7 @@ impl Gatherer {
             quarters: BTreeMap::new(),
             agents: BTreeMap::new(),
             beyond: 0,
+            deadline: None,
         }
     }
 
@@ -217,6 +221,10 @@ impl Sink for Gatherer {
         };
         let fate = Fate::of(outcome.answered_at_ms, closed);
         self.add(outcome.arrived_at_ms, outcome.queue, outcome.waited_ms, fate);
+    }
+
+    fn gives_up(&self) -> bool {
+        self.deadline.is_some_and(|deadline| deadline < Instant::now())
     }
 
     fn stood(&mut self, from_ms: Millis, until_ms: Millis, tenant: &Tenant) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use routing::command::{Command, PresenceChange, Principal};
 use routing::event::CloseOutcome;
@@ -56,6 +57,17 @@ pub enum RehearsalError {
 
 /// Runs a trace under a plan. `accept_ms`: how long agents take to answer an offer.
 pub fn rehearse(trace: &Trace, people: &People, plan: &Plan, accept_ms: u64) -> Result<Figures, RehearsalError> {
+    rehearse_until(trace, people, plan, accept_ms, None)
+}
+
+/// The same, given up at a deadline.
+pub fn rehearse_until(
+    trace: &Trace,
+    people: &People,
+    plan: &Plan,
+    accept_ms: u64,
+    deadline: Option<Instant>,
+) -> Result<Figures, RehearsalError> {
     let failed = |error| RehearsalError::Simulation {
         name: plan.name.clone(),
         error,
@@ -80,8 +92,11 @@ pub fn rehearse(trace: &Trace, people: &People, plan: &Plan, accept_ms: u64) -> 
     }
     let mut inputs = shifts(trace, plan);
     let classifier = Classifier::default();
+    let fell_back_to = fallback_of(&trace.setting.policy)
+        .map(|fallback| fallback.queues)
+        .unwrap_or_default();
     for conversation in &trace.conversations {
-        let Some(classification) = classification(&classifier, plan, conversation) else {
+        let Some(classification) = classification(&classifier, plan, &fell_back_to, conversation) else {
             continue;
         };
         inputs.push(Input {
@@ -96,6 +111,7 @@ pub fn rehearse(trace: &Trace, people: &People, plan: &Plan, accept_ms: u64) -> 
     });
     inputs.sort_by_key(|input| input.at_ms);
     let mut gatherer = Gatherer::new(Queues::of(&plan.policy), trace.from_ms, trace.until_ms);
+    gatherer.deadline = deadline;
     world.run(inputs, &mut gatherer).map_err(failed)?;
     Ok(gatherer.finish(plan.name.clone()))
 }
@@ -130,7 +146,12 @@ fn arrival(people: &People, of: &TracedConversation, classification: Classificat
 }
 
 /// As it was, or by the plan's rules; `None` when they give it no queue and the trace's is gone.
-fn classification(classifier: &Classifier, plan: &Plan, of: &TracedConversation) -> Option<Classification> {
+fn classification(
+    classifier: &Classifier,
+    plan: &Plan,
+    fell_back_to: &[QueueId],
+    of: &TracedConversation,
+) -> Option<Classification> {
     // A trace does not say whom the rule preferred: the rule does, if it is this plan's too.
     let preferred_agent = |entered| {
         let mut rules = plan.policy.rules.iter();
@@ -151,8 +172,9 @@ fn classification(classifier: &Classifier, plan: &Plan, of: &TracedConversation)
             selectors: of.selectors.clone(),
         })
     };
-    // Who was given a queue by name, not by a rule, asks for it again.
-    if (plan.as_classified || of.rule.is_none())
+    // Who was given a queue by name, not by a rule or the fallback, asks for it again.
+    let fell_back = of.entered.is_some_and(|queue| fell_back_to.contains(&queue));
+    if (plan.as_classified || (of.rule.is_none() && !fell_back))
         && let Some(given) = as_it_was()
     {
         return Some(given);
@@ -172,7 +194,14 @@ fn classification(classifier: &Classifier, plan: &Plan, of: &TracedConversation)
         &Wishes::default(),
         split_draw(of.conversation),
     );
-    found.ok().map(|found| found.classification).or_else(as_it_was)
+    let found = found.ok().map(|found| found.classification);
+    // Who falls back to the same queues keeps what they had asked for themselves.
+    let is_the_same =
+        |found: &Classification| of.rule.is_none() && found.rule.is_none() && found.queues == fell_back_to;
+    match found.as_ref().is_some_and(is_the_same) {
+        true => as_it_was().or(found),
+        false => found.or_else(as_it_was),
+    }
 }
 
 /// The trace's presences as what agents do. Presences that followed from another policy (away after missed offers) are

@@ -11,7 +11,7 @@ use routing::view::Presence;
 
 use super::figures::{Figures, recorded};
 use super::people::People;
-use super::rehearsal::{as_it_was, of_file, rehearse};
+use super::rehearsal::{as_it_was, of_file, rehearse, rehearse_until};
 use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use super::{plot, table};
 use crate::calendars::made;
@@ -265,6 +265,32 @@ fn opening_hours_are_those_of_the_period() {
         );
         assert_eq!(figures.queues["support"].offered, in_time, "{}", plan.name);
     }
+}
+
+#[test]
+fn a_new_rule_meets_those_who_fell_back() {
+    let (trace, sales) = (trace(), QueueId(5));
+    let mut new = policy(&[("support", SUPPORT), ("sales", sales)]);
+    let to_sales = Classification {
+        queues: vec![sales],
+        ..Classification::default()
+    };
+    new.rules = vec![Rule {
+        name: "all".to_owned(),
+        when: "true".to_owned(),
+        parts: vec![(1, to_sales)],
+    }];
+    let (plan, _) = of_file(&trace, "new", new, Vec::new()).expect("a plan");
+    let people = People::of(&trace.conversations);
+    assert_eq!(
+        rehearse(&trace, &people, &plan, 0).expect("a run").queues["sales"].offered,
+        60
+    );
+    let late = rehearse_until(&trace, &people, &plan, 0, Some(std::time::Instant::now()));
+    assert_eq!(
+        late.unwrap_err().to_string(),
+        "new: it takes too long, and was given up"
+    );
 }
 
 #[test]

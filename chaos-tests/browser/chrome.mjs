@@ -259,8 +259,7 @@ class Tab {
 
   /** Looks at the page as it is now: light, dark, and on a phone. Nothing may stick out at its sides, be cut off or lie over something else, and,
    *  where the package `axe-core` is installed, it must find nothing serious. With `path` there are three pictures. */
-  async look(path) {
-    const looks = { light: [1200, 900], dark: [1200, 900], phone: [360, 780] };
+  async look(path, looks = { light: [1200, 900], dark: [1200, 900], phone: [360, 780] }) {
     await this.front(); // of others there are no pictures
     const violations = await this.run(`(${forbidden})()`);
     if (violations.length) throw new Error(`the page's policy forbids ${violations}`);

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { createWriteStream } from "node:fs";
 import { createServer } from "node:net";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { until } from "./chrome.mjs";
 
 /** The first of three hundred ports that are free now; the demo uses those from it on. */
@@ -47,6 +47,23 @@ export class Cluster {
     this.admin = { url: said(/ admin (http\S+)/), key: said(/admin key +(\S+)/), tenant: said(/tenant +(ten_\S+)/) };
     this.pids = new Map([...text.matchAll(/ node (\d+) .* pid (\d+)/g)].map(([, node, pid]) => [Number(node), Number(pid)]));
     await until("all nodes are up", 30000, async () => (await this.state()).seen.nodes.every((node) => node.answers));
+  }
+
+  /** One node instead, as `kaiwa start` runs it; again on the same ports and data, once it has ended. Gives the link that it prints. */
+  async startAlone(kaiwa, folder, environment = {}) {
+    const port = (this.port ??= await freePorts());
+    const listens = ["CLUSTER", "API", "ADMIN"].map((what, at) => [`KAIWA_NODE__${what}_LISTEN`, `127.0.0.1:${port + at}`]);
+    const env = { ...process.env, ...Object.fromEntries(listens), ...environment };
+    this.process = spawn(resolve(kaiwa), ["start"], { cwd: folder, env, stdio: ["ignore", "pipe", "pipe"] });
+    let text = "";
+    this.process.stdout.on("data", (data) => (text += data));
+    this.process.stderr.pipe(createWriteStream(join(folder, "node.log"), { flags: "a" }));
+    const { found: [link, url, key] } = await until("the node is up", 90000, () => {
+      if (this.process.exitCode !== null) throw new Error(`the node has ended:\n${text}`);
+      return /(http\S+)\/admin#token=(\S+)(?=\n)/.exec(text);
+    });
+    [this.api, this.admin] = [`http://127.0.0.1:${port + 1}`, { url, key }];
+    return link;
   }
 
   async state() {

@@ -2,11 +2,14 @@
 // what people do in them.
 
 import { execFileSync } from "node:child_process";
+import { createHmac } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { text as bodyOf } from "node:stream/consumers";
 import { parseArgs } from "node:util";
-import { Chrome, end, until } from "./chrome.mjs";
+import { Chrome, end, pause, until } from "./chrome.mjs";
 import { Cluster } from "./cluster.mjs";
 
 export const { values: options } = parseArgs({
@@ -24,6 +27,14 @@ export const shot = (name) => options.shots && join(options.shots, name);
 /** For `Scene.open`: where the elements of a widget are. */
 export const IN_WIDGET = `document.querySelector("kaiwa-widget")?.shadowRoot`;
 
+/** What an API answers; with a body it is a POST. */
+export async function rest(url, bearer, body, method = body ? "POST" : "GET") {
+  const answer = await fetch(url, { method, headers: { authorization: `Bearer ${bearer}`, "content-type": "application/json" }, body: JSON.stringify(body) });
+  const said = await answer.text();
+  if (!answer.ok) throw new Error(`${method} ${url}: ${said}`);
+  return said && JSON.parse(said);
+}
+
 const SECRET = "a secret that is long enough for everybody here";
 
 class Scene {
@@ -32,6 +43,7 @@ class Scene {
     this.folder = mkdtempSync(join(tmpdir(), `kaiwa-${name}-`));
     this.cluster = new Cluster();
     this.ends = [];
+    this.tabs = [];
     this.tasks = [];
   }
 
@@ -55,13 +67,25 @@ class Scene {
     return this.tenant;
   }
 
+  /** It holds whatever the nodes' clocks say. */
   token(role, sub) {
-    return this.kaiwa("token", "issue", "--tenant", this.tenant, "--role", role, "--sub", sub, "--kid", this.name, "--secret-env", "SECRET");
+    const claims = { tenant: this.tenant, role, sub, aud: "kaiwa", exp: Math.floor(Date.now() / 1000) + 86400 };
+    const said = [{ alg: "HS256", kid: this.name }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+    return `${said}.${createHmac("sha256", SECRET).update(said).digest("base64url")}`;
+  }
+
+  /** A site of others on a free port; gives its origin. `answers(request, body)` gives the status, or nothing. */
+  async site(answers) {
+    const server = createServer(async (request, answer) => answer.writeHead(answers(request, await bodyOf(request)) ?? 200).end("{}"));
+    this.after(() => server.close().closeAllConnections());
+    await new Promise((done) => server.listen(0, "127.0.0.1", done));
+    return `http://127.0.0.1:${server.address().port}`;
   }
 
   /** A tab, with what people do there; `root` has its elements. */
   async open(url, root = "document") {
     const tab = await this.chrome.open(url);
+    this.tabs.push(tab);
     const $ = (selector) => `${root}?.querySelector(${JSON.stringify(selector)})`;
     const has = (what, expression) => soon(what, () => tab.run(`Boolean(${expression})`).catch(() => false));
     const hits = (selector, text = "") => tab.front().then(() =>
@@ -70,6 +94,15 @@ class Scene {
     return Object.assign(tab, {
       $, has, hits, fills,
       sees: (text, where = "#page") => has(`"${text}" in ${where}`, `${$(where)}.innerText.includes(${JSON.stringify(text)})`),
+      reads: (selector) => has(selector, $(selector)).then(() => tab.run(`${$(selector)}.innerText`)),
+      replaces: (selector, text) => hits(selector).then(() => tab.run(`${$(selector)}.select()`)).then(() => tab.type(text)),
+      // The list of a `select` is the browser's own, and takes no clicks from here; people need two.
+      async chooses(selector, text) {
+        const option = `[...${$(selector)}.options].find((one) => one.text.startsWith(${JSON.stringify(text)}))`;
+        await has(`"${text}" among ${selector}`, option);
+        await tab.run(`${option}.selected = true; ${$(selector)}.dispatchEvent(new Event("change"))`);
+        tab.clicks += 2;
+      },
       writes: (text, field = "#text") => fills(field, text).then(() => tab.press("Enter")),
     });
   }
@@ -88,16 +121,17 @@ class Scene {
 export async function play(name, story, { flags = [], demo = true } = {}) {
   const scene = new Scene(name);
   try {
-    if (demo) {
-      scene.after(() => scene.cluster.process && end(scene.cluster.process, 60000));
-      await scene.cluster.start(options.kaiwa, scene.folder);
-    }
+    scene.after(() => scene.cluster.process && end(scene.cluster.process, 60000));
+    if (demo) await scene.cluster.start(options.kaiwa, scene.folder);
     scene.chrome = await Chrome.start(options.browser, flags);
     scene.after(() => scene.chrome.stop());
     await story(scene);
   } catch (error) {
     console.error(`FAULT  ${error.stack}\n${scene.folder} has the logs`);
     process.exitCode = 1;
+    for (const [at, tab] of scene.tabs.entries()) {
+      writeFileSync(join(scene.folder, `tab-${at}.txt`), String(await Promise.race([tab.run("document.body.innerText").catch(String), pause(2000)])));
+    }
   } finally {
     for (const work of scene.ends) await work();
     if (!process.exitCode) rmSync(scene.folder, { recursive: true, force: true });

@@ -11,6 +11,7 @@ mod policy;
 mod practice;
 mod replay;
 mod report;
+mod start;
 mod status;
 pub(crate) mod tenant;
 mod token;
@@ -47,6 +48,8 @@ pub(crate) struct Cli {
 enum Command {
     /// Starts a cluster on this machine with a sample tenant, and prints where to look
     Demo(DemoArgs),
+    /// Runs a cluster of one node for your own chats, and prints where to set it up in a browser
+    Start(start::StartArgs),
     /// Runs one node
     Serve(ServeArgs),
     /// Makes a cluster, looks at it, changes it
@@ -217,7 +220,8 @@ pub(crate) fn main() -> ExitCode {
 fn run(cli: Cli) -> Result<(), CliError> {
     match cli.command {
         Command::Demo(args) => demo(args),
-        Command::Serve(args) => serve(args),
+        Command::Start(args) => start::run(&args),
+        Command::Serve(args) => serve(args, async { Ok(()) }),
         Command::Cluster(command) => cluster::run(command),
         Command::Backup(command) => backup::run(command),
         Command::Restore(args) => backup::restore(&args),
@@ -265,7 +269,8 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
     Ok(block_on(crate::demo::run(options))??)
 }
 
-fn serve(args: ServeArgs) -> Result<(), CliError> {
+/// `beside` runs with the node, and ends it if it fails.
+fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
     server::logging::install(&config.log).map_err(anyhow::Error::from)?;
     // Gone, and every fail point with it, when the node has stopped.
@@ -276,7 +281,12 @@ fn serve(args: ServeArgs) -> Result<(), CliError> {
     let until = Until {
         stdin_closes: args.until_stdin_closes,
     };
-    let ended = block_on(server::server::run(config, args.config, until))?;
+    let ended = block_on(async {
+        tokio::select! {
+            ended = server::server::run(config, args.config, until) => Ok(ended),
+            Err(error) = beside => Err(error),
+        }
+    })??;
     ended.map_err(|error| match error.downcast() {
         Ok(failed) => CliError::Storage(failed),
         Err(error) => CliError::Failed(error),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Principal, Value};
-use crate::ids::{Channel, CustomerId, Millis};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 
 /// Something that is known of a customer from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,60 @@ pub enum Known {
         /// Whether it does.
         merged: bool,
     },
+    /// What came of a conversation of theirs, which may have left the state long ago. It is kept with that, and is no part of their profile.
+    Feedback(Box<Feedback>),
+}
+
+/// What came of a conversation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Feedback {
+    /// Of which.
+    pub conversation: ConversationId,
+    /// Who had it last.
+    pub agent: Option<AgentId>,
+    /// What.
+    pub verdict: Verdict,
+}
+
+/// What a customer says of a conversation, or does after it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// Answers. They replace earlier ones to the same survey.
+    Opinion {
+        /// To which survey; `None`: the rating of the chat itself.
+        survey: Option<String>,
+        /// 1 to 5.
+        rating: Option<u8>,
+        /// 0 to 10.
+        nps: Option<u8>,
+        /// By question.
+        words: BTreeMap<String, String>,
+    },
+    /// They bought something. It replaces an order of the same id.
+    Order {
+        /// The shop's.
+        id: String,
+        /// What it is worth, in thousandths of the currency.
+        thousandths: u64,
+        /// By ISO 4217.
+        currency: String,
+    },
+}
+
+impl Verdict {
+    /// Whether it answers this survey.
+    pub fn answers(&self, name: &str) -> bool {
+        matches!(self, Self::Opinion { survey: Some(survey), .. } if survey == name)
+    }
+
+    /// Its id, if it is an order.
+    pub fn order(&self) -> Option<&str> {
+        match self {
+            Self::Order { id, .. } => Some(id),
+            Self::Opinion { .. } => None,
+        }
+    }
 }
 
 /// What was told of a customer, by whom and when.

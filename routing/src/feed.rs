@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use crate::customers::Known;
 use crate::documents::DocumentId;
 use crate::event::{AgentItem, AgentItemKind, Entry, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
@@ -66,7 +67,7 @@ impl FeedItem {
                 version: said.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },
-            Event::Customer(fact) => Self::Customer {
+            Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => Self::Customer {
                 customer: fact.customer.clone(),
             },
             Event::Forgotten { conversation } => Self::Forgotten {

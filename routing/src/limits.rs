@@ -74,6 +74,10 @@ pub const OPEN_HOURS_MAX: usize = 4_096;
 pub const POLICY_VERSIONS_KEPT: usize = 16;
 /// What a change of the policy was for, a contact for a callback, a comment with a rating, in bytes.
 pub const REMARK_MAX_BYTES: usize = 512;
+/// Questions of a survey that are answered in words.
+pub const SURVEY_WORDS_MAX: usize = 16;
+/// One such answer.
+pub const SURVEY_WORDS_MAX_BYTES: usize = 2_000;
 /// How far ahead a conversation may be scheduled, in milliseconds: a year.
 pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
 /// How long who was put off until an agent's return waits for that agent alone, in milliseconds.

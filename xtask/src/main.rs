@@ -232,7 +232,7 @@ fn fuzz(seconds: &str) -> Result<()> {
 }
 
 /// What is tried in a browser within seconds.
-const QUICK: [&str; 11] = [
+const QUICK: [&str; 13] = [
     "quotes.mjs",
     "first-chat.mjs",
     "joined.mjs",
@@ -240,6 +240,8 @@ const QUICK: [&str; 11] = [
     "visit.mjs",
     "notify.mjs",
     "tasks.mjs",
+    "supervisor.mjs",
+    "administrator.mjs",
     "company.mjs",
     "practice.mjs",
     "languages.mjs",

@@ -21,6 +21,7 @@ mod disposition;
 mod mask;
 mod retention_rule;
 mod secret;
+mod survey;
 mod system;
 mod tag;
 mod webhook;
@@ -37,13 +38,14 @@ pub use disposition::Disposition;
 pub use mask::{Mask, Masks};
 pub use retention_rule::RetentionRule;
 pub use secret::Secret;
+pub use survey::{Survey, SurveyAsks, SurveyLater, SurveyQuestion};
 pub use system::{Notes, Shows, System, over};
 pub use tag::Tag;
 pub use webhook::Webhook;
 pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
 
 /// Every kind; what names others stands behind them.
-pub const KINDS: [Kind; 12] = [
+pub const KINDS: [Kind; 13] = [
     Kind::of::<Macro>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
@@ -55,6 +57,7 @@ pub const KINDS: [Kind; 12] = [
     Kind::of::<ChannelAccount>(),
     Kind::of::<System>(),
     Kind::of::<Campaign>(),
+    Kind::of::<Survey>(),
     Kind::of::<Widget>(),
 ];
 

@@ -62,11 +62,13 @@ pub mod mentions;
 pub mod messages;
 pub mod model;
 pub mod openapi;
+pub mod orders;
 pub mod participants;
 pub mod problem;
 pub mod reports;
 pub mod seams;
 pub mod search;
+pub mod surveys;
 pub mod tags;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -75,6 +77,7 @@ pub mod widget;
 use caller::RequestKey;
 use model::conversation::ReceiptBody;
 use problem::Problem;
+use reports::board::Boards;
 use seams::{Authority, Backend, DrainSwitch, MetricsText, ReadinessProbe, ReloadSwitch};
 use widget::Widgets;
 
@@ -95,6 +98,8 @@ pub struct ApiState {
     pub classifier: Arc<Classifier>,
     /// What pages of others show.
     pub widgets: Widgets,
+    /// What wallboards show.
+    pub boards: Boards,
     /// Accounts that messaging services call.
     pub channels: Channels,
     /// Other systems that know customers.
@@ -251,7 +256,11 @@ impl ApiState {
             return Ok(key.clone());
         }
         let key = new_key(kid);
-        self.backend.put_key(tenant, key.clone()).await?;
+        let put = DirectoryCommand::PutKey {
+            tenant,
+            key: key.clone(),
+        };
+        self.backend.direct_and_see(put).await?;
         Ok(key)
     }
 

@@ -86,6 +86,8 @@ impl Told {
                 false if self.part_of.as_ref() == Some(&fact.customer) => self.part_of = None,
                 false => {}
             },
+            // It has a table of its own.
+            Known::Feedback(_) => {}
         }
     }
 }

@@ -105,7 +105,7 @@ struct Inner {
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
     looks: Looks,
-    /// One search at a time.
+    /// One search or report at a time.
     searches: Semaphore,
 }
 
@@ -239,6 +239,19 @@ impl Engine {
         })
     }
 
+    /// The documents of a kind, by tenant and name, in the shards that this node believes to lead.
+    pub fn documents_led(&self, kind: &str) -> Vec<(TenantId, String)> {
+        let (shards, mut found) = (&self.inner.shards, Vec::new());
+        for (shard, state) in self.inner.replicas.states() {
+            if shards.leadership(shard).and_then(|known| known.borrow().leader) == Some(shards.node()) {
+                for (tenant, rows) in state.read().tenants() {
+                    found.extend(rows.documents(kind, "").map(|(id, _)| (tenant, id.name.clone())));
+                }
+            }
+        }
+        found
+    }
+
     /// Files of which everything is here, as far as this node knows, and which nobody has finished yet.
     pub fn unfinished_files(&self) -> Vec<Whose> {
         let mut found = Vec::new();
@@ -340,7 +353,7 @@ impl Engine {
             _ => {}
         }
         let rows = self.inner.shards.rows();
-        if matches!(query, Query::Search(_)) {
+        if matches!(query, Query::Search(_) | Query::Report(_)) {
             // Long work, and nobody's conversation waits for it: one at a time, beside the others.
             let _turn = self.inner.searches.acquire().await;
             let search = move || answer::answer(&state, rows.as_ref(), shard, tenant, query, None);
@@ -582,7 +595,8 @@ impl Engine {
         {
             tracing::warn!(%error, "the other nodes were not told of the drain");
         }
-        if let Err(error) = self.inner.shards.hand_over_all().await {
+        let is_alone = self.inner.shards.status().nodes.len() == 1;
+        if !is_alone && let Err(error) = self.inner.shards.hand_over_all().await {
             tracing::warn!(%error, "not every shard was handed over");
         }
         let directory = self.directory();

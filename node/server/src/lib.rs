@@ -25,6 +25,7 @@ pub mod doors;
 pub mod engine;
 pub mod error;
 pub mod feed;
+pub mod feedback;
 pub mod files;
 pub mod gateway;
 pub mod lately;

@@ -26,6 +26,38 @@ pub const FOLLOWED_MAX: usize = 256;
 pub const PAGE_TEXT_BYTES: usize = 256 << 10;
 /// Lines of one report.
 pub const REPORT_LINES_MAX: usize = 5_000;
+/// A wallboard is made anew after this; a little less than the second after which a page asks again.
+pub const BOARD_KEPT_FOR: Duration = Duration::from_millis(900);
+/// Agents on a wallboard.
+pub const BOARD_AGENTS_MAX: usize = 5_000;
+/// Longest waits on a wallboard.
+pub const BOARD_LONGEST: usize = 10;
+/// The day on which clocks are put back.
+pub const DAY_HOURS_MAX: u64 = 25;
+/// Longest waits of a day.
+pub const DAY_LONGEST: usize = 50;
+/// Who was there when a period began is read from the changes of presence in so long before it.
+pub const PRESENCES_BEFORE_MS: u64 = 31 * 86_400_000;
+/// A period that a node replays.
+pub const REPLAY_HOURS_MAX: u64 = 32 * 24;
+/// Conversations in it.
+pub const REPLAY_CONVERSATIONS_MAX: usize = 20_000;
+/// For all runs of one replay.
+pub const REPLAY_DEADLINE: Duration = Duration::from_secs(60);
+/// The period of a report of feedback.
+pub const FEEDBACK_HOURS_MAX: u64 = 400 * 24;
+/// Answers in words that it has.
+pub const FEEDBACK_WORDS: usize = 200;
+/// For so long after the end of a conversation its surveys can be answered.
+pub const SURVEY_OPEN_MS: u64 = 30 * 86_400_000;
+/// For so long after it an order counts for it.
+pub const ORDER_WINDOW_MS: u64 = 7 * 86_400_000;
+/// Orders that count for one conversation.
+pub const ORDERS_MAX: usize = 20;
+/// Of a customer's conversations, so many of the newest are looked at for an order.
+pub const ORDER_CONVERSATIONS_MAX: usize = 20;
+/// What an order is worth, in any currency.
+pub const ORDER_TOTAL_MAX: f64 = 1e9;
 /// Rows that one report may look at.
 pub const REPORT_ROWS_READ_MAX: usize = 500_000;
 /// Rows of a report that are read at a time.

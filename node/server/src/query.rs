@@ -17,7 +17,9 @@ use routing::view::{Mention, Presence};
 use serde::{Deserialize, Serialize};
 
 use crate::customers::Profile;
+use crate::feedback::{FeedbackPage, Position};
 use crate::limits::PAGE_TEXT_BYTES;
+use crate::reports::board::Board;
 use crate::reports::{LiveReport, ReportLine, ReportQuestion};
 use protocol::frames::Waiting;
 
@@ -133,6 +135,10 @@ pub enum Query {
     Search(SearchQuestion),
     /// → [`Answer::Room`]; asked of the leader: how much more a queue's agents could take.
     Room(QueueId),
+    /// → [`Answer::Board`]. The log's time stands still while nothing happens, so the asker gives theirs.
+    Board { now_ms: Millis },
+    /// → [`Answer::Feedback`]: from a position on, of the conversations before `until`.
+    Feedback { from: Position, until: ConversationId },
 }
 
 /// Words that are looked for in everything that was said.
@@ -396,6 +402,8 @@ pub enum Answer {
     Search(SearchResult),
     /// `None`: there is no such queue.
     Room(Option<Room>),
+    Board(Box<Board>),
+    Feedback(FeedbackPage),
 }
 
 /// A file, as far as it is there.

@@ -1,6 +1,8 @@
 //! KPIs of a period: rows that have left the state ([`crate::stored::REPORTS`]) and those that are still in it, added up into
 //! the groups that were asked for.
 
+pub mod board;
+
 use std::collections::BTreeMap;
 
 use cluster::state_machine::ShardId;
@@ -165,7 +167,8 @@ impl<'a> Sheet<'a> {
     }
 }
 
-fn within(what: &str, is: usize, max: usize) -> Result<(), EngineError> {
+/// Refuses what is too much.
+pub(crate) fn within(what: &str, is: usize, max: usize) -> Result<(), EngineError> {
     if is <= max {
         return Ok(());
     }

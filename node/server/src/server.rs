@@ -29,6 +29,7 @@ use crate::config::NodeConfig;
 use crate::directory::{DirectoryCommand, SharedDirectory};
 use crate::doors::{self, DoorLimits, Https, Listener, Proxies};
 use crate::engine::{Engine, NodeService};
+use crate::feedback;
 use crate::files::{Files, left_behind};
 use crate::gateway::hub::Hub;
 use crate::gateway::node::NodeBackend;
@@ -144,6 +145,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
             Duration::from_secs(config.cluster.replace_after_s),
         )),
         tokio::spawn(rosters::keep(engine.clone())),
+        tokio::spawn(feedback::later::keep(engine.clone(), state.clone())),
         tokio::spawn(forget_old_feeds(engine.clone())),
         tokio::spawn(left_behind::keep(engine.clone(), files)),
         tokio::spawn(report_gauges(engine.clone(), https)),
@@ -281,6 +283,7 @@ fn routers(
         files,
         classifier,
         widgets: Widgets::default(),
+        boards: Default::default(),
         channels: Channels::default(),
         systems: Systems::default(),
         readiness: health::readiness_of(engine.clone()),
@@ -300,7 +303,11 @@ fn routers(
         .merge(sockets)
         .merge(web::router(nodes))
         .merge(scim::router(state.clone()));
-    (state.clone(), public, api::admin_router(state))
+    (
+        state.clone(),
+        public,
+        api::admin_router(state).merge(web::admin_router()),
+    )
 }
 
 /// Clients that come back all at once wait here; one that finds no room asks again after a second.

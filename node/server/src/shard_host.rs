@@ -11,8 +11,10 @@ use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine};
 use parking_lot::RwLock;
 use routing::command::Command;
-use routing::customers::Known;
-use routing::event::{AgentItem, AgentItemKind, ConversationView, Event, Phase, Receipt, TenantEvent};
+use routing::customers::{Feedback, Known, Verdict};
+use routing::event::{
+    AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
+};
 use routing::feed::FeedItem;
 use routing::files::parts;
 use routing::ids::TenantId;
@@ -20,13 +22,14 @@ use routing::keys::Place;
 use routing::rejection::Rejection;
 use routing::state::State;
 use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::actors::feed::EventFeed;
 use crate::log_format;
 use crate::stored::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FILE_PARTS, FILES, PRESENCES, REPORTS, Sealer,
-    address_key, conversation_key, document_key, entry_key, fact_key, feed_key, file_key, part_key, plain,
-    presence_key, report_key, visit_key,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
+    Sealer, address_key, conversation_key, document_key, entry_key, fact_key, feed_key, feedback_key, file_key,
+    part_key, plain, presence_key, report_key, visit_key,
 };
 use protocol::access::RightsVersion;
 
@@ -128,6 +131,7 @@ pub(crate) fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &m
     writing.events(events, index);
     if state.version() >= FEED_SINCE {
         writing.customers(events, index);
+        writing.feedback(events);
         writing.feed(events);
     }
     writing.rows
@@ -241,7 +245,7 @@ impl Writing<'_> {
                     let sealed = self.seal(tenant, Place::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
-                Event::Customer(fact) => {
+                Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => {
                     // Whoever reads one of two that are the same finds the other.
                     let other = match &fact.known {
                         Known::Other { other, .. } => Some(other),
@@ -259,6 +263,62 @@ impl Writing<'_> {
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Ratings, answers to surveys, and orders.
+    fn feedback(&mut self, events: &[TenantEvent]) {
+        // A rating is told twice: its entry has the words, its event the agent.
+        let mut entries = events.iter().filter_map(|told| match &told.event {
+            Event::Entry(Entry {
+                seq,
+                kind: EntryKind::Rated { comment, .. },
+                ..
+            }) => Some((*seq, comment.clone())),
+            _ => None,
+        });
+        for TenantEvent { tenant, event } in events {
+            let (number, feedback) = match event {
+                &Event::Rated {
+                    conversation,
+                    agent,
+                    rating,
+                    ..
+                } => {
+                    let (seq, comment) = entries.next().unwrap_or_default();
+                    let verdict = Verdict::Opinion {
+                        survey: None,
+                        rating: Some(rating),
+                        nps: None,
+                        words: comment.into_iter().map(|text| ("comment".to_owned(), text)).collect(),
+                    };
+                    (
+                        seq,
+                        Feedback {
+                            conversation,
+                            agent,
+                            verdict,
+                        },
+                    )
+                }
+                Event::Customer(fact) => {
+                    let Known::Feedback(feedback) = &fact.known else {
+                        continue;
+                    };
+                    let (kind, name) = match &feedback.verdict {
+                        Verdict::Opinion { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
+                        Verdict::Order { id, .. } => (1, id.as_str()),
+                    };
+                    // Above every seq, and with a number after it.
+                    (
+                        xxh3_64_with_seed(name.as_bytes(), kind) >> 2 | 1 << 62,
+                        Feedback::clone(feedback),
+                    )
+                }
+                _ => continue,
+            };
+            let sealed = self.seal(*tenant, Place::conversation(feedback.conversation), &feedback);
+            self.put(FEEDBACK, feedback_key(*tenant, (feedback.conversation, number)), sealed);
         }
     }
 

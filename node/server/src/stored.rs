@@ -50,6 +50,8 @@ pub const ADDRESSES: u8 = 7;
 pub const FILES: u8 = 8;
 /// The table of parts of files: (tenant, file, offset) → bytes.
 pub const FILE_PARTS: u8 = 9;
+/// The table of feedback: (tenant, conversation, a number of the rating, survey or order) → what came of the conversation.
+pub const FEEDBACK: u8 = 10;
 
 /// The table of audit logs: (tenant, number) → a record. A table of runs.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
@@ -156,6 +158,11 @@ pub fn part_key(tenant: TenantId, file: FileId, offset: u64) -> Vec<u8> {
 pub fn report_index(key: &[u8]) -> Option<u64> {
     let index = key.get(24..32)?;
     index.try_into().ok().map(u64::from_be_bytes)
+}
+
+/// Key of something that came of a conversation.
+pub fn feedback_key(tenant: TenantId, (conversation, number): (ConversationId, u64)) -> Vec<u8> {
+    entry_key(tenant, conversation, number)
 }
 
 /// Key of an entry.

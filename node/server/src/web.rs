@@ -1,4 +1,4 @@
-//! The pages: an index, the customer's chat, the agent's desk, and the widget that pages of others have. Static files inside the binary;
+//! The pages: an index, the customer's chat, the agent's desk, the office of supervisors and administrators, and the widget that pages of others have. Static files inside the binary;
 //! no build step, and nothing fetched from elsewhere.
 
 use std::path::Path;
@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 
 /// Only what this node serves itself. No inline script, no inline style, no frames, no forms to elsewhere. Sockets and calls go to the nodes
@@ -20,10 +20,18 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
+/// The one page of the admin listener. The public one has it not: nobody is to type an API key there.
+const ADMIN: &str = "/admin";
+
+#[rustfmt::skip]
 const FILES: &[(&str, &str, &str)] = &[
     ("/", HTML, include_str!("web/index.html")),
     ("/chat", HTML, include_str!("web/chat.html")),
     ("/desk", HTML, include_str!("web/desk.html")),
+    ("/office", HTML, include_str!("web/office.html")),
+    (ADMIN, HTML, include_str!("web/office.html")),
+    ("/survey", HTML, include_str!("web/survey.html")),
+    ("/try", HTML, include_str!("web/try.html")),
     ("/widget.js", SCRIPT, include_str!("web/loader.js")),
     ("/web/kaiwa.css", CSS, include_str!("web/kaiwa.css")),
     ("/web/widget.css", CSS, include_str!("web/widget.css")),
@@ -39,6 +47,26 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/web/desk-words.js", SCRIPT, include_str!("web/desk-words.js")),
     ("/web/entries.js", SCRIPT, include_str!("web/entries.js")),
     ("/web/notify.js", SCRIPT, include_str!("web/notify.js")),
+    ("/web/office/office.css", CSS, include_str!("web/office/office.css")),
+    ("/web/office/agents.js", SCRIPT, include_str!("web/office/agents.js")),
+    ("/web/office/api.js", SCRIPT, include_str!("web/office/api.js")),
+    ("/web/office/board.js", SCRIPT, include_str!("web/office/board.js")),
+    ("/web/office/compare.js", SCRIPT, include_str!("web/office/compare.js")),
+    ("/web/office/conversation.js", SCRIPT, include_str!("web/office/conversation.js")),
+    ("/web/office/day.js", SCRIPT, include_str!("web/office/day.js")),
+    ("/web/office/documents.js", SCRIPT, include_str!("web/office/documents.js")),
+    ("/web/office/feedback.js", SCRIPT, include_str!("web/office/feedback.js")),
+    ("/web/office/form.js", SCRIPT, include_str!("web/office/form.js")),
+    ("/web/office/guide.js", SCRIPT, include_str!("web/office/guide.js")),
+    ("/web/office/hours.js", SCRIPT, include_str!("web/office/hours.js")),
+    ("/web/office/kinds.js", SCRIPT, include_str!("web/office/kinds.js")),
+    ("/web/office/look.js", SCRIPT, include_str!("web/office/look.js")),
+    ("/web/office/main.js", SCRIPT, include_str!("web/office/main.js")),
+    ("/web/office/plot.js", SCRIPT, include_str!("web/office/plot.js")),
+    ("/web/office/policy.js", SCRIPT, include_str!("web/office/policy.js")),
+    ("/web/office/reports.js", SCRIPT, include_str!("web/office/reports.js")),
+    ("/web/office/security.js", SCRIPT, include_str!("web/office/security.js")),
+    ("/web/office/words.js", SCRIPT, include_str!("web/office/words.js")),
     ("/web/page.js", SCRIPT, include_str!("web/page.js")),
     ("/web/palette.js", SCRIPT, include_str!("web/palette.js")),
     ("/web/parts.js", SCRIPT, include_str!("web/parts.js")),
@@ -47,9 +75,11 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/web/quoted.js", SCRIPT, include_str!("web/quoted.js")),
     ("/web/rich.js", SCRIPT, include_str!("web/rich.js")),
     ("/web/socket.js", SCRIPT, include_str!("web/socket.js")),
+    ("/web/survey.js", SCRIPT, include_str!("web/survey.js")),
     ("/web/talk.js", SCRIPT, include_str!("web/talk.js")),
     ("/web/ticks.js", SCRIPT, include_str!("web/ticks.js")),
     ("/web/transcript.js", SCRIPT, include_str!("web/transcript.js")),
+    ("/web/try.js", SCRIPT, include_str!("web/try.js")),
     ("/web/widget.js", SCRIPT, include_str!("web/widget.js")),
     ("/web/words.js", SCRIPT, include_str!("web/words.js")),
     ("/web/worker.js", SCRIPT, include_str!("web/worker.js")),
@@ -77,14 +107,25 @@ fn packed(text: &str) -> Packed {
 
 /// The pages, for the public listener. `nodes`: where the nodes of the cluster are reached, as the directory has it.
 pub fn router(nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
-    (0..FILES.len()).fold(Router::new(), |router, at| {
-        let nodes = nodes.clone();
-        let answer = move |asked: HeaderMap| async move {
-            let policy = policy(asked.get(header::HOST), &nodes());
-            page(at, &asked, policy)
-        };
-        router.route(FILES[at].0, get(answer))
-    })
+    serving(|path| path != ADMIN, nodes)
+}
+
+/// The page of the admin listener, which speaks with that alone.
+pub fn admin_router() -> Router {
+    serving(|path| path == ADMIN || path.starts_with("/web/"), Vec::new).route("/", get(async || Redirect::to(ADMIN)))
+}
+
+fn serving(is_served: fn(&str) -> bool, nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
+    (0..FILES.len())
+        .filter(|at| is_served(FILES[*at].0))
+        .fold(Router::new(), |router, at| {
+            let nodes = nodes.clone();
+            let answer = move |asked: HeaderMap| async move {
+                let policy = policy(asked.get(header::HOST), &nodes());
+                page(at, &asked, policy)
+            };
+            router.route(FILES[at].0, get(answer))
+        })
 }
 
 /// With these nodes, and the socket of the address by which the page was asked for (some browsers' `'self'` has none).
@@ -184,14 +225,27 @@ mod tests {
     }
 
     #[test]
+    fn the_office_has_its_words_in_japanese() {
+        let words = include_str!("web/office/words.js");
+        for (path, _, text) in FILES.iter().filter(|(path, ..)| path.starts_with("/web/office/")) {
+            let calls = text
+                .match_indices("t(\"")
+                .filter(|(at, _)| !text[..*at].ends_with(char::is_alphanumeric));
+            for english in calls.filter_map(|(at, _)| text[at..].split('"').nth(1)) {
+                assert!(words.contains(&format!("\"{english}\": ")), "{path}: {english}");
+            }
+        }
+    }
+
+    #[test]
     fn the_widget_is_small() {
-        // Its own files name all that it needs.
+        // Its loader names all that every page loads. Notifications and surveys come when they are needed.
         let text_of = |file: &str| FILES.iter().find(|(path, _, _)| *path == file).unwrap().2;
-        let own = ["/widget.js", "/web/widget.js"].map(text_of);
-        let is_its = |path: &str| path.contains('.') && own.iter().any(|text| text.contains(path));
+        let loader = text_of("/widget.js");
+        let is_its = |path: &str| path.contains('.') && loader.contains(path);
         let files = FILES.iter().zip(&*PACKED).filter(|((path, _, _), _)| is_its(path));
         let bytes: Vec<_> = files.map(|((path, _, _), packed)| (path, packed.gzip.len())).collect();
-        assert_eq!(bytes.len(), 12, "{bytes:?}");
+        assert_eq!(bytes.len(), 11, "{bytes:?}");
         assert!(
             bytes.iter().map(|(_, bytes)| bytes).sum::<usize>() <= 30_000,
             "{bytes:?}"

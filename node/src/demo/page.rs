@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
+use protocol::token::Role;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -46,6 +47,8 @@ pub(super) fn router(page: Page) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/state", get(state))
+        .route("/office", get(office))
+        .route("/admin", get(administration))
         .route("/shop", get(shop))
         .route("/shop/cart", get(shop))
         .route(
@@ -110,6 +113,31 @@ async fn shop(State(page): State<Page>) -> impl IntoResponse {
         headers,
         Html(text.replace("{tenant}", &page.stage.mint.tenant.to_string())),
     )
+}
+
+/// The wallboard, as the sample tenant's supervisor.
+async fn office(State(page): State<Page>) -> Response {
+    let token = page.stage.mint.token(Role::Supervisor, &page.stage.personas.supervisor);
+    let node = page.nodes.lock().await.api_url(a_node_that_answers(&page));
+    signed_in(node.ok(), "office", &token.unwrap_or_default())
+}
+
+async fn administration(State(page): State<Page>) -> Response {
+    let nodes = page.nodes.lock().await;
+    signed_in(
+        nodes.admin_url(a_node_that_answers(&page)).ok(),
+        "admin",
+        nodes.admin_key(),
+    )
+}
+
+fn a_node_that_answers(page: &Page) -> u64 {
+    let seen = page.sight.lock();
+    seen.nodes.iter().find(|node| node.answers).map_or(1, |node| node.id)
+}
+
+fn signed_in(node: Option<String>, page: &str, token: &str) -> Response {
+    Redirect::to(&format!("{}/{page}#token={token}", node.unwrap_or_default())).into_response()
 }
 
 /// A desk of its own with simulated customers, for who wants to see how an agent is trained.

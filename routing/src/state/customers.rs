@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::draft::Draft;
 use super::valid;
 use crate::command::Principal;
-use crate::customers::{CustomerFact, Known};
+use crate::customers::{CustomerFact, Known, Verdict};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::CustomerId;
 use crate::limits;
@@ -30,6 +30,7 @@ pub(crate) fn learn(d: &mut Draft<'_>, news: &[(CustomerId, Known)], by: &Princi
                 valid::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
             }
             Known::Other { other, .. } => others(customer, other)?,
+            Known::Feedback(feedback) => valid_verdict(&feedback.verdict)?,
         }
         tell(d, customer, by, known.clone());
     }
@@ -51,6 +52,20 @@ pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &Custo
     let by = Principal::Customer(customer.clone());
     tell(d, customer, &by, Known::Other { other, merged: true });
     Ok(d.receipt())
+}
+
+fn valid_verdict(verdict: &Verdict) -> Result<(), Rejection> {
+    match verdict {
+        Verdict::Opinion { survey, words, .. } => {
+            valid::name("survey", survey.as_deref().unwrap_or_default())?;
+            valid::at_most("number of answers", words.len(), limits::SURVEY_WORDS_MAX)?;
+            words.iter().try_for_each(|(question, answer)| {
+                valid::name("question", question)?;
+                valid::at_most("length of an answer", answer.len(), limits::SURVEY_WORDS_MAX_BYTES)
+            })
+        }
+        Verdict::Order { id, currency, .. } => valid::name("order", id).and(valid::name("currency", currency)),
+    }
 }
 
 fn others(customer: &CustomerId, other: &CustomerId) -> Result<(), Rejection> {

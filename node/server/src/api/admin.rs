@@ -25,6 +25,7 @@ pub mod feed;
 pub mod keys;
 pub mod login;
 pub mod part;
+pub mod passes;
 pub mod policy;
 pub mod queues;
 pub mod reports;
@@ -32,6 +33,7 @@ pub mod rules;
 pub mod skills;
 pub mod stranded;
 pub mod tenants;
+pub mod tester;
 pub mod trace;
 pub mod webhooks;
 
@@ -45,7 +47,9 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .merge(queues::routes())
         .merge(skills::routes())
         .merge(agents::routes())
+        .merge(passes::routes())
         .merge(rules::routes())
+        .merge(tester::routes())
         .merge(calendars::routes())
         .merge(policy::routes())
         .merge(stranded::routes())
@@ -55,6 +59,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .merge(webhooks::routes())
         .merge(super::campaigns::routes())
         .merge(customers::routes())
+        .merge(super::orders::admin_routes())
         .merge(conversations::routes())
         .merge(trace::routes())
         .merge(reports::routes())

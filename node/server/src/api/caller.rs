@@ -27,6 +27,9 @@ pub struct Caller(pub Identity);
 /// An agent or supervisor, by their token.
 pub struct Staff(pub Identity);
 
+/// A supervisor, by their token.
+pub struct Supervisor(pub Identity);
+
 /// An administrator, by the name of their API key.
 pub struct Administrator(pub String);
 
@@ -186,16 +189,37 @@ impl FromRequestParts<ApiState> for Caller {
         let token = bearer(&parts.headers).ok_or(AuthError::Missing)?;
         let verified = verify(&*state.authority, &*state.backend, token).await??;
         let identity = identify(&*state.backend, verified).await?;
-        if let Err(retry_after_ms) = state.rates.of(&identity).take(Instant::now()) {
-            metrics::rate_limited("requests");
-            let detail = "too many requests at once; this goes for all connections together";
-            let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail);
-            return Err(Problem {
-                retry_after_ms: Some(retry_after_ms),
-                ..problem
-            });
-        }
+        within_rate(state, &identity)?;
         Ok(Self(identity))
+    }
+}
+
+/// Counts a request of theirs.
+pub(crate) fn within_rate(state: &ApiState, identity: &Identity) -> Result<(), Problem> {
+    state.rates.of(identity).take(Instant::now()).map_err(|retry_after_ms| {
+        metrics::rate_limited("requests");
+        let detail = "too many requests at once; this goes for all connections together";
+        Problem {
+            retry_after_ms: Some(retry_after_ms),
+            ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
+        }
+    })
+}
+
+/// Supervisors only.
+pub(crate) fn oversees(identity: &Identity) -> Result<(), Problem> {
+    if identity.oversees() {
+        return Ok(());
+    }
+    Err(Problem::forbidden("not permitted: this needs a supervisor"))
+}
+
+impl FromRequestParts<ApiState> for Supervisor {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &ApiState) -> Result<Self, Problem> {
+        let Caller(identity) = Caller::from_request_parts(parts, state).await?;
+        oversees(&identity).map(|()| Self(identity))
     }
 }
 

@@ -42,7 +42,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
 }
 
 /// Who gets the message of a campaign.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Recipient {
     /// Where they are reached by the campaign's account.
@@ -88,9 +88,21 @@ pub async fn send(
     key: RequestKey,
     Given(to): Given<Recipient>,
 ) -> Reply<ReceiptBody> {
+    write_to(&state, &admin.within(tenant), name, key, to).await
+}
+
+/// One message of the campaign of this name.
+pub(crate) async fn write_to(
+    state: &ApiState,
+    identity: &Identity,
+    name: String,
+    key: RequestKey,
+    to: Recipient,
+) -> Reply<ReceiptBody> {
+    let tenant = identity.tenant;
     let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
     let text = filled_in(&campaign.text, &to.values)?;
-    let (channel, address) = reached(&state, tenant, &campaign.account, to.address).await?;
+    let (channel, address) = reached(state, tenant, &campaign.account, to.address).await?;
     let question = Query::CustomerAt {
         channel: channel.clone(),
         address: address.clone(),
@@ -117,15 +129,14 @@ pub async fn send(
         _ => return Err(Problem::internal()),
     };
     let pace_ms = pace_ms(&campaign, &room)?;
-    files::can_be_told(&state, tenant).await?;
-    let identity = admin.within(tenant);
+    files::can_be_told(state, tenant).await?;
     let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
     let attributes: Attributes = to
         .values
         .into_iter()
         .map(|(name, value)| (name, Attribute::Text(value)))
         .collect();
-    let mut start = Start::new(&identity, customer, channel, attributes, None)?;
+    let mut start = Start::new(identity, customer, channel, attributes, None)?;
     start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
     if let Some(subject) = campaign.subject {
         start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
@@ -144,7 +155,7 @@ pub async fn send(
         answers_ms: u64::from(campaign.answers_hours) * 60 * MINUTE_MS,
         pace_ms,
     };
-    let sent = state.act(&identity, key, command).await;
+    let sent = state.act(identity, key, command).await;
     sent.map_err(|problem| match problem.code {
         "not_due" => later("too_fast", "the agents who have the answers could not keep up", pace_ms),
         _ => problem,

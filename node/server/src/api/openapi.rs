@@ -22,7 +22,7 @@ use utoipa_axum::routes;
 use super::problem::{FieldProblem, MEDIA_TYPE, Problem};
 use super::{
     ApiState, admin, beside, channels, conversations, customers, documents, export, files, forgetting, handling,
-    health, later, login, me, mentions, messages, participants, reports, search, tags, widget,
+    health, later, login, me, mentions, messages, orders, participants, reports, search, surveys, tags, widget,
 };
 
 const ABOUT: &str = "Routing cluster for live chat. Names are snake_case; times are Unix milliseconds (`_ms`); ids are \
@@ -33,7 +33,14 @@ command with an `Idempotency-Key` may be repeated on any node: the repeat gets t
 
 /// What is no single command to a tenant's log, though it looks like one: it changes the directory, or nothing, and repeats do no harm; or it
 /// brings a file, which has ways of its own to go on; or it forgets, and what is forgotten stays so. A path, or one method of it.
-const WITHOUT_KEY: [&str; 16] = [
+const WITHOUT_KEY: &[&str] = &[
+    "/v1/surveys/{ticket}",
+    "/v1/me/orders",
+    "/v1/admin/tenants/{tenant}/customers/{customer}/orders",
+    "/v1/reports/replay",
+    "/v1/admin/tenants/{tenant}/reports/replay",
+    "/v1/admin/tenants/{tenant}/policy/try",
+    "/v1/admin/tenants/{tenant}/agents/{agent}/token",
     "/v1/widgets/{tenant}/{widget}",
     "DELETE /v1/conversations/{conversation}",
     "DELETE /v1/customers/{customer}",
@@ -71,6 +78,8 @@ pub fn public_routes() -> OpenApiRouter<ApiState> {
         .merge(forgetting::routes())
         .merge(login::routes())
         .merge(reports::routes())
+        .merge(surveys::routes())
+        .merge(orders::routes())
         .merge(widget::routes())
         .merge(channels::routes())
         .merge(beside::routes())

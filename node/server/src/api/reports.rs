@@ -1,6 +1,14 @@
 //! KPIs of a period and of this moment, for supervisors; the same for administrators in [`super::admin::reports`].
 
+pub mod board;
+pub mod day;
+pub mod feedback;
+mod past;
+pub mod replay;
+
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
@@ -12,19 +20,33 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::caller::Caller;
-use super::input::{Asked, moment};
+use self::board::BoardBody;
+use self::day::{DayBody, DayWanted};
+use self::feedback::{FeedbackBody, FeedbackWanted};
+use self::replay::{ReplayBody, ReplayWanted};
+use super::admin::policy::{PolicyView, VersionList, in_force, last_versions};
+use super::caller::{Caller, Supervisor, oversees};
+use super::input::{Asked, Given, moment};
 use super::model::report::{LiveBody, Report, ReportRow};
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::limits::POLICY_MAX_BYTES;
 use crate::query::{Answer, Query};
-use crate::reports::{Grouping, ReportQuestion};
+use crate::reports::{Grouping, ReportLine, ReportQuestion};
 use protocol::access::Identity;
 use protocol::limits::JSON_WHOLE_MAX;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
-    OpenApiRouter::new().routes(routes!(report)).routes(routes!(live))
+    OpenApiRouter::new()
+        .routes(routes!(report))
+        .routes(routes!(live))
+        .routes(routes!(own_board))
+        .routes(routes!(own_day))
+        .routes(routes!(own_feedback))
+        .routes(routes!(own_replay))
+        .routes(routes!(own_policy))
+        .routes(routes!(own_versions))
 }
 
 /// Which report.
@@ -41,6 +63,9 @@ pub struct Wanted {
     /// By what lines are told apart: any of `quarter`, `queue`, `agent`, `channel`, with commas between them. None: one line.
     #[param(example = "queue,quarter")]
     pub by: Option<String>,
+    /// With `by=quarter`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
+    #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
+    pub quarters: Option<NonZeroU16>,
     /// Of this queue only.
     pub queue: Option<QueueId>,
     /// Of this agent only. Agents and queues are two views of the same work and cannot be asked for together.
@@ -116,12 +141,15 @@ fn may_read(identity: &Identity, wanted: &Wanted) -> Result<(), Problem> {
     }
 }
 
-/// Supervisors only.
-fn oversees(identity: &Identity) -> Result<(), Problem> {
-    if identity.oversees() {
-        return Ok(());
+/// Lines of quarter hours, added up to longer steps.
+fn in_steps(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<ReportLine> {
+    let mut steps = BTreeMap::new();
+    for mut line in lines {
+        line.key.quarter_ms = line.key.quarter_ms.map(|at_ms| at_ms - (at_ms - from_ms) % step_ms);
+        let add = |step: &mut ReportLine| step.figures.add(&line.figures);
+        steps.entry(line.key.clone()).and_modify(add).or_insert(line);
     }
-    Err(Problem::forbidden("not permitted: this needs a supervisor"))
+    steps.into_values().collect()
 }
 
 /// A report of a tenant, in the form that was asked for.
@@ -136,6 +164,8 @@ pub(crate) async fn answer(
     let Answer::Report(lines) = state.ask(tenant, Query::Report(question)).await? else {
         return Err(Problem::internal());
     };
+    let quarters = wanted.quarters.map_or(1, NonZeroU16::get);
+    let lines = in_steps(lines, from_ms, u64::from(quarters) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
     if !csv {
         let report = Report {
@@ -214,9 +244,68 @@ pub async fn report(
 
 /// KPIs now: the current quarter hour and the last four, who waits and for how long, and how evenly work is spread.
 #[utoipa::path(get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)))]
-pub async fn live(State(state): State<ApiState>, Caller(identity): Caller) -> Reply<LiveBody> {
-    oversees(&identity)?;
+pub async fn live(State(state): State<ApiState>, Supervisor(identity): Supervisor) -> Reply<LiveBody> {
     now(&state, identity.tenant).await
+}
+
+/// What a wallboard shows: queues, agents, offers and the longest waits, at most a second old. Cheap to ask for every second.
+#[utoipa::path(
+    get, path = "/v1/reports/board", tag = "reports",
+    responses((status = 200, body = BoardBody))
+)]
+pub async fn own_board(State(state): State<ApiState>, Supervisor(identity): Supervisor) -> Result<Response, Problem> {
+    board::answer(&state, identity.tenant).await
+}
+
+/// A day again, minute by minute: how many waited, were served, and were available; and its longest waits.
+#[utoipa::path(
+    get, path = "/v1/reports/day", tag = "reports", params(DayWanted),
+    responses((status = 200, body = DayBody))
+)]
+pub async fn own_day(
+    State(state): State<ApiState>,
+    Supervisor(identity): Supervisor,
+    Asked(wanted): Asked<DayWanted>,
+) -> Reply<DayBody> {
+    day::answer(&state, identity.tenant, wanted).await
+}
+
+/// What customers said of the conversations of a period, and bought after them: satisfaction, NPS, their words, conversion.
+#[utoipa::path(
+    get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackWanted),
+    responses((status = 200, body = FeedbackBody))
+)]
+pub async fn own_feedback(
+    State(state): State<ApiState>,
+    Supervisor(identity): Supervisor,
+    Asked(wanted): Asked<FeedbackWanted>,
+) -> Reply<FeedbackBody> {
+    feedback::answer(&state, identity.tenant, wanted).await
+}
+
+/// Runs a period again under other policies, with the same customers and shifts. Changes nothing.
+#[utoipa::path(
+    post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayWanted,
+    responses((status = 200, body = ReplayBody))
+)]
+pub async fn own_replay(
+    State(state): State<ApiState>,
+    Supervisor(identity): Supervisor,
+    Given(wanted): Given<ReplayWanted, POLICY_MAX_BYTES>,
+) -> Reply<ReplayBody> {
+    replay::answer(&state, identity.tenant, wanted).await
+}
+
+/// The policy in force, for supervisors who want to try another.
+#[utoipa::path(get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)))]
+pub async fn own_policy(State(state): State<ApiState>, Supervisor(identity): Supervisor) -> Reply<PolicyView> {
+    in_force(&state, identity.tenant).await
+}
+
+/// Its last versions, newest first.
+#[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = VersionList)))]
+pub async fn own_versions(State(state): State<ApiState>, Supervisor(identity): Supervisor) -> Reply<VersionList> {
+    last_versions(&state, identity.tenant).await
 }
 
 #[cfg(test)]

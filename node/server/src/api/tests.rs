@@ -10,6 +10,7 @@ mod customers;
 mod document;
 mod documents;
 mod feed;
+mod feedback;
 mod files;
 mod files_elsewhere;
 mod forgetting;

@@ -23,12 +23,12 @@ use crate::query::{
     AgentRecord, AgentStream, Answer, ConversationFilter, FeedPage, FeedRecord, FileState, Newcomer,
     PolicyVersionRecord, Query, QueueRecord, is_meant, page_of, page_read,
 };
-use crate::reports;
 use crate::shard_host::SharedState;
 use crate::stored::{
     AUDIT, CLOSED, DOCUMENTS, ENTRIES, FEED, FILE_PARTS, FILES, Opener, PRESENCES, conversation_key, document_key,
     entry_key, feed_key, file_key, open_plain, part_key, presence_key,
 };
+use crate::{feedback, reports};
 use policy::documents::{Document, RetentionRule};
 use policy::rules::fallback;
 use protocol::limits::PAGE_MAX;
@@ -272,6 +272,13 @@ pub(crate) fn answer(
             let tenant = state.tenant(tenant_id).ok_or(EngineError::UnknownTenant)?;
             Ok(Answer::ReportLive(Box::new(reports::live(tenant, state.at_ms()))))
         }
+        Query::Board { now_ms } => {
+            let at_ms = state.read().at_ms().max(now_ms);
+            with(&|tenant| Answer::Board(Box::new(reports::board::board(tenant, at_ms))))
+        }
+        Query::Feedback { from, until } => {
+            feedback::page((rows, &opener), (shard, tenant_id), (from, until), conversation).map(Answer::Feedback)
+        }
         // The leader's queue manager knows, and was asked before.
         Query::Waiting { .. } => Ok(Answer::Waiting(None)),
         Query::Newcomer { .. } => Ok(Answer::Newcomer(Newcomer::default())),
@@ -296,8 +303,8 @@ fn opened<T: DeserializeOwned>(opener: &Opener, row: Option<Bytes>) -> Result<Op
 }
 
 /// The first id of a moment. Ids are UUIDv7, so they are in the order of time; their clocks are the gateways'.
-pub(super) fn dated_from(at_ms: Millis) -> ConversationId {
-    ConversationId(u128::from(at_ms & ((1 << 48) - 1)) << 80)
+pub(crate) fn dated_from(at_ms: Millis) -> ConversationId {
+    ConversationId(u128::from(at_ms.min((1 << 48) - 1)) << 80)
 }
 
 /// Conversations of a time. The state's own stamp decides at the edges.
@@ -334,7 +341,7 @@ fn closed(
     }
 }
 
-pub(super) fn internal(error: std::io::Error) -> EngineError {
+pub(crate) fn internal(error: std::io::Error) -> EngineError {
     EngineError::Internal(error.to_string())
 }
 

@@ -17,6 +17,7 @@ use futures::future::join_all;
 use parking_lot::RwLock;
 use policy::documents::{Document, Mask, Masks};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
+use routing::customers::{Known as Told, Verdict};
 use routing::ids::TenantId;
 
 use super::Engine;
@@ -72,9 +73,20 @@ fn written(command: &mut Command) -> Vec<&mut String> {
             texts.chain(message.as_mut().map(|body| &mut body.text)).collect()
         }
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
+        Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
         Command::Rate { comment, .. } => comment.as_mut().into_iter().collect(),
         _ => Vec::new(),
     }
+}
+
+/// To a survey.
+fn answers(told: &mut Told) -> Vec<&mut String> {
+    if let Told::Feedback(feedback) = told
+        && let Verdict::Opinion { words, .. } = &mut feedback.verdict
+    {
+        return words.values_mut().collect();
+    }
+    Vec::new()
 }
 
 /// Whether it changes masks.

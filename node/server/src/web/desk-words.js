@@ -4,6 +4,7 @@ import { spoken } from "/web/parts.js";
 
 const en = {
   desk: "Desk",
+  office: "Wallboard",
   sign_in: "Sign in",
   sign_out: "Sign out",
   available: "Available",
@@ -182,6 +183,7 @@ const en = {
 
 const ja = {
   desk: "デスク",
+  office: "ウォールボード",
   sign_in: "サインイン",
   sign_out: "サインアウト",
   available: "対応可能",

@@ -7,7 +7,7 @@ import { Composer } from "/web/composer.js";
 import { Connection } from "/web/connection.js";
 import { deskWords } from "/web/desk-words.js";
 import { cameTo, Entries, writerOf } from "/web/entries.js";
-import { $, ask, banner, credentials, renewal, waits } from "/web/page.js";
+import { $, ask, banner, credentials, renewal, signedIn, waits } from "/web/page.js";
 import { Palette } from "/web/palette.js";
 import { Past } from "/web/past.js";
 import { Api, clock, element, make, moment, sendOnEnter, sendsFiles, typist } from "/web/parts.js";
@@ -90,6 +90,10 @@ function begin({ token }) {
       me = subject;
       myName = name;
       supervisor = role === "supervisor";
+      signedIn($("office"), () => connection.token).hidden = !supervisor;
+      const wanted = new URLSearchParams(location.search).get("monitor"); // by the wallboard
+      history.replaceState(null, "", location.pathname);
+      if (wanted) monitor(wanted);
       $("title").textContent = `${say.desk} (${name})`;
       deskParts = [];
       lookedUp.clear();
@@ -550,6 +554,8 @@ function showParticipants(known) {
   $("participants").replaceChildren(...owner, ...present, ...invited, ...beside.outsiders(chosen, known.outsiders));
 }
 
+const monitor = (conversation) => command({ type: "join", conversation, role: "monitor" }).then((ack) => ack && choose(conversation));
+
 let allFrom = ""; // the page that is shown of everybody's conversations
 
 /** For supervisors: what goes on in the tenant, to look into. */
@@ -562,7 +568,7 @@ async function showAll() {
     const item = make("li", {}, element("span", "", called(customer, say, attributes)), element("span", "quiet", say.phases[phase] ?? phase),
       element("span", "last", agent ? agentName(agent) : say.nobody));
     if (!chats.has(id) && agent !== me) {
-      const join = () => command({ type: "join", conversation: id, role: "monitor" }).then((ack) => ack && choose(id));
+      const join = () => monitor(id);
       Object.assign(item, { tabIndex: 0, title: say.monitor, onclick: join, onkeydown: ({ key }) => key === "Enter" && join() });
     }
     return item;

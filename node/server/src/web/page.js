@@ -7,11 +7,11 @@ export function credentials(begin) {
   const given = new URLSearchParams(location.hash.slice(1));
   if (given.get("token")) {
     // Not left where it is seen, or copied along with the address.
-    history.replaceState(null, "", location.pathname);
+    history.replaceState(null, "", location.pathname + location.search);
     return begin(remember(given.get("token")));
   }
   if (given.get("problem")) {
-    history.replaceState(null, "", location.pathname);
+    history.replaceState(null, "", location.pathname + location.search);
     return ask(given.get("problem"), begin);
   }
   const kept = sessionStorage.getItem(`kaiwa:${location.pathname}:token`);
@@ -51,6 +51,15 @@ function remember(token) {
   const kept = { token: token.trim() };
   sessionStorage.setItem(`kaiwa:${location.pathname}:token`, JSON.stringify(kept));
   return kept;
+}
+
+/** Lets a link open another page of the cluster beside this one, signed in. The token is not in the link, which may be copied. */
+export function signedIn(link, token) {
+  link.onclick = (event) => {
+    event.preventDefault();
+    open(`${link.href}#token=${token()}`, "_blank", "noopener");
+  };
+  return link;
 }
 
 /** Shows the form. */

@@ -9,7 +9,7 @@ import { own } from "/web/words.js";
 const LANGUAGES = { en: "English", ja: "日本語", de: "Deutsch", es: "Español" };
 
 /** The elements, by their ids. */
-function build(say, { title, greeting, fields }) {
+export function build(say, { title, greeting, fields }) {
   const button = (id, text, more) => make("button", { id, type: "button", hidden: true, ...more }, text);
   const languages = Object.entries(LANGUAGES).map(([code, name]) => make("option", { value: code }, name));
   const stars = [1, 2, 3, 4, 5].map((count) =>
@@ -275,6 +275,10 @@ export class Talk {
     const answered = entries.some(({ content }) => content.kind === "joined");
     set("rating", { hidden: !closed || !answered || Boolean(view.rating) });
     set("thanks", { hidden: !closed || !view.rating });
+    const ended = closed && answered && current;
+    if (ended !== this.ended) this.$("survey")?.remove();
+    if (ended !== this.ended && ended) import("/web/survey.js").then(({ after }) => after(this, ended));
+    this.ended = ended;
     this.transcript.show(current, entries, this.unsent(entries));
     this.showAnswers(closed ? undefined : entries.findLast(({ content }) => content.body || content.kind === "file"));
     this.markRead(entries);

@@ -2,7 +2,7 @@
 // `window.kaiwa`. Whoever does not open it is known to nobody: there is no cookie, and only how often they came is kept, in their browser.
 
 import { Talk } from "/web/talk.js";
-import { element, make } from "/web/parts.js";
+import { Api, element, make } from "/web/parts.js";
 import { own, words } from "/web/words.js";
 
 const VISIT_MS = 30 * 60000; // without a page: then the next is another visit
@@ -50,7 +50,7 @@ function matches(pattern, path) {
 }
 
 /** Black or white, whichever is read better on a colour (relative luminance by WCAG 2). */
-function inkOn(color) {
+export function inkOn(color) {
   const part = (at) => {
     const value = parseInt(color.slice(at, at + 2), 16) / 255;
     return value <= 0.04045 ? value / 12.92 : ((value + 0.055) / 1.055) ** 2.4;
@@ -138,6 +138,7 @@ export class Widget {
       close: () => this.turn(false),
       attributes: (told) => Object.assign(this.told, told),
       cart: (value) => (this.cart = value),
+      order: (order) => this.order(order).catch((error) => console.error(`kaiwa: ${error.message}`)),
       on: (event, listener) => this.listeners.push({ event, listener }),
       identify: (token, renew) => this.identify(token, renew),
       forget: () => this.forget(),
@@ -163,6 +164,13 @@ export class Widget {
       this.kept.keep({ token: undefined });
     }
     return this.again();
+  }
+
+  /** Nothing is told of who has never opened the chat. */
+  async order(order) {
+    const token = this.signed?.token ?? (this.kept.token && (await this.visit(this.kept.token)));
+    const wrong = token && (await new Api(() => ({ token, node: this.node })).tell("POST", "/v1/me/orders", order));
+    if (wrong) throw new Error(wrong);
   }
 
   /** They have signed out: the next one at this browser is somebody else. */

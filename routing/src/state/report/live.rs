@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Report;
-use crate::ids::{AgentId, Millis, QueueId};
+use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::report::{AgentTime, Figures, RowKey, Subject};
 use crate::state::tenant::Tenant;
 use crate::view::QueueRates;
@@ -53,6 +53,16 @@ impl Tenant {
                 Some(((*queue, *priority), class))
             })
         })
+    }
+
+    /// So many of those who have waited longest in a queue, the longest first: since when, and who.
+    pub fn longest_waiting(&self, queue: QueueId, most: usize) -> Vec<(Millis, ConversationId)> {
+        let oldest = self.index.queues.get(&queue).map(|now| now.oldest_of_all(most));
+        oldest
+            .into_iter()
+            .flatten()
+            .map(|(since_ms, _, id)| (since_ms, id))
+            .collect()
     }
 
     /// What has been observed of a queue.

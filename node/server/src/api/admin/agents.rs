@@ -28,7 +28,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
     OpenApiRouter::new()
         .routes(routes!(list))
         .routes(routes!(get, put, remove))
-        .routes(routes!(allow))
+        .routes(routes!(allowed, allow))
 }
 
 /// Which page.
@@ -178,6 +178,22 @@ pub async fn remove(
 pub struct AccessBody {
     /// They are refused everywhere, and their connections end at once; what they had goes on as if they had lost them.
     pub disabled: bool,
+}
+
+/// Whether an agent may work, as this node's copy of the directory has it.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    responses((status = 200, body = AccessBody))
+)]
+pub async fn allowed(
+    State(state): State<ApiState>,
+    admin: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+) -> Reply<AccessBody> {
+    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
+    let disabled = state.backend.directory().is_disabled(tenant, agent);
+    Ok(axum::Json(AccessBody { disabled }))
 }
 
 /// Takes everything from an agent at once, or gives it back. The company's directory may do the same (`docs/login.md`).

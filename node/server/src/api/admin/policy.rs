@@ -160,7 +160,12 @@ async fn records(state: &ApiState, tenant: TenantId) -> Result<Vec<PolicyVersion
     }
 }
 
-async fn policy(state: &ApiState, tenant: TenantId, version: Option<u64>) -> Result<(u64, Option<Policy>), Problem> {
+/// The one in force, or a version, if that is kept.
+pub(crate) async fn policy(
+    state: &ApiState,
+    tenant: TenantId,
+    version: Option<u64>,
+) -> Result<(u64, Option<Policy>), Problem> {
     match state.ask(tenant, Query::Policy { version }).await? {
         Answer::Policy { version, policy } => Ok((version, policy.map(|policy| *policy))),
         _ => Err(Problem::internal()),
@@ -238,7 +243,11 @@ fn refusal(findings: &[Finding]) -> Option<Problem> {
     responses((status = 200, body = PolicyView))
 )]
 pub async fn get(State(state): State<ApiState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<PolicyView> {
-    let (version, policy) = policy(&state, tenant, None).await?;
+    in_force(&state, tenant).await
+}
+
+pub(crate) async fn in_force(state: &ApiState, tenant: TenantId) -> Reply<PolicyView> {
+    let (version, policy) = policy(state, tenant, None).await?;
     let policy = policy.ok_or_else(Problem::internal)?;
     Ok(axum::Json(PolicyView {
         version,
@@ -362,7 +371,11 @@ pub async fn lint_given(
     responses((status = 200, body = VersionList))
 )]
 pub async fn versions(State(state): State<ApiState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<VersionList> {
-    let records = records(&state, tenant).await?;
+    last_versions(&state, tenant).await
+}
+
+pub(crate) async fn last_versions(state: &ApiState, tenant: TenantId) -> Reply<VersionList> {
+    let records = records(state, tenant).await?;
     let versions = records.into_iter().rev().map(Version::from).collect();
     Ok(axum::Json(VersionList { versions }))
 }

@@ -8,17 +8,26 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::api::caller::Administrator;
-use crate::api::input::{Asked, At};
+use crate::api::input::{Asked, At, Given};
 use crate::api::model::report::{LiveBody, Report};
 use crate::api::problem::Problem;
+use crate::api::reports::board::{self, BoardBody};
+use crate::api::reports::day::{self, DayBody, DayWanted};
+use crate::api::reports::feedback::{self, FeedbackBody, FeedbackWanted};
+use crate::api::reports::replay::{self, ReplayBody, ReplayWanted};
 use crate::api::reports::{Wanted, answer, now};
 use crate::api::{ApiState, Reply};
+use crate::limits::POLICY_MAX_BYTES;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
     OpenApiRouter::new()
         .routes(routes!(tenant_report))
         .routes(routes!(tenant_live))
+        .routes(routes!(tenant_board))
+        .routes(routes!(tenant_day))
+        .routes(routes!(tenant_feedback))
+        .routes(routes!(tenant_replay))
 }
 
 /// KPIs of a tenant's period, as `/v1/reports` gives them to its supervisors.
@@ -46,4 +55,63 @@ pub async fn tenant_report(
 )]
 pub async fn tenant_live(State(state): State<ApiState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<LiveBody> {
     now(&state, tenant).await
+}
+
+/// What `/v1/reports/board` gives a tenant's supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/board", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = BoardBody))
+)]
+pub async fn tenant_board(
+    State(state): State<ApiState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+) -> Result<Response, Problem> {
+    board::answer(&state, tenant).await
+}
+
+/// What `/v1/reports/day` gives a tenant's supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/day", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), DayWanted),
+    responses((status = 200, body = DayBody))
+)]
+pub async fn tenant_day(
+    State(state): State<ApiState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(wanted): Asked<DayWanted>,
+) -> Reply<DayBody> {
+    day::answer(&state, tenant, wanted).await
+}
+
+/// What `/v1/reports/feedback` gives a tenant's supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), FeedbackWanted),
+    responses((status = 200, body = FeedbackBody))
+)]
+pub async fn tenant_feedback(
+    State(state): State<ApiState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(wanted): Asked<FeedbackWanted>,
+) -> Reply<FeedbackBody> {
+    feedback::answer(&state, tenant, wanted).await
+}
+
+/// What `/v1/reports/replay` gives a tenant's supervisors.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/reports/replay", tag = "reports", request_body = ReplayWanted,
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = ReplayBody))
+)]
+pub async fn tenant_replay(
+    State(state): State<ApiState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Given(wanted): Given<ReplayWanted, POLICY_MAX_BYTES>,
+) -> Reply<ReplayBody> {
+    replay::answer(&state, tenant, wanted).await
 }

@@ -104,6 +104,8 @@ pub struct DiskUse {
     pub files: Kept,
     /// The audit log.
     pub audit: Kept,
+    /// Ratings, answers to surveys, orders.
+    pub feedback: Kept,
 }
 
 /// Rows of one kind.
@@ -152,6 +154,7 @@ pub async fn disk(State(state): State<ApiState>, _: Administrator, At(tenant): A
         addresses: kept(stored::ADDRESSES).await?,
         files: kept(stored::FILE_PARTS).await?,
         audit: kept(stored::AUDIT).await?,
+        feedback: kept(stored::FEEDBACK).await?,
     }))
 }
 

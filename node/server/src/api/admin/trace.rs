@@ -91,7 +91,11 @@ pub async fn conversations(
 }
 
 /// The whole of it but what was said.
-async fn transcript(state: &ApiState, tenant: TenantId, conversation: ConversationId) -> Result<Vec<Entry>, Problem> {
+pub(crate) async fn transcript(
+    state: &ApiState,
+    tenant: TenantId,
+    conversation: ConversationId,
+) -> Result<Vec<Entry>, Problem> {
     let (mut all, mut after) = (Vec::new(), 0);
     loop {
         let question = Query::Entries {
@@ -103,7 +107,7 @@ async fn transcript(state: &ApiState, tenant: TenantId, conversation: Conversati
             return Err(Problem::internal());
         };
         let last = page.last().map(|entry| entry.seq);
-        let whole = page.len() < ENTRIES_PAGE_MAX;
+        let whole = !is_full(&page, ENTRIES_PAGE_MAX);
         let said = |entry: &Entry| {
             let kind = &entry.kind;
             matches!(

@@ -200,7 +200,7 @@ pub struct ReportRow {
 }
 
 /// To four places.
-fn share(ratio: Ratio) -> Option<f64> {
+pub(crate) fn share(ratio: Ratio) -> Option<f64> {
     (ratio.all > 0).then(|| (ratio.of as f64 / ratio.all as f64 * 10_000.0).round() / 10_000.0)
 }
 
@@ -365,6 +365,18 @@ pub struct PresenceCounts {
     pub offline: u32,
 }
 
+impl From<[u32; 5]> for PresenceCounts {
+    fn from([available, away, draining, suspect, offline]: [u32; 5]) -> Self {
+        Self {
+            available,
+            away,
+            draining,
+            suspect,
+            offline,
+        }
+    }
+}
+
 /// The tenant now.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct LiveBody {
@@ -384,7 +396,6 @@ pub struct LiveBody {
 
 impl From<LiveReport> for LiveBody {
     fn from(live: LiveReport) -> Self {
-        let [available, away, draining, suspect, offline] = live.agents;
         let queue = |queue: crate::reports::LiveQueue| {
             let mut line = ReportLine {
                 name: Some(queue.name),
@@ -414,13 +425,7 @@ impl From<LiveReport> for LiveBody {
             from_ms: live.from_ms,
             all: ReportRow::from(&all),
             occupancy_jain: thousandths(live.occupancy_jain_per_mille),
-            agents: PresenceCounts {
-                available,
-                away,
-                draining,
-                suspect,
-                offline,
-            },
+            agents: live.agents.into(),
             queues: live.queues.into_iter().map(queue).collect(),
         }
     }

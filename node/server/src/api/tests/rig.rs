@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use axum::Router;
@@ -109,6 +109,8 @@ pub(crate) struct OneNode {
     pub fails_with: Mutex<Option<EngineError>>,
     /// After the next command there is no leader any more.
     pub last_command: AtomicBool,
+    /// The time of the log, which goes on by a millisecond with each command.
+    pub began_ms: AtomicU64,
     looks: Looks,
 }
 
@@ -126,7 +128,12 @@ impl OneNode {
             command,
         };
         let (index, mut events) = (state.index() + 1, Vec::new());
-        let result = state.apply(index, 1_000 + index, &envelope, &mut events);
+        let result = state.apply(
+            index,
+            self.began_ms.load(Ordering::Relaxed) + index,
+            &envelope,
+            &mut events,
+        );
         self.rows
             .take(shard_host::rows(&events, index, &state, &mut Sealer::default()));
         result.map_err(EngineError::Rejected)
@@ -484,6 +491,7 @@ impl Rig {
             known_elsewhere: Mutex::default(),
             fails_with: Mutex::new(None),
             last_command: AtomicBool::new(false),
+            began_ms: AtomicU64::new(1_000),
             looks: Looks::default(),
         });
         node.enter(VERSION);
@@ -512,6 +520,7 @@ impl Rig {
             files: Arc::new(Files::new(files).unwrap()),
             classifier: Arc::default(),
             widgets: Widgets::default(),
+            boards: Default::default(),
             channels: Default::default(),
             systems: Default::default(),
             readiness: Arc::new(move || {

@@ -61,6 +61,7 @@ POST schedule/cancel      cancel_schedule     +         -      -          -     
 POST callback             callback            +         -      -          -      +
 POST person               want_person         +         -      -          -      -
 POST rating               rate                +         -      -          -      -
+GET survey                .                   +         -      -          -      -
 ";
 
 /// Without one, on the public listener. No token, and an API key: 401.
@@ -80,6 +81,7 @@ POST /v1/customers/{customer}/unmerge  .  -    +      +
 GET /v1/documents/{kind}  .          -         +      +
 GET /v1/me                .          +         +      +
 POST /v1/me/identify      .          +         -      -
+POST /v1/me/orders        .          +         -      -
 GET /v1/me/mentions       .          -         +      +
 POST /v1/me/mentions/seen  .         -         +      +
 PUT /v1/me/presence       presence   -         +      +
@@ -88,15 +90,23 @@ POST /v1/me/sign-out      sign_out   -         +      +
 .                         targets    -         +      +
 GET /v1/search            .          -         +      +
 GET /v1/reports           .          -         -      +
+GET /v1/policy            .          -         -      +
+GET /v1/policy/versions   .          -         -      +
+GET /v1/reports/board     .          -         -      +
+GET /v1/reports/day       .          -         -      +
+GET /v1/reports/feedback  .          -         -      +
+POST /v1/reports/replay   .          -         -      +
 GET /v1/reports/live      .          -         -      +
 ";
 
 /// For anybody, without a token. `/metrics` is on the admin listener alone.
-const OPEN: [&str; 11] = [
+const OPEN: [&str; 13] = [
     "GET /livez",
     "GET /readyz",
     "GET /openapi.json",
     "GET /metrics",
+    "GET /v1/surveys/{ticket}",
+    "POST /v1/surveys/{ticket}",
     "GET /v1/login",
     "GET /v1/login/back",
     "POST /v1/login/renew",
@@ -453,12 +463,14 @@ async fn everybody_at_everything_else() {
                     "/v1/conversations" => json!({"channel": "web_chat", "customer": "eve"}),
                     "/v1/me/identify" => json!({"visitor": customer("eve")}),
                     "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"other": "eve"}),
+                    "/v1/me/orders" => json!({"id": "A7", "total": 9, "currency": "EUR"}),
+                    "/v1/reports/replay" => json!({"from_ms": 0, "until_ms": 900_000, "policies": [{}]}),
                     "/v1/me/mentions/seen" => json!({"until": 1}),
                     "/v1/me/presence" => json!({"presence": {"state": "draining"}}),
                     _ => json!({}),
                 });
                 let asked = match path {
-                    "/v1/reports" => "?from_ms=0&until_ms=900000",
+                    "/v1/reports" | "/v1/reports/day" | "/v1/reports/feedback" => "?from_ms=0&until_ms=900000",
                     "/v1/search" => "?text=parcel",
                     _ => "",
                 };

@@ -1,0 +1,150 @@
+//! What a wallboard shows. A node makes it once a second for a tenant, from its own replica, however many ask.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use routing::ids::{ConversationId, QueueId, TenantId};
+use routing::report::Figures;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::api::ApiState;
+use crate::api::model::report::{PresenceCounts, share};
+use crate::api::problem::Problem;
+use crate::limits::{BOARD_KEPT_FOR, MADE_KEPT_MAX};
+use crate::query::{Answer, Query};
+use crate::reports::board::{Board, BoardAgent, BoardCounts, BoardWaiting};
+use crate::wall_clock::now_ms;
+
+/// A tenant at this moment, in short.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BoardBody {
+    /// When it was made; at most a second ago.
+    pub at_ms: u64,
+    /// `lately` is of the quarter hours from this one on: the current one and the last four.
+    pub from_ms: u64,
+    /// All queues together.
+    pub now: BoardCounts,
+    /// All queues together.
+    pub lately: BoardFigures,
+    /// By id.
+    pub queues: Vec<BoardQueue>,
+    /// How many agents there are of each presence.
+    pub presences: PresenceCounts,
+    /// At most 5,000; those who are signed out are the first to be left out.
+    pub agents: Vec<BoardAgent>,
+    /// The ten who have waited longest, the longest first.
+    pub longest: Vec<BoardWaiting>,
+    /// Where else this can be asked for.
+    pub nodes: Vec<String>,
+}
+
+/// A queue on a wallboard.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BoardQueue {
+    /// Which.
+    pub id: QueueId,
+    /// What it is called.
+    pub name: String,
+    /// By its calendar.
+    pub open: bool,
+    /// Within so long its customers are to be answered.
+    pub answer_target_ms: u64,
+    /// Who has waited longest.
+    pub first: Option<ConversationId>,
+    /// At this moment.
+    pub now: BoardCounts,
+    /// Since `from_ms`.
+    pub lately: BoardFigures,
+}
+
+/// Some figures of `ReportRow`, which has their formulas.
+#[derive(Debug, Serialize, ToSchema)]
+#[allow(missing_docs)]
+pub struct BoardFigures {
+    pub offered: u64,
+    pub answered: u64,
+    pub abandoned: u64,
+    pub service_level: Option<f64>,
+    pub average_speed_of_answer_ms: Option<u64>,
+    pub offer_acceptance: Option<f64>,
+    pub occupancy: Option<f64>,
+}
+
+impl From<&Figures> for BoardFigures {
+    fn from(figures: &Figures) -> Self {
+        Self {
+            offered: figures.offered(),
+            answered: figures.visits.answered,
+            abandoned: figures.visits.abandoned,
+            service_level: share(figures.service_level()),
+            average_speed_of_answer_ms: figures.average_speed_of_answer_ms().mean(),
+            offer_acceptance: share(figures.offer_acceptance()),
+            occupancy: share(figures.occupancy()),
+        }
+    }
+}
+
+impl BoardBody {
+    fn of(board: Board, nodes: Vec<String>) -> Self {
+        let queues = board.live.queues.into_iter().zip(board.queues);
+        let queues = queues.map(|(lately, queue)| BoardQueue {
+            id: lately.queue,
+            name: lately.name,
+            open: queue.open,
+            answer_target_ms: queue.answer_target_ms,
+            first: queue.first,
+            now: queue.counts,
+            lately: (&lately.figures).into(),
+        });
+        Self {
+            at_ms: board.live.at_ms,
+            from_ms: board.live.from_ms,
+            now: board.counts,
+            lately: (&board.live.all).into(),
+            queues: queues.collect(),
+            presences: board.live.agents.into(),
+            agents: board.agents,
+            longest: board.longest,
+            nodes,
+        }
+    }
+}
+
+/// Who finds it too old makes the next, and the others wait for that.
+type Last = Arc<tokio::sync::Mutex<Option<(Instant, Bytes)>>>;
+
+/// The last one of each tenant, as JSON. A cheap clone.
+#[derive(Clone, Default)]
+pub struct Boards(Arc<parking_lot::Mutex<HashMap<TenantId, Last>>>);
+
+impl Boards {
+    fn of(&self, tenant: TenantId) -> Last {
+        let mut all = self.0.lock();
+        if all.len() >= MADE_KEPT_MAX {
+            all.clear();
+        }
+        all.entry(tenant).or_default().clone()
+    }
+}
+
+pub(crate) async fn answer(state: &ApiState, tenant: TenantId) -> Result<Response, Problem> {
+    let last = state.boards.of(tenant);
+    let mut last = last.lock().await;
+    let json = match &*last {
+        Some((made, json)) if made.elapsed() < BOARD_KEPT_FOR => json.clone(),
+        _ => {
+            let Answer::Board(board) = state.ask(tenant, Query::Board { now_ms: now_ms() }).await? else {
+                return Err(Problem::internal());
+            };
+            let body = BoardBody::of(*board, state.backend.directory().nodes.values().cloned().collect());
+            let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
+            last.insert((Instant::now(), json.into())).1.clone()
+        }
+    };
+    Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+}

@@ -1,0 +1,194 @@
+//! Surveys that are asked hours or days later. The node that leads a tenant's shard reads its feed that far behind, and has a campaign send a link
+//! for each conversation that ended. Its place in the feed is in the log, and each message has the number of its event as idempotency key: the next
+//! leader leaves nobody out, and asks nobody twice.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyLater, id_of};
+use routing::channels::CAMPAIGN;
+use routing::command::{Command, Value};
+use routing::event::{EntryKind, Phase};
+use routing::ids::{ConversationId, TenantId};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::ticket::Ticket;
+use crate::api::ApiState;
+use crate::api::caller::{Administrator, RequestKey};
+use crate::api::campaigns::{Recipient, write_to};
+use crate::api::problem::Problem;
+use crate::engine::Engine;
+use crate::query::{Answer, Query};
+use crate::wall_clock::now_ms;
+use crate::{feedback, systems};
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Then all surveys are looked at anew.
+const TURN: Duration = Duration::from_secs(20);
+/// Events that are read at once. While nothing is due, the same are read at every look.
+const PAGE: usize = 100;
+
+/// Sends what is due, as long as the node runs.
+pub async fn keep(engine: Engine, state: ApiState) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let state = &state;
+        let turns = engine
+            .documents_led(Survey::KIND)
+            .into_iter()
+            .map(|(tenant, survey)| async move {
+                match turn(state, tenant, &survey).await {
+                    // Night, or busy agents.
+                    Err(problem) if problem.status == 429 => {}
+                    Err(problem) => tracing::warn!(%tenant, survey, why = problem.detail, "a survey is not sent now"),
+                    Ok(()) => {}
+                }
+            });
+        join_all(turns).await;
+    }
+}
+
+async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Problem> {
+    let survey: Option<Survey> = state.document(tenant, name).await?;
+    let Some((survey, later)) = survey.as_ref().and_then(|it| Some((it, it.later.as_ref()?))) else {
+        return Ok(());
+    };
+    let Answer::Checkpoint(Some(noted)) = state.ask(tenant, Query::Checkpoint(id_of::<Survey>(name))).await? else {
+        return Ok(());
+    };
+    let after = noted.content.parse().unwrap_or(noted.begins_after);
+    let mut sender = Sender {
+        state,
+        tenant,
+        name,
+        survey,
+        later,
+        revision: noted.revision,
+        noted: after,
+        read: after,
+    };
+    let sent = sender.send_what_is_due().await;
+    sender.note().await.and(sent)
+}
+
+struct Sender<'a> {
+    state: &'a ApiState,
+    tenant: TenantId,
+    name: &'a str,
+    survey: &'a Survey,
+    later: &'a SurveyLater,
+    /// Of the checkpoint.
+    revision: u64,
+    /// The last event that is done with, as the log has it, and as it is.
+    noted: u64,
+    read: u64,
+}
+
+impl Sender<'_> {
+    async fn send_what_is_due(&mut self) -> Result<(), Problem> {
+        let began = Instant::now();
+        loop {
+            let (after, limit) = (self.read, PAGE);
+            let page = match self.state.ask(self.tenant, Query::Feed { after, limit }).await? {
+                Answer::Feed(page) if !page.items.is_empty() => page,
+                _ => return Ok(()),
+            };
+            for event in page.items {
+                if event.at_ms.saturating_add(self.later.after_ms) > now_ms() || began.elapsed() > TURN {
+                    return Ok(());
+                }
+                let end = event
+                    .entry
+                    .filter(|entry| matches!(entry.kind, EntryKind::Closed { .. }));
+                let to = match end {
+                    Some(end) => self.recipient(end.conversation, end.at_ms).await?,
+                    None => None,
+                };
+                if let Some(to) = &to {
+                    self.send(to, event.number).await?;
+                }
+                self.read = event.number;
+                if to.is_some() {
+                    self.note().await?;
+                }
+            }
+        }
+    }
+
+    /// `None`: this customer is not asked, or cannot be reached.
+    async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
+        let (state, tenant) = (self.state, self.tenant);
+        let Answer::Conversation(Some(view)) = state.ask(tenant, Query::Conversation(conversation)).await? else {
+            return Ok(None);
+        };
+        // What was opened again has another end to come.
+        let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
+        let is_a_reply = view.attributes.get(CAMPAIGN) == Some(&Value::Text(self.later.campaign.clone()));
+        if !is_over || is_a_reply || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {
+            return Ok(None);
+        }
+        let verdicts = feedback::of(state, tenant, conversation).await?;
+        if verdicts.iter().any(|verdict| verdict.answers(self.name)) {
+            return Ok(None);
+        }
+        let campaign: Option<Campaign> = state.document(tenant, &self.later.campaign).await?;
+        let account = campaign.ok_or_else(Problem::internal)?.account;
+        let account: ChannelAccount = state.document(tenant, &account).await?.ok_or_else(Problem::internal)?;
+        let (customer, _) = systems::customer(state, tenant, &view).await?;
+        let by_mail = customer["email"].as_str().filter(|_| account.mail.is_some());
+        let address = customer["addresses"][&account.channel].as_str().or(by_mail);
+        let Some(address) = address.filter(|address| !address.is_empty()) else {
+            return Ok(None);
+        };
+        let survey = self.name.to_owned();
+        let ticket = Ticket {
+            tenant,
+            conversation,
+            survey,
+        };
+        let first_node = || state.backend.directory().nodes.values().next().cloned();
+        let site = self.later.site.clone().or_else(first_node).unwrap_or_default();
+        let link = format!("{site}/survey#{}", ticket.signed(state).await?);
+        Ok(Some(Recipient {
+            address: address.to_owned(),
+            values: [("link".to_owned(), link)].into(),
+            time_zone: None,
+        }))
+    }
+
+    /// An error: it is tried again, and all behind it wait.
+    async fn send(&self, to: &Recipient, number: u64) -> Result<(), Problem> {
+        let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
+        let instance = xxh3_64(self.name.as_bytes());
+        let key = RequestKey { instance, number };
+        let write = || write_to(self.state, &identity, self.later.campaign.clone(), key, to.clone());
+        let mut sent = write().await;
+        if let Err(problem) = &sent
+            && let Some(pause) = problem.retry_after_ms.map(Duration::from_millis)
+            && pause < LOOK_EVERY
+        {
+            tokio::time::sleep(pause).await;
+            sent = write().await;
+        }
+        let Err(problem) = sent else { return Ok(()) };
+        let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_unusable");
+        if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
+            return Err(problem);
+        }
+        tracing::debug!(tenant = %self.tenant, survey = self.name, code = problem.code, "a customer is not asked");
+        Ok(())
+    }
+
+    async fn note(&mut self) -> Result<(), Problem> {
+        if self.read > self.noted {
+            let command = Command::Checkpoint {
+                document: id_of::<Survey>(self.name),
+                expected: self.revision,
+                content: self.read.to_string().into(),
+            };
+            self.state.backend.command(self.tenant, None, command).await?;
+            (self.revision, self.noted) = (self.revision + 1, self.read);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+// How the office speaks with the cluster: as a supervisor with a token, or on the admin listener with an API key.
+
+import { t } from "/web/office/words.js";
+import { renewal } from "/web/page.js";
+
+export const isAdmin = location.pathname === "/admin";
+
+export const session = {
+  token: "",
+  tenant: null, // of an administrator
+  nodes: [location.origin], // the first is asked
+  refused: () => {}, // they have to sign in again
+  called: () => {}, // (method, path, body), for "the same by API"
+};
+
+/** What a node has refused; `errors`: [{ pointer, detail }]. Without a `status` nobody has answered. */
+export class Refusal extends Error {
+  constructor({ detail, code, status, errors = [] }) {
+    super(detail);
+    Object.assign(this, { code, status, errors });
+  }
+}
+
+/** The address of something of the tenant's. */
+export function of(path, query = {}) {
+  const asked = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value != null)));
+  return `${isAdmin ? `/v1/admin/tenants/${session.tenant}` : "/v1"}${path}${asked && `?${asked}`}`;
+}
+
+/** Nodes to go on with when this one is gone. Their admin listeners are not known. */
+export function learnNodes(nodes) {
+  if (!isAdmin) session.nodes = [...new Set([...session.nodes, ...nodes])];
+}
+
+async function send(method, path, { body, headers, within_ms }) {
+  // What changes something is not sent twice.
+  for (const node of session.nodes.slice(0, method === "GET" ? undefined : 1)) {
+    try {
+      const answer = await fetch(node + path, {
+        method,
+        headers: { ...headers, authorization: `Bearer ${session.token}`, ...(body ? { "content-type": "application/json" } : {}) },
+        body: JSON.stringify(body),
+        signal: AbortSignal.timeout(within_ms ?? 180000),
+      });
+      const isJson = /json($|;)/.test(answer.headers.get("content-type"));
+      if (answer.status >= 502) passOver(node);
+      return { status: answer.status, said: await (isJson ? answer.json() : answer.text()) };
+    } catch {
+      passOver(node);
+    }
+  }
+  throw new Refusal({ detail: t("No server answers.") });
+}
+
+function passOver(node) {
+  session.nodes = [...session.nodes.filter((other) => other !== node), node];
+}
+
+/** What is answered, or a `Refusal`. `quiet`: it is not worth showing as a command. `shown`: the body without its secrets. */
+export async function call(method, path, body, { quiet, shown = body, ...more } = {}) {
+  if (!quiet) session.called(method, path, shown);
+  let { status, said } = await send(method, path, { body, ...more });
+  const renewed = said.code === "token_expired" && (await renewal(session.token).renew?.().catch(() => null));
+  if (renewed) {
+    session.token = renewed;
+    ({ status, said } = await send(method, path, { body, ...more }));
+  }
+  if (status === 401) session.refused(said.detail);
+  if (status >= 400) throw new Refusal(said.code ? said : { status, detail: `HTTP ${status}` });
+  return said;
+}
+
+export const get = (path, query, more) => call("GET", of(path, query), undefined, more);
+
+/** All pages of a list. */
+export async function every(path, field, more) {
+  const all = [];
+  for (let cursor; ;) {
+    const page = await get(path, { limit: 500, cursor }, cursor ? { quiet: true } : more);
+    all.push(...page[field]);
+    cursor = page.next_cursor;
+    if (!cursor) return all;
+  }
+}
+
+let described;
+/** The API's description, from which forms and explanations are made. */
+export const description = async () => (described ??= await call("GET", "/openapi.json", undefined, { quiet: true }));
+
+export const clusterStatus = () => call("GET", "/v1/admin/cluster/status", undefined, { quiet: true });
+
+/** Where customers and agents reach the node that an administrator speaks with. */
+export async function publicAddress() {
+  const { node, public: all } = await clusterStatus();
+  return all[node] ?? Object.values(all)[0];
+}
+
+/** Names by id, in the order of the names: { queues, agents }. */
+export async function names() {
+  const { queues, agents, nodes } = await get("/reports/board", {}, { quiet: true });
+  learnNodes(nodes);
+  const byId = (all) => Object.fromEntries(all.sort(byName).map(({ id, name }) => [id, name]));
+  return { queues: byId(queues), agents: byId(agents) };
+}
+
+export const { compare: inOrder } = new Intl.Collator([], { numeric: true });
+export const byName = (a, b) => inOrder(a.name, b.name);
+
+export const randomBytes = (count) => [...crypto.getRandomValues(new Uint8Array(count))];
+export const hex = (bytes) => bytes.map((byte) => byte.toString(16).padStart(2, "0")).join("");
+export const newId = (prefix) => `${prefix}_${hex(randomBytes(16))}`;

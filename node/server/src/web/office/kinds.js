@@ -1,0 +1,137 @@
+// What kinds of documents have beyond a list and a form; a kind that is not named here has those all the same.
+//
+//   title, doc          of its page
+//   first               the fields that are seen at once
+//   naming              fields that name another document, and its kind
+//   fresh()             what a new one says
+//   columns()           more of them in its list
+//   beside(name, view)  an element beside the form; its `show(document)`, if it has one, is called with each change. A new one has no name yet.
+
+import { call, get, of, publicAddress, randomBytes, session } from "/web/office/api.js";
+import { button, buttons, copyable, panel, plain, quiet, table, tabs, tiles, when } from "/web/office/look.js";
+import { label, language, t } from "/web/office/words.js";
+import { element, make } from "/web/parts.js";
+import { surveyForm } from "/web/survey.js";
+import { build } from "/web/talk.js";
+import { inkOn } from "/web/widget.js";
+import { own, words } from "/web/words.js";
+
+const widgetId = (name) => `${session.tenant}/${encodeURIComponent(name)}`;
+export const widgetTag = (address, name) => copyable(`<script async src="${address}/widget.js" data-widget="${widgetId(name)}"></script>`);
+export const widgetTrial = (address, name) => make("a", { href: `${address}/try#${widgetId(name)}`, target: "_blank", rel: "noopener" }, t("Chat as a customer"));
+
+/** In either language; `draw(document, language)` gives an element. */
+function preview(draw, ...below) {
+  const [made, place] = [panel(t("Preview")), make("div", { className: "stack" })];
+  let code = language;
+  made.show = (said) => place.replaceChildren(tabs(t("Preview"), [["en", "English"], ["ja", "日本語"]], code, (other) => {
+    code = other;
+    made.show(said);
+  }), Object.assign(draw(said, code), { lang: code }));
+  made.append(place, ...below);
+  return made;
+}
+
+/** Of the widget's own elements and style sheets. */
+async function widgetPreview(name) {
+  const sheet = async (path) => new CSSStyleSheet().replace(await (await fetch(path)).text());
+  const [address, ...sheets] = await Promise.all([publicAddress(), sheet("/web/kaiwa.css"), sheet("/web/widget.css")]);
+  sheets.push(await new CSSStyleSheet().replace(`:host { position: absolute; z-index: 0; width: min(24rem, 100% - 2rem); }
+    #panel { position: absolute; inset: auto 0 4.25rem; width: auto; height: 27rem; }`));
+  const draw = ({ title, greeting, fields = [], color, side = "end" }, code) => {
+    const say = words([code]);
+    const chat = build(say, { title: own(title, code, say.chat), greeting: own(greeting, code, say.greeting), fields });
+    chat.querySelector("#begin").hidden = false;
+    chat.onsubmit = (event) => event.preventDefault();
+    const host = make("div", { id: "preview", "data-side": side });
+    if (/^#[0-9a-f]{6}$/i.test(color)) {
+      host.style.setProperty("--accent", color);
+      host.style.setProperty("--accent-ink", inkOn(color));
+    }
+    const root = Object.assign(host.attachShadow({ mode: "open" }), { adoptedStyleSheets: sheets });
+    root.append(make("div", { id: "panel" }, chat), make("div", { id: "bubble" }, element("span", "sign")));
+    return make("div", { className: "site" }, host);
+  };
+  if (!name) return preview(draw);
+  const { document: { origins } } = await get(`/documents/widget/${encodeURIComponent(name)}`, {}, { quiet: true });
+  const mayBeTried = origins.includes("*") || origins.includes(address);
+  return preview(draw, quiet(t("Put this tag on your pages:")), widgetTag(address, name), mayBeTried ? widgetTrial(address, name) : "");
+}
+
+// ---- what sends: `webhooks` and `channels`
+
+const EVENTS_AT_ONCE = 200;
+const isTrouble = ({ state }) => ["failing", "stopped", "parked"].includes(state) && "late";
+
+const stateColumn = (what) => async () => {
+  const all = (await get(`/${what}`))[what];
+  const its = ({ name }) => all.find((one) => one.name === name) ?? { state: "" };
+  return [{ name: "state", text: (row) => label(its(row).state), mark: (row) => isTrouble(its(row)) }];
+};
+
+async function deliveries(path, read) {
+  const [incarnation, number] = read.split("-");
+  const rows = table([{ name: "time", text: ({ time }) => when(time) }, plain("type"), { name: "state", text: ({ state }) => label(state), mark: isTrouble }, plain("answer")], []);
+  const found = [];
+  let until = Number(number) + EVENTS_AT_ONCE / 2;
+  const earlier = button(t("Earlier"), () => look());
+  async function look() {
+    const after = Math.max(0, until - EVENTS_AT_ONCE);
+    const page = (more) => get(`${path}/deliveries`, { limit: EVENTS_AT_ONCE, ...more });
+    earlier.hidden = !after;
+    const { deliveries: some } = await page({ after: `${incarnation}-${after}` }).catch((error) => {
+      earlier.hidden = true;
+      return error.code === "cursor_expired" ? page() : Promise.reject(error);
+    });
+    found.push(...some.filter(({ event }) => found.every((known) => known.event !== event)).reverse());
+    rows.show(found);
+    until = after;
+  }
+  await look();
+  return [rows, buttons(earlier)];
+}
+
+const sending = (what) => async (name) => {
+  const made = Object.assign(panel(t("Deliveries")), { id: "deliveries" });
+  const path = `/${what}/${encodeURIComponent(name)}`;
+  const look = async () => {
+    const now = name && (await get(`/${what}`))[what].find((one) => one.name === name);
+    if (!now) return made.replaceChildren(made.firstChild, quiet(t("Nothing yet.")));
+    const again = button(t("Send again"), () => call("POST", of(`${path}/replay`), {}).then(look));
+    return made.replaceChildren(made.firstChild,
+      buttons(element("strong", isTrouble(now) || "", [label(now.state), now.answer].filter(Boolean).join(": ")), button(t("Refresh"), look), now.parked || now.state === "stopped" ? again : ""),
+      tiles(["behind", "parked", "missed"], now), ...(what === "webhooks" ? await deliveries(path, now.read) : []));
+  };
+  await look();
+  return made;
+};
+
+export const KINDS = {
+  widget: {
+    title: t("Widgets"),
+    doc: "widget.md",
+    first: ["color", "side", "shown", "origins", "title", "greeting", "fields"],
+    naming: { notifies: "channel" },
+    fresh: async () => ({ origins: [await publicAddress()] }),
+    beside: widgetPreview,
+  },
+  channel: { title: t("Channels"), doc: "messaging.md", columns: stateColumn("channels"), beside: sending("channels") },
+  survey: {
+    title: t("Surveys"),
+    doc: "feedback.md",
+    first: ["questions", "queues", "later"],
+    naming: { campaign: "campaign" },
+    fresh: () => ({ questions: [{ name: "recommend", asks: "nps" }, { name: "why", asks: "text" }] }),
+    beside: () => preview(({ questions }, code) => surveyForm(document, questions, code, () => undefined)),
+  },
+  campaign: { title: t("Campaigns"), doc: "campaigns.md", naming: { account: "channel", consent: "customer_field" } },
+  macro: { title: t("Canned answers") },
+  tag: { title: t("Tags") },
+  disposition: { title: t("Dispositions") },
+  customer_field: { title: t("Customer fields"), doc: "customers.md" },
+  webhook: { title: t("Webhooks"), doc: "webhooks.md", naming: { secrets: "secret" }, columns: stateColumn("webhooks"), beside: sending("webhooks") },
+  system: { title: t("Other systems"), doc: "systems.md" },
+  secret: { title: t("Secrets"), doc: "webhooks.md", isSecret: true, fresh: () => ({ value: `whsec_${btoa(String.fromCharCode(...randomBytes(32)))}` }) },
+  mask: { title: t("Masks") },
+  retention_rule: { title: t("Retention"), doc: "privacy.md" },
+};

@@ -1,0 +1,85 @@
+//! `kaiwa start`: a cluster of one node, for which nobody writes a file.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use reqwest::Method;
+use serde_json::json;
+use server::config::NodeConfig;
+
+use super::admin::{Admin, AdminArgs, KeyArg};
+use super::{CliError, ServeArgs, say, serve};
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Args)]
+pub(super) struct StartArgs {
+    /// Folder for all that it keeps, with its configuration and the key of the admin API
+    #[arg(long, value_name = "DIR", default_value = "kaiwa-data")]
+    data: PathBuf,
+}
+
+pub(super) fn run(args: &StartArgs) -> Result<(), CliError> {
+    let config = args.data.join("node.toml");
+    if !config.exists() {
+        let written = configure(&args.data, &config);
+        written.map_err(|error| CliError::Usage(format!("{} cannot be written: {error}", config.display())))?;
+    }
+    let greeting = greet(NodeConfig::load(&config)?, config.clone());
+    let until_stdin_closes = false;
+    serve(
+        ServeArgs {
+            config,
+            until_stdin_closes,
+        },
+        greeting,
+    )
+}
+
+fn configure(folder: &Path, file: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(folder)?;
+    let data_dir = json!(folder.canonicalize()?.join("node").to_string_lossy());
+    let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
+    let text = format!(
+        "# Written by `kaiwa start`. `kaiwa config default` shows all that can be set.\n\n\
+         [node]\nid = 1\ndata_dir = {data_dir}\n\n\
+         # It has no other node to speak with. Give it certificates before it has.\n\
+         [tls]\ninsecure_plaintext = true\n\n\
+         [auth]\nadmin_keys = [{{ name = \"owner\", key = \"{key}\" }}]\n\n\
+         [limits]\nconnections = 10000\n\n\
+         [log]\nfilter = \"warn,openraft=error\"\n"
+    );
+    std::fs::write(file, text)
+}
+
+/// Makes the cluster, unless there is one, and says where to go on.
+async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
+    let url = format!("http://{}", config.node.admin_listen);
+    let key = config.auth.admin_keys.first().map(|key| key.key.clone());
+    let admin = Admin::new(&AdminArgs {
+        admin: url.clone(),
+        key: KeyArg { key: key.clone() },
+    })?;
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let status = match admin.call(Method::GET, "/v1/admin/cluster/status", None).await {
+            Err(CliError::Unreachable { .. }) => continue,
+            answer => answer?,
+        };
+        if status["cluster"].is_null() {
+            let node = json!({"id": config.node.id.0, "address": config.node.cluster_listen.to_string()});
+            admin
+                .call(Method::POST, "/v1/admin/cluster/init", Some(&json!({"nodes": [node]})))
+                .await?;
+        } else if status["public"].as_object().is_some_and(|nodes| !nodes.is_empty()) {
+            break;
+        }
+    }
+    say(&format!(
+        "kaiwa is up: one node, set up by {}\n\n  Open  {url}/admin#token={}\n\nCtrl-C stops it; the same command goes on where it was.",
+        file.display(),
+        key.unwrap_or_default()
+    ));
+    Ok(())
+}

@@ -139,8 +139,8 @@ export class Chrome {
   }
 
   /** A new tab, in front of the others. */
-  async open(url) {
-    const { targetId } = await this.ask("Target.createTarget", { url });
+  async open(url, more = {}) {
+    const { targetId } = await this.ask("Target.createTarget", { url, ...more });
     const tab = new Tab(this, targetId);
     // Until then it is an empty page, where nothing can be asked.
     await until("the tab is there", 10000, async () => (await tab.run("location.href").catch(() => "about:blank")) !== "about:blank" || url === "about:blank");

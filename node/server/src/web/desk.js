@@ -554,7 +554,12 @@ function showParticipants(known) {
   $("participants").replaceChildren(...owner, ...present, ...invited, ...beside.outsiders(chosen, known.outsiders));
 }
 
-const monitor = (conversation) => command({ type: "join", conversation, role: "monitor" }).then((ack) => ack && choose(conversation));
+/** Only who is signed in takes part; who is away is offered nothing. */
+async function monitor(conversation) {
+  const now = await api.ask("/v1/me");
+  if (now?.ok && (await now.json()).agent.presence === "offline") await command({ type: "sign_in", presence: { state: "away", reason: "monitoring" } });
+  if (await command({ type: "join", conversation, role: "monitor" })) choose(conversation);
+}
 
 let allFrom = ""; // the page that is shown of everybody's conversations
 

@@ -111,7 +111,7 @@ impl From<Numbers> for ReplayFigures {
 impl ReplayRun {
     fn of(figures: Figures, notes: Vec<String>) -> Self {
         let last = figures.waits_ms.len().saturating_sub(1);
-        let waits = (0..=20).filter_map(|at| figures.waits_ms.get(last * at / 20));
+        let waits = (0..=20).filter_map(|at| figures.waits_ms.get(last.min((last + 1) * at / 20)));
         Self {
             waits_ms: waits.copied().collect(),
             all: figures.all.into(),

@@ -7,6 +7,8 @@ import { button, hourOf, select, weekday } from "/web/office/look.js";
 import { label, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
 
+const HOUR = /^(from|to)_minute$/;
+
 let schemas;
 let ids = 0;
 
@@ -69,13 +71,14 @@ const within = (place, key, schema, more) => ({ ...place, first: null, isNeeded:
 /** With its name, and what the API says of it. */
 function field(place) {
   const { schema, name } = place;
-  const [inner, hint] = [control(place), make("small", { id: `hint-${++ids}`, lang: "en" }, (schema.description ?? "").replaceAll("`", ""))];
+  const said = (name === "weekday" || HOUR.test(name) ? "" : schema.description) ?? ""; // the API has those as numbers
+  const [inner, hint] = [control(place), make("small", { id: `hint-${++ids}`, lang: "en" }, said.replaceAll("`", ""))];
   if (isGroup(schema)) return make("fieldset", {}, make("legend", {}, label(name)), hint, inner);
   inner.setAttribute("aria-describedby", hint.id);
   return make("label", { className: inner.type }, element("span", "", label(name)), inner, hint);
 }
 
-const BEFORE_OTHERS = ["name", "when", "weekday", "date", "skill", "queues"];
+const BEFORE_OTHERS = ["name", "when", "weekday", "date", "skill", "queues", "priority"];
 
 function fields(place) {
   const { schema: { properties, required = [] }, first, set } = place;
@@ -86,7 +89,7 @@ function fields(place) {
     field(within(place, name, properties[name], { name, value: value[name], isNeeded: required.includes(name), set: (now) => set(Object.assign(value, { [name]: now })) }))));
   const isSaid = (name) => value[name] != null && value[name].length !== 0;
   // Deep within a form, lists that are empty and need not be there would hide what is said.
-  const isSeen = (name) => (first ? first.includes(name) : !place.path || names.length < 6 || required.includes(name) || isSaid(name) || !isGroup(resolved(properties[name])));
+  const isSeen = (name) => (first ? first.includes(name) : !place.path || names.length < 6 || [...required, "required"].includes(name) || isSaid(name) || !isGroup(resolved(properties[name])));
   const rest = names.filter((name) => !isSeen(name));
   return make("div", { className: "stack" }, grid(names.filter(isSeen)), rest.length ? make("details", {}, make("summary", {}, t("More settings")), grid(rest)) : "");
 }
@@ -117,7 +120,7 @@ const items = (place) => redrawn(place, (given, change) => {
   const rows = all.map((value, at) => {
     const inner = within(place, at, schema.items, { value, set: (now) => set(Object.assign(all, { [at]: now })) });
     const up = () => change(all.toSpliced(at - 1, 2, all[at], all[at - 1]), at - 1);
-    return row(inner.schema, control(inner), at ? sign("↑", t("Move up"), up) : "", sign("×", t("Remove"), () => change(all.toSpliced(at, 1))));
+    return row(inner.schema, control(inner), all.length > 1 ? Object.assign(sign("↑", t("Move up"), up), { disabled: !at }) : "", sign("×", t("Remove"), () => change(all.toSpliced(at, 1))));
   });
   return [...rows, all.length >= schema.maxItems ? "" : adding(place, () => change([...all, blank(schema.items)], all.length))];
 });
@@ -202,7 +205,7 @@ const WRITTEN = {
 
 function optionsOf({ schema, name, known }) {
   if (schema.enum) return schema.enum.filter((word) => word !== null).map((word) => [word, label(word)]);
-  if (name === "weekday") return [1, 2, 3, 4, 5, 6, 7].map((day) => [day, weekday(day)]);
+  if (name === "weekday") return [1, 2, 3, 4, 5, 6, 7].map((day) => [day, weekday(day, "short")]);
   if (name === "zone" || name === "time_zone") return [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone, zone]);
   return schema.type === "string" && known[schema.named === "SkillName" ? "skill" : (/^\^(\w+)_\[/.exec(schema.pattern)?.[1] ?? name)];
 }
@@ -218,7 +221,7 @@ function single(place) {
     const none = (isNeeded || schema.enum) && value && !schema.mayLack ? [] : [["", schema.enum ? t("(the default)") : ""]];
     return Object.assign(select("", [...none, ...strange, ...options], value, chosen), { required: isNeeded });
   }
-  const whole = name.endsWith("_ms") ? "duration" : /^(from|to)_minute$/.test(name) ? "hour" : "number";
+  const whole = name.endsWith("_ms") ? "duration" : HOUR.test(name) ? "hour" : "number";
   const how = WRITTEN[schema.type === "integer" ? whole : schema.type] ?? WRITTEN.json;
   const isLong = how === WRITTEN.json || schema.maxLength > 2000 || ["when", "text", "body"].includes(name) || String(value).includes("\n");
   const limits = { type: "number", min: schema.minimum ?? "", max: schema.maximum ?? "", step: schema.type === "integer" ? 1 : "any" };

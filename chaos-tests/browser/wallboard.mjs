@@ -1,0 +1,97 @@
+// What a wallboard of 1,000 agents and 50 queues costs: its browser, and the leader, by turns without any and with ten that all ask the leader itself.
+// Then that node is killed. A measurement, for a release build on a quiet machine; README.md beside this file says how to run it.
+
+import { readFileSync } from "node:fs";
+import { pause, until } from "./chrome.mjs";
+import { play, rest, shot, soon } from "./scene.mjs";
+
+const [AGENTS, QUEUES, BOARDS, TURNS, TURN_MS] = [1000, 50, 10, 5, 8000];
+/** Customers a second, and how many there are at once. */
+const [RATE, CROWD] = [20, 1300];
+
+const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
+const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
+const spread = (values, places) => `${median(values).toFixed(places)} (${Math.min(...values).toFixed(places)} – ${Math.max(...values).toFixed(places)})`;
+
+const CENTRE = [
+  '[tenant]\nname = "Large"',
+  ...times(QUEUES, (at) => `[[queue]]\nname = "queue ${at}"\nauto_accept = true\nanswer_target = "10s"`),
+  ...times(QUEUES, (at) => `[[rule]]\nname = "to ${at}"\nwhen = "attributes.to == ${at}"\nqueues = ["queue ${at}"]`),
+  ...times(AGENTS, (at) => `[[agent]]\nname = "agent ${at}"\nqueues = ["queue ${at % QUEUES}"]\nsupervisor = ${at < BOARDS}\nchannels = { web_chat = { concurrent_max = 2 } }`),
+  '[fallback]\nqueues = ["queue 0"]',
+].join("\n");
+
+/** Cores that something takes during a turn; `seconds()`: its processor time so far. */
+async function cores(seconds) {
+  const [before, began] = [await seconds(), performance.now()];
+  await pause(TURN_MS);
+  return ((await seconds()) - before) / ((performance.now() - began) / 1000);
+}
+
+await play("wallboard", async (scene) => {
+  const { chrome, cluster } = scene;
+  const tenant = scene.load(CENTRE);
+  const admin = (path) => rest(`${cluster.admin.url}/v1/admin${path}`, cluster.admin.key);
+  const [{ shard }, status] = [await admin(`/tenants/${tenant}`), await admin("/cluster/status")];
+  const { leader } = status.shards.find((one) => one.shard === shard);
+  const node = status.public[leader];
+  const as = (role, who, path, body) => rest(`${node}/v1${path}`, scene.token(role, who), body);
+  for (let at = 0; at < AGENTS; at += 20) await Promise.all(times(20, (more) => as("agent", `agent ${at + more}`, "/me/sign-in", {})));
+
+  // The first queues have more customers than room.
+  let [count, waits] = [0, []];
+  const crowd = [];
+  const comes = async () => {
+    const [who, began] = [`customer ${count++}`, performance.now()];
+    const { receipt } = await as("customer", who, "/conversations", { channel: "web_chat", attributes: { to: Math.floor(QUEUES * Math.random() ** 1.4) } });
+    waits.push(performance.now() - began);
+    crowd.push([who, `/conversations/${receipt.conversation}`]);
+  };
+  const goes = async () => {
+    const [[who, path]] = crowd.splice(Math.random() * crowd.length, 1);
+    const { agent_name } = await as("customer", who, path);
+    if (agent_name) await as("agent", agent_name, `${path}/messages`, { body: { text: "Gladly." } });
+    await as("customer", who, `${path}/close`, {});
+  };
+  while (count < CROWD) await Promise.all(times(20, comes));
+  const traffic = setInterval(() => comes().then(goes).catch((error) => console.error(error.message)), 1000 / RATE);
+  scene.after(() => clearInterval(traffic));
+
+  const link = (at, query = "?wall=1") => `${node}/office${query}#token=${scene.token("supervisor", `agent ${at}`)}`;
+  const close = (tab) => chrome.ask("Target.closeTarget", { targetId: tab.target });
+  // Tabs behind others ask for nothing.
+  const open = async (url) => {
+    const tab = await chrome.open(url, { newWindow: true, width: 1920, height: 1080 });
+    await soon("all agents are shown", () => tab.run(`document.querySelector(".agents")?.children.length === ${AGENTS}`));
+    return tab;
+  };
+  const updates = (tab) => tab.run(`performance.getEntriesByType("resource").filter(({ name, responseStatus }) => name.endsWith("/board") && responseStatus === 200).length`);
+  const ofBrowser = async () => (await chrome.ask("SystemInfo.getProcessInfo")).processInfo.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
+  for (const [name, query] of [["wall", "?wall=1"], ["desk", ""]]) {
+    const [tab, taken] = [await open(link(0, query)), []];
+    const before = await updates(tab);
+    while (taken.length < 3) taken.push(await cores(ofBrowser));
+    console.log(`on a ${name}, all processes of the browser: ${spread(taken, 3)} cores, ${(await updates(tab)) - before} updates in ${(3 * TURN_MS) / 1000} s`);
+    if (shot(name)) await tab.look(shot(`large-${name}`), { light: [1920, 1080], dark: [1920, 1080], phone: [360, 780] });
+    await close(tab);
+  }
+
+  const ofLeader = () => readFileSync(`/proc/${cluster.pids.get(leader)}/stat`, "utf8").split(" ").slice(13, 15).reduce((sum, ticks) => sum + ticks / 100, 0);
+  const runs = [0, BOARDS].map((boards) => ({ boards, taken: [], acknowledged: [] }));
+  for (const { boards, taken, acknowledged } of times(TURNS, () => runs).flat()) {
+    const tabs = [];
+    while (tabs.length < boards) tabs.push(await open(link(tabs.length)));
+    waits = [];
+    taken.push(await cores(ofLeader));
+    acknowledged.push(median(waits));
+    if (boards && (await updates(tabs[0])) < TURN_MS / 1000) throw new Error("a wallboard has stood still");
+    await Promise.all(tabs.map(close));
+  }
+  for (const { boards, taken, acknowledged } of runs) console.log(`${boards} wallboards: the leader ${spread(taken, 3)} cores; a start takes ${spread(acknowledged, 1)} ms`);
+
+  clearInterval(traffic);
+  const tab = await open(link(0));
+  await cluster.kill(leader);
+  const before = await updates(tab);
+  console.log(`its node was killed: two more updates after ${(await until("it goes on", 20000, async () => (await updates(tab)) > before + 1)).ms} ms`);
+});

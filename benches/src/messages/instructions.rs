@@ -1,10 +1,11 @@
 //! `kaiwa-bench instructions`: what a message costs a node, in instructions as callgrind counts them, from the sender's socket through
 //! engine, Raft, `apply` and hub to both readers' sockets. It is a real process, whose timers and batches differ from run to run:
-//! by a tenth on a busy machine, where times differ by half.
+//! by a tenth on a busy machine, where times differ by half. Its [`PARTS`] hardly depend on those, and CI holds them to bounds.
 //!
 //! One node: under callgrind it is too slow to stay the leader of others. Messages go in waves that fill its batches. The threads that
 //! write log and rows to the disk are left out: how much they do goes by the clock.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::num::NonZeroUsize;
@@ -26,12 +27,26 @@ const BYTES: usize = 200;
 /// Until both sides have spoken, and callgrind has seen the code.
 const WARM_UP_WAVES: usize = 3;
 
+/// What is told apart: functions, with all that they call.
+const PARTS: [(&str, &str); 7] = [
+    ("read", "protocol::frames::from_client::FromClient::parse"),
+    ("engine", "server::engine::Engine::have_applied::{{closure}}"),
+    ("apply", "cluster::raft::machine::Machine::apply_entry"),
+    ("apply.state", "routing::state::State::apply"),
+    ("hub", "server::actors::supervisor::shard_actors::ShardActors::push"),
+    (
+        "hub",
+        "<server::actors::fan_out::Gathering as core::ops::drop::Drop>::drop",
+    ),
+    ("write", "protocol::frames::from_server::ServerFrame::to_text"),
+];
+
 /// What to count.
 #[derive(Debug, Args)]
 pub(crate) struct InstructionsArgs {
-    /// Fails when a message takes more
-    #[arg(long, value_name = "INSTRUCTIONS")]
-    at_most: Option<u64>,
+    /// Fails when a part takes more, or is not found: `apply=15000,all=50000`
+    #[arg(long, value_name = "PART=INSTRUCTIONS", value_delimiter = ',', value_parser = bound)]
+    at_most: Vec<(String, u64)>,
     /// Each has two messages in a wave. A wave that takes seconds, as in a build for tests, is proposed again and counts twice
     #[arg(long, default_value = "96")]
     conversations: NonZeroUsize,
@@ -46,6 +61,13 @@ pub(crate) struct InstructionsArgs {
     profile: Option<PathBuf>,
 }
 
+fn bound(text: &str) -> Result<(String, u64), &'static str> {
+    let read = text
+        .split_once('=')
+        .and_then(|(part, most)| Some((part.to_owned(), most.parse().ok()?)));
+    read.ok_or("it is written like apply=15000")
+}
+
 /// Counts and prints. `false`: it is more than allowed.
 pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
     Command::new("valgrind")
@@ -54,18 +76,25 @@ pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
         .context("this needs valgrind (Debian's package `valgrind`)")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let each = runtime.block_on(count(args))?;
-    writeln!(io::stdout(), "{each} instructions a message")?;
-    let passed = args.at_most.filter(|most| each > *most);
-    if let Some(most) = passed {
-        writeln!(
-            io::stdout(),
-            "that is more than {most}: --profile FILE shows where they go"
-        )?;
+    let told: Vec<_> = each.iter().map(|(part, count)| format!("{part} {count}")).collect();
+    writeln!(io::stdout(), "instructions a message: {}", told.join(", "))?;
+    let mut holds = true;
+    for (part, most) in &args.at_most {
+        let count = each
+            .get(part.as_str())
+            .with_context(|| format!("no part `{part}` was seen"))?;
+        if count > most {
+            writeln!(
+                io::stdout(),
+                "{part} takes more than {most}: --profile FILE shows where they go"
+            )?;
+            holds = false;
+        }
     }
-    Ok(passed.is_none())
+    Ok(holds)
 }
 
-async fn count(args: &InstructionsArgs) -> Result<u64> {
+async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
     let dir = tempfile::tempdir()?;
     let out = format!("--callgrind-out-file={}/profile", dir.path().display());
     let place = Place {
@@ -74,6 +103,7 @@ async fn count(args: &InstructionsArgs) -> Result<u64> {
             "--tool=callgrind",
             "--instr-atstart=no",
             "--separate-threads=yes",
+            "--compress-strings=no",
             &out,
         ]
         .map(OsString::from)
@@ -102,7 +132,10 @@ async fn count(args: &InstructionsArgs) -> Result<u64> {
     if let Some(kept) = &args.profile {
         std::fs::write(kept, &profile).with_context(|| format!("{} was not written", kept.display()))?;
     }
-    Ok(total(&profile)? / messages)
+    Ok(parts(&profile)
+        .into_iter()
+        .map(|(part, count)| (part, count / messages))
+        .collect())
 }
 
 /// In each wave everybody says one thing in each conversation. Gives the number of messages.
@@ -155,9 +188,17 @@ fn profile_of_the_worker(dir: &Path) -> Result<String> {
         .context("callgrind saw no thread apply anything: has the binary its symbols?")
 }
 
-fn total(profile: &str) -> Result<u64> {
-    let total = profile
-        .lines()
-        .find_map(|line| line.strip_prefix("totals: ")?.parse().ok());
-    total.context("the profile has no total")
+/// In callgrind's format a call is three lines: `cfn=NAME`, `calls=…`, and a position with all that the calls cost.
+fn parts(profile: &str) -> BTreeMap<&'static str, u64> {
+    let (mut lines, mut parts) = (profile.lines(), BTreeMap::new());
+    while let Some(line) = lines.next() {
+        let (part, cost) = match PARTS.iter().find(|(_, name)| line.strip_prefix("cfn=") == Some(name)) {
+            Some((part, _)) => (*part, lines.nth(1).unwrap_or_default()),
+            None if line.starts_with("totals: ") => ("all", line),
+            None => continue,
+        };
+        let cost = cost.split(' ').nth(1).and_then(|cost| cost.parse::<u64>().ok());
+        *parts.entry(part).or_default() += cost.unwrap_or_default();
+    }
+    parts
 }

@@ -136,6 +136,23 @@ pub enum WirePushKind<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentIt
 /// A [`WirePush`] as its sender has it, written the same way.
 pub type WirePushRef<'a> = WirePush<&'a Entry, &'a ConversationView, &'a AgentItem>;
 
+impl WirePushRef<'_> {
+    /// As its receiver has it.
+    pub fn owned(&self) -> WirePush {
+        let what = match self.what {
+            WirePushKind::Entry(entry) => WirePushKind::Entry(entry.clone().into()),
+            WirePushKind::Conversation(view) => WirePushKind::Conversation(view.clone().into()),
+            WirePushKind::Read(id, reader, seq) => WirePushKind::Read(id, reader, seq),
+            WirePushKind::Typing(id, who, typing) => WirePushKind::Typing(id, who, typing),
+            WirePushKind::AgentItem(item) => WirePushKind::AgentItem(item.clone().into()),
+        };
+        WirePush {
+            tenant: self.tenant,
+            what,
+        }
+    }
+}
+
 impl<E, V, I> WirePushKind<E, V, I>
 where
     E: Deref<Target = Entry>,

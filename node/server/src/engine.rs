@@ -15,7 +15,7 @@ use cluster::shards::{Lane, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::TryFutureExt;
-use routing::command::{Command, IdempotencyKey};
+use routing::command::{Command, IdempotencyKey, VERSION};
 use routing::event::Receipt;
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
@@ -151,7 +151,10 @@ impl Engine {
         let sets_masks = masks::are_set(&command);
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
-        let bytes = encoded(tenant, key, command.in_version(version), version)?;
+        if version < VERSION {
+            *command = command.in_version(version);
+        }
+        let bytes = encoded(tenant, key, *command, version)?;
         let reply = self.propose(shard, tenant.0 as u64, bytes, repeatable).await?;
         let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
             .map_err(|e| EngineError::Internal(e.to_string()))?;
@@ -211,9 +214,11 @@ impl Engine {
 
     /// The version that is on. What was switched on a moment ago may not be applied here yet: who needs it looks once more.
     async fn version_for(&self, shard: ShardId, needs: u16) -> Result<u16, EngineError> {
-        if needs > self.inner.shards.version(shard) && self.inner.shards.is_here(shard) {
-            self.barrier(shard).await?;
+        let on = self.inner.shards.version(shard);
+        if needs <= on || !self.inner.shards.is_here(shard) {
+            return Ok(on);
         }
+        self.barrier(shard).await?;
         Ok(self.inner.shards.version(shard))
     }
 

@@ -73,22 +73,30 @@ pub fn unpack<T: DeserializeOwned>(packed: &[u8], most: usize) -> Result<T, Code
 /// Not a command, or one that no build of that version reads: all replicas must refuse it.
 pub fn decode(bytes: &[u8], version: u16) -> Result<Envelope, CodecError> {
     // The codec writes a small number in one byte.
-    let (since, envelope) = if bytes.first() == Some(&(DOCUMENT_SCHEMA as u8)) {
-        let (_, tenant, key, packed): Sealed = codec::decode(bytes, COMMAND_MAX_BYTES)?;
-        let command = unpack(&packed, DOCUMENT_MAX_BYTES)?;
-        let schema = COMMAND_SCHEMA;
-        (
-            DOCUMENTS_SINCE,
-            Envelope {
-                schema,
-                tenant,
-                key,
-                command,
-            },
-        )
-    } else {
-        (1, codec::decode::<Envelope>(bytes, COMMAND_MAX_BYTES)?)
+    let is_document = bytes.first() == Some(&(DOCUMENT_SCHEMA as u8));
+    let read = match is_document {
+        true => of_document(bytes),
+        false => codec::decode(bytes, COMMAND_MAX_BYTES),
     };
+    // Where it is: an envelope is large, and `?` would copy it.
+    if let Ok(envelope) = &read {
+        is_of_version(envelope, if is_document { DOCUMENTS_SINCE } else { 1 }, version)?;
+    }
+    read
+}
+
+fn of_document(bytes: &[u8]) -> Result<Envelope, CodecError> {
+    let (_, tenant, key, packed): Sealed = codec::decode(bytes, COMMAND_MAX_BYTES)?;
+    let command = unpack(&packed, DOCUMENT_MAX_BYTES)?;
+    Ok(Envelope {
+        schema: COMMAND_SCHEMA,
+        tenant,
+        key,
+        command,
+    })
+}
+
+fn is_of_version(envelope: &Envelope, since: u16, version: u16) -> Result<(), CodecError> {
     let needs = since.max(envelope.command.since());
     if needs > version {
         let why = format!("a command of version {needs}, while {version} is on");
@@ -98,7 +106,7 @@ pub fn decode(bytes: &[u8], version: u16) -> Result<Envelope, CodecError> {
         let why = format!("a command of schema {}", envelope.schema);
         return Err(CodecError::Malformed(why));
     }
-    Ok(envelope)
+    Ok(())
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::actors::mailbox::Mailbox;
 use crate::actors::measure::ActorFigures;
 use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
 use crate::directory::{DirectoryHost, SharedDirectory};
+use crate::gateway::hub::Hub;
 use crate::shard_host::{ShardHost, SharedState};
 use protocol::access::RightsVersion;
 
@@ -85,7 +86,7 @@ impl Replicas {
     }
 
     /// Starts a supervisor for each replica, as they open.
-    pub async fn supervise(self, shards: Shards, mut opened: Opened) {
+    pub async fn supervise(self, shards: Shards, hub: Hub, mut opened: Opened) {
         let figures = ActorFigures::default();
         while let Some(shard) = opened.0.recv().await {
             let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
@@ -93,6 +94,7 @@ impl Replicas {
             };
             let supervisor = ShardSupervisor {
                 shards: shards.clone(),
+                hub: hub.clone(),
                 shard,
                 state: replica.state,
                 feed: replica.feed,

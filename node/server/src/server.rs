@@ -244,10 +244,10 @@ async fn start_engine(config: &NodeConfig) -> Result<Engine> {
         .await
         .context("the node cannot start")?;
     hub.connect(shards.clone());
-    let engine = Engine::new(shards.clone(), replicas.clone(), hub);
+    let engine = Engine::new(shards.clone(), replicas.clone(), hub.clone());
     // Set once: this is the only place that makes an engine.
     let _ = cell.set(engine.clone());
-    tokio::spawn(replicas.supervise(shards, opened));
+    tokio::spawn(replicas.supervise(shards, hub, opened));
     Ok(engine)
 }
 

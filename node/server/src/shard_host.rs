@@ -70,11 +70,11 @@ impl StateMachine for ShardHost {
         let mut state = self.state.write();
         state.enter(batch.version);
         for bytes in batch.commands {
-            let result: Result<Receipt, Rejection> = match log_format::decode(bytes, batch.version) {
+            let result: Result<Receipt, Rejection> = match &log_format::decode(bytes, batch.version) {
                 Ok(envelope) => {
                     *commands.entry(envelope.tenant).or_default() += 1;
                     of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
-                    state.apply(batch.index, batch.at_ms, &envelope, &mut events)
+                    state.apply(batch.index, batch.at_ms, envelope, &mut events)
                 }
                 // By all replicas, whatever build they run.
                 Err(_) => Err(Rejection::UnsupportedVersion(0)),

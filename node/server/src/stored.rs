@@ -86,7 +86,10 @@ pub fn report_key(tenant: TenantId, quarter_ms: Millis, index: u64, place: u32) 
 
 /// Key of an item of the feed, or of a record of the audit log.
 pub fn feed_key(tenant: TenantId, number: u64) -> Vec<u8> {
-    [&tenant.0.to_be_bytes()[..], &number.to_be_bytes()].concat()
+    let mut key = Vec::with_capacity(24);
+    key.extend_from_slice(&tenant.0.to_be_bytes());
+    key.extend_from_slice(&number.to_be_bytes());
+    key
 }
 
 /// Key of a version of a document.

@@ -249,6 +249,11 @@ impl Tenant {
         self.kept.since_3.uploads.iter()
     }
 
+    /// Grows with each change of any document.
+    pub fn documents_version(&self) -> u64 {
+        self.kept.since_3.documents_version
+    }
+
     /// Documents of a kind by name, from the one after `after`, with their versions.
     pub fn documents(&self, kind: &str, after: &str) -> impl Iterator<Item = (&DocumentId, u64)> {
         let (kind, name) = (kind.to_owned(), after.to_owned());

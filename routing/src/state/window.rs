@@ -212,17 +212,17 @@ impl Window {
     }
 
     fn insert(&mut self, at: usize, answer: &Answer) {
-        let mut bytes = [0; ANSWER_MAX_BYTES + LENGTHS_BYTES];
-        let mut rest = &mut bytes[1..=ANSWER_MAX_BYTES];
+        // Into a slice each number would be a call of `memcpy`.
+        let mut bytes = Vec::with_capacity(ANSWER_MAX_BYTES + LENGTHS_BYTES);
+        bytes.push(0);
         bincode::options()
-            .serialize_into(&mut rest, answer)
-            .expect("there is room for the longest");
-        let length = ANSWER_MAX_BYTES - rest.len();
-        (bytes[0], bytes[length + 1]) = (length as u8, length as u8);
-        let bytes = &bytes[..length + LENGTHS_BYTES];
+            .serialize_into(&mut bytes, answer)
+            .expect("a vector has room");
+        bytes[0] = (bytes.len() - 1) as u8;
+        bytes.push(bytes[0]);
         // Not twice the room, as vectors take when they grow: most windows have had their last answer.
         self.packed.reserve_exact(bytes.len());
-        self.packed.extend_from_slice(bytes);
+        self.packed.extend_from_slice(&bytes);
         self.packed[at..].rotate_right(bytes.len());
         self.count += 1;
         self.newest = self.newest.max(answer.number);

@@ -14,13 +14,17 @@ use cluster::transport::NodeId;
 use parking_lot::Mutex;
 
 use crate::calls::{PUSHES, PushHead, WirePush, WirePushRef};
+use crate::gateway::hub::Hub;
 
 /// A frame with so much in it is sent without waiting for more.
 const FRAME_FULL_BYTES: usize = 256 << 10;
+/// The same for this node's own hub, in pushes.
+const OWN_FULL: usize = 1_024;
 
 /// One term's pushes of one shard.
 pub struct FanOut {
     shards: Shards,
+    hub: Hub,
     shard: ShardId,
     term: u64,
     rows: Mutex<BTreeMap<NodeId, Row>>,
@@ -36,15 +40,18 @@ struct Row {
 pub struct Gathering<'a> {
     fan_out: &'a FanOut,
     frames: BTreeMap<NodeId, BytesMut>,
+    /// For this node itself: they need no frame.
+    own: Vec<WirePush>,
     /// Room for one push.
     encoded: Vec<u8>,
 }
 
 impl FanOut {
     /// None sent yet.
-    pub fn new(shards: Shards, shard: ShardId, term: u64) -> Self {
+    pub fn new(shards: Shards, hub: Hub, shard: ShardId, term: u64) -> Self {
         Self {
             shards,
+            hub,
             shard,
             term,
             rows: Mutex::default(),
@@ -56,26 +63,32 @@ impl FanOut {
         Gathering {
             fan_out: self,
             frames: BTreeMap::new(),
+            own: Vec::new(),
             encoded: Vec::new(),
         }
     }
 
     fn send(&self, node: NodeId, pushes: &[u8]) {
+        self.numbered(node, |head| self.shards.send(node, PUSHES, frame(head, pushes)).is_ok());
+    }
+
+    fn give_own(&self, pushes: &mut Vec<WirePush>) {
+        self.numbered(self.shards.node(), |head| {
+            self.hub.take(head, pushes.drain(..).map(Some));
+            true
+        });
+    }
+
+    /// Under the lock, so that the numbers leave in order.
+    fn numbered(&self, node: NodeId, leaves: impl FnOnce(PushHead) -> bool) {
         let mut rows = self.rows.lock();
         let row = rows.entry(node).or_default();
         row.sent += 1;
-        let frame = frame(
-            PushHead {
-                shard: self.shard.0,
-                term: self.term,
-                number: row.sent,
-            },
-            pushes,
-        );
-        // Under the lock, so that the numbers leave in order.
-        if self.shards.send(node, PUSHES, frame).is_err() {
-            row.lost = true;
-        }
+        row.lost |= !leaves(PushHead {
+            shard: self.shard.0,
+            term: self.term,
+            number: row.sent,
+        });
     }
 
     /// Number of the last frame to the node, and whether one was lost on this side since the last question.
@@ -91,8 +104,17 @@ impl Gathering<'_> {
     pub fn push(&mut self, nodes: impl Iterator<Item = NodeId>, push: &WirePushRef<'_>) {
         fail::fail_point!("actors::fan_out");
         self.encoded.clear();
-        codec::encode_into(&mut self.encoded, push);
         for node in nodes {
+            if node == self.fan_out.shards.node() {
+                self.own.push(push.owned());
+                if self.own.len() >= OWN_FULL {
+                    self.fan_out.give_own(&mut self.own);
+                }
+                continue;
+            }
+            if self.encoded.is_empty() {
+                codec::encode_into(&mut self.encoded, push);
+            }
             let frame = self.frames.entry(node).or_default();
             put(frame, &self.encoded);
             if frame.len() >= FRAME_FULL_BYTES {
@@ -109,6 +131,9 @@ impl Drop for Gathering<'_> {
             if !frame.is_empty() {
                 self.fan_out.send(node, &frame);
             }
+        }
+        if !self.own.is_empty() {
+            self.fan_out.give_own(&mut self.own);
         }
     }
 }

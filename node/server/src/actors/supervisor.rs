@@ -31,6 +31,7 @@ use super::measure::{ActorFigures, Measures};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use crate::calls::{Followed, ListenCall, ListenReply, Listeners, TypingFrame};
 use crate::directory::SharedDirectory;
+use crate::gateway::hub::Hub;
 use crate::limits::LISTENER_SILENCE;
 use crate::shard_host::SharedState;
 
@@ -66,6 +67,8 @@ pub enum SupervisorMessage {
 pub struct ShardSupervisor {
     /// The cluster.
     pub shards: Shards,
+    /// This node's own listeners.
+    pub hub: Hub,
     /// Which shard.
     pub shard: ShardId,
     /// Its state.
@@ -110,7 +113,7 @@ impl ShardSupervisor {
             term,
             state: self.state.clone(),
             feed: self.feed.clone(),
-            fan_out: FanOut::new(self.shards.clone(), self.shard, term),
+            fan_out: FanOut::new(self.shards.clone(), self.hub.clone(), self.shard, term),
             ended: CancellationToken::new(),
             directory: self.directory.clone(),
         });

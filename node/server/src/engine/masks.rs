@@ -7,6 +7,7 @@
 //! twice.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cluster::codec;
@@ -19,6 +20,7 @@ use policy::documents::{Document, Mask, Masks};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
 use routing::customers::{Known as Told, Verdict};
 use routing::ids::TenantId;
+use routing::state::Tenant;
 
 use super::Engine;
 use crate::calls::MASKS;
@@ -41,6 +43,22 @@ struct Known {
     masks: Arc<Masks>,
     mark: Mark,
     asked: Instant,
+    /// The version of all documents at which this node's replica last had that mark.
+    held_at: AtomicU64,
+}
+
+impl Known {
+    fn holds_in(&self, tenant: &Tenant) -> bool {
+        let version = tenant.documents_version();
+        if self.held_at.load(Ordering::Relaxed) == version {
+            return true;
+        }
+        let holds = self.mark == mark(tenant.documents(Mask::KIND, "").map(|(_, version)| version));
+        if holds {
+            self.held_at.store(version, Ordering::Relaxed);
+        }
+        holds
+    }
 }
 
 fn mark(versions: impl Iterator<Item = u64>) -> Mark {
@@ -107,26 +125,26 @@ impl Engine {
     ) -> Result<(), EngineError> {
         let written = written(command);
         if !written.is_empty() {
-            let masks = self.masks(tenant, shard).await?;
+            let masks = match self.known_masks(tenant, shard) {
+                Some(masks) => masks,
+                None => Box::pin(self.read_masks(tenant)).await?,
+            };
             written.into_iter().for_each(|text| masks.hide(text));
         }
         Ok(())
     }
 
-    async fn masks(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<Masks>, EngineError> {
+    fn known_masks(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Masks>> {
         let state = self.inner.replicas.state(shard);
         let state = state.filter(|_| self.inner.shards.is_here(shard));
-        let here = state.and_then(|state| {
-            let state = state.read();
-            let documents = state.tenant(tenant)?.documents(Mask::KIND, "");
-            Some(mark(documents.map(|(_, version)| version)))
-        });
-        if let Some(known) = self.inner.masks.0.read().get(&tenant)
-            && here.map_or_else(|| known.asked.elapsed() < KEPT, |mark| known.mark == mark)
-        {
-            return Ok(known.masks.clone());
-        }
-        Box::pin(self.read_masks(tenant)).await
+        let state = state.as_ref().map(|state| state.read());
+        let all = self.inner.masks.0.read();
+        let known = all.get(&tenant)?;
+        let holds = match state.as_ref().and_then(|state| state.tenant(tenant)) {
+            Some(here) => known.holds_in(here),
+            None => known.asked.elapsed() < KEPT,
+        };
+        holds.then(|| known.masks.clone())
     }
 
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
@@ -140,7 +158,16 @@ impl Engine {
         let mut known = self.inner.masks.0.write();
         if known.get(&tenant).is_none_or(|known| known.asked <= asked) {
             let masks = masks.clone();
-            known.insert(tenant, Known { masks, mark, asked });
+            let held_at = u64::MAX.into();
+            known.insert(
+                tenant,
+                Known {
+                    masks,
+                    mark,
+                    asked,
+                    held_at,
+                },
+            );
         }
         Ok(masks)
     }

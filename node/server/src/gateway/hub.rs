@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use self::telling::ShardListening;
 use super::inbox::Inbox;
 use crate::actors::fan_out::open_pushes;
-use crate::calls::{Followed, Listeners, TYPING, TypingFrame, WirePush, WirePushKind};
+use crate::calls::{Followed, Listeners, PushHead, TYPING, TypingFrame, WirePush, WirePushKind};
 use crate::directory::SharedDirectory;
 
 /// What a socket is given.
@@ -192,7 +192,11 @@ impl Hub {
             return;
         };
         // Read before the lock, which all sockets of the node share.
-        let pushes: Vec<_> = pushes.collect();
+        self.take(head, pushes.collect::<Vec<_>>());
+    }
+
+    /// The same of pushes that need no reading; `None`: one was lost.
+    pub(crate) fn take(&self, head: PushHead, pushes: impl IntoIterator<Item = Option<WirePush>>) {
         let mut followers = self.inner.followers.lock();
         if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
             let (term, number) = listening.received;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -62,13 +63,14 @@ pub(super) async fn caller_of(
 
 #[async_trait]
 impl Core for NodeBackend {
-    async fn command(
-        &self,
+    // Written out: an `async fn` would keep room for the command beside the engine's future, and copy both.
+    fn command<'a: 'b, 'b>(
+        &'a self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError> {
-        self.engine.command(tenant, key, command).await
+    ) -> BoxFuture<'b, Result<Receipt, EngineError>> {
+        Box::pin(self.engine.command(tenant, key, command))
     }
 
     async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {

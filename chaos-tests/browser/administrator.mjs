@@ -4,10 +4,11 @@
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { Chrome } from "./chrome.mjs";
-import { IN_WIDGET, options, play, rest, shot, soon } from "./scene.mjs";
+import { IN_WIDGET, makeItNoon, options, play, rest, shot, soon } from "./scene.mjs";
 
 const field = (path) => `[name='${path}']`;
 
+makeItNoon();
 await play("administrator", async (scene) => {
   const { cluster } = scene;
   const began = Date.now();
@@ -28,10 +29,13 @@ await play("administrator", async (scene) => {
   await ada.look(shot("guide"));
   await does("set up an empty cluster", async () => {
     await ada.fills(field("company"), "Mugs");
+    await ada.chooses(field("days"), "Every day");
+    await ada.run(`${ada.$(field("to"))}.value = "10:00"`);
     await ada.fills(field("agents"), "mia, ken");
     await presses("Set it up");
     await ada.sees("data-widget");
   });
+  await ada.sees("You are closed now").then(() => presses("Open all of today")).then(() => ada.sees("Nobody has signed in"));
   const mia = await scene.open(await linkTo("desk"));
   await mia.sees("mia", "#title");
   await mia.hits("#sign-in");
@@ -117,18 +121,18 @@ await play("administrator", async (scene) => {
   let holiday;
   await does("set office hours, with a holiday", async () => {
     await goes("Hours").then(() => presses("New"));
-    await ada.fills(field("/name"), "office");
+    await ada.fills(field("/name"), "weekdays");
     await presses("›").then(() => ada.hits(".month .open"));
     holiday = await ada.run(`${ada.$(".month .differs:not(.open)")}.name`);
     await reviews().then(confirms);
   });
-  const [office] = Object.values((await policy()).calendars);
+  const office = Object.values((await policy()).calendars).find(({ name }) => name === "weekdays");
   assert.deepEqual([office.weekly.length, office.exceptions.map(({ date }) => date)], [5, [holiday]]);
   await presses("›").then(() => ada.look(shot("hours")));
   const before = await api("/policy");
   await does("give them to a queue", async () => {
     await goes("Queues").then(() => opens("billing"));
-    await ada.chooses(field("/calendar"), "office");
+    await ada.chooses(field("/calendar"), "weekdays");
     await reviews().then(() => ada.has("one change", `${ada.$("#changes tbody")}.children.length === 1`)).then(confirms);
   });
   assert.ok((await queue("billing"))[1].calendar);

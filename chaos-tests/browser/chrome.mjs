@@ -213,7 +213,7 @@ class Tab {
       return now && String(now) === String(before) ? now : null;
       function where() {
         const found = ${find};
-        if (!found?.checkVisibility() || found.disabled) return null;
+        if (!found?.checkVisibility() || found.disabled || found.closest("[inert]")) return null;
         found.scrollIntoView({ block: "nearest", inline: "nearest" });
         const { x, y, width, height } = found.getBoundingClientRect();
         const at = [x + width / 2, y + height / 2];

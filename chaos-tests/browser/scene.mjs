@@ -27,6 +27,27 @@ export const shot = (name) => options.shots && join(options.shots, name);
 /** For `Scene.open`: where the elements of a widget are. */
 export const IN_WIDGET = `document.querySelector("kaiwa-widget")?.shadowRoot`;
 
+/** By the choice of a zone, here and in browsers that are started afterwards: no day ends while a script runs. */
+export function makeItNoon() {
+  const behind = new Date().getUTCHours() - 12;
+  process.env.TZ = `Etc/GMT${behind < 0 ? "" : "+"}${behind}`;
+}
+
+/** For a tenant's file: the account `sms`, which posts { to, text } to a site. */
+export const textMessagesTo = (site) => `
+  [[secret]]
+  name = "sms"
+  value = "ours"
+  [[channel]]
+  name = "sms"
+  channel = "sms"
+  [channel.http]
+  secrets = { key = "sms" }
+  signature = { header = "?key", by = "secret", secret = "key" }
+  receive = { id = "event.id", from = "event.from", text = "event.text" }
+  send = { url = "'${site}'", body = "{'to': to, 'text': text}" }
+`;
+
 /** What an API answers; with a body it is a POST. */
 export async function rest(url, bearer, body, method = body ? "POST" : "GET") {
   const answer = await fetch(url, { method, headers: { authorization: `Bearer ${bearer}`, "content-type": "application/json" }, body: JSON.stringify(body) });
@@ -72,6 +93,14 @@ class Scene {
     const claims = { tenant: this.tenant, role, sub, aud: "kaiwa", exp: Math.floor(Date.now() / 1000) + 86400 };
     const said = [{ alg: "HS256", kid: this.name }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
     return `${said}.${createHmac("sha256", SECRET).update(said).digest("base64url")}`;
+  }
+
+  /** The node that leads the tenant's shard. */
+  async leader() {
+    const admin = (path) => rest(`${this.cluster.admin.url}/v1/admin${path}`, this.cluster.admin.key);
+    const [{ shard }, status] = [await admin(`/tenants/${this.tenant}`), await admin("/cluster/status")];
+    const { leader: id } = status.shards.find((one) => one.shard === shard);
+    return { id, api: status.public[id], others: Object.values(status.public).filter((api) => api !== status.public[id]) };
   }
 
   /** A site of others on a free port; gives its origin. `answers(request, body)` gives the status, or nothing. */

@@ -12,7 +12,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { options, play, rest, shot, soon } from "./scene.mjs";
+import { makeItNoon, options, play, rest, shot, soon, textMessagesTo } from "./scene.mjs";
 
 const FAKETIME = readdirSync("/usr/lib").map((folder) => `/usr/lib/${folder}/faketime/libfaketimeMT.so.1`).find(existsSync);
 if (!FAKETIME) {
@@ -20,9 +20,7 @@ if (!FAKETIME) {
   process.exit(0);
 }
 
-// It is noon here, and in the browser: no day ends meanwhile.
-const BEHIND = new Date().getUTCHours() - 12;
-process.env.TZ = `Etc/GMT${BEHIND < 0 ? "" : "+"}${BEHIND}`;
+makeItNoon();
 const yesterday = (hour, minute = 0) => new Date().setHours(hour - 24, minute, 0, 0);
 
 const mugs = (site) => `
@@ -49,17 +47,7 @@ const mugs = (site) => `
   queues = ["sales"]
   [fallback]
   queues = ["support"]
-  [[secret]]
-  name = "sms"
-  value = "ours"
-  [[channel]]
-  name = "sms"
-  channel = "sms"
-  [channel.http]
-  secrets = { key = "sms" }
-  signature = { header = "?key", by = "secret", secret = "key" }
-  receive = { id = "event.id", from = "event.from", text = "event.text" }
-  send = { url = "'${site}'", body = "{'to': to, 'text': text}" }
+  ${textMessagesTo(site)}
   [[campaign]]
   name = "how was it"
   account = "sms"

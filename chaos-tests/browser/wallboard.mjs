@@ -30,11 +30,8 @@ async function cores(seconds) {
 
 await play("wallboard", async (scene) => {
   const { chrome, cluster } = scene;
-  const tenant = scene.load(CENTRE);
-  const admin = (path) => rest(`${cluster.admin.url}/v1/admin${path}`, cluster.admin.key);
-  const [{ shard }, status] = [await admin(`/tenants/${tenant}`), await admin("/cluster/status")];
-  const { leader } = status.shards.find((one) => one.shard === shard);
-  const node = status.public[leader];
+  scene.load(CENTRE);
+  const { id: leader, api: node } = await scene.leader();
   const as = (role, who, path, body) => rest(`${node}/v1${path}`, scene.token(role, who), body);
   for (let at = 0; at < AGENTS; at += 20) await Promise.all(times(20, (more) => as("agent", `agent ${at + more}`, "/me/sign-in", {})));
 

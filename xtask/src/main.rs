@@ -232,7 +232,7 @@ fn fuzz(seconds: &str) -> Result<()> {
 }
 
 /// What is tried in a browser within seconds.
-const QUICK: [&str; 13] = [
+const QUICK: [&str; 14] = [
     "quotes.mjs",
     "first-chat.mjs",
     "joined.mjs",
@@ -242,6 +242,7 @@ const QUICK: [&str; 13] = [
     "tasks.mjs",
     "supervisor.mjs",
     "administrator.mjs",
+    "surveys.mjs",
     "company.mjs",
     "practice.mjs",
     "languages.mjs",

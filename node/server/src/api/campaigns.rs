@@ -88,19 +88,19 @@ pub async fn send(
     key: RequestKey,
     Given(to): Given<Recipient>,
 ) -> Reply<ReceiptBody> {
-    write_to(&state, &admin.within(tenant), name, key, to).await
+    let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
+    write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
 }
 
-/// One message of the campaign of this name.
+/// One message of a campaign.
 pub(crate) async fn write_to(
     state: &ApiState,
     identity: &Identity,
-    name: String,
+    (name, campaign): (String, Campaign),
     key: RequestKey,
     to: Recipient,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
-    let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
     let text = filled_in(&campaign.text, &to.values)?;
     let (channel, address) = reached(state, tenant, &campaign.account, to.address).await?;
     let question = Query::CustomerAt {

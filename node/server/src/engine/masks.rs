@@ -25,6 +25,7 @@ use routing::state::Tenant;
 use super::Engine;
 use crate::calls::MASKS;
 use crate::error::EngineError;
+use crate::feedback::later::ASKS;
 use crate::requests::documents_of;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
@@ -77,6 +78,7 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         | Command::PostNote { body, .. }
         | Command::PostWhisper { body, .. }
         | Command::Mention { body, .. } => vec![&mut body.text],
+        Command::BeginOutbound { attributes, .. } if attributes.contains_key(ASKS) => Vec::new(),
         Command::Receive { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
             let texts = attributes.values_mut().filter_map(text);
             texts.chain([&mut body.text]).collect()

@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyLater, id_of};
-use routing::channels::CAMPAIGN;
-use routing::command::{Command, Value};
+use routing::command::Command;
 use routing::event::{EntryKind, Phase};
-use routing::ids::{ConversationId, TenantId};
+use routing::ids::{ConversationId, Millis, TenantId};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ticket::Ticket;
@@ -18,7 +17,7 @@ use crate::api::caller::{Administrator, RequestKey};
 use crate::api::campaigns::{Recipient, write_to};
 use crate::api::problem::Problem;
 use crate::engine::Engine;
-use crate::query::{Answer, Query};
+use crate::query::{Answer, Query, is_full};
 use crate::wall_clock::now_ms;
 use crate::{feedback, systems};
 
@@ -27,6 +26,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 const TURN: Duration = Duration::from_secs(20);
 /// Events that are read at once. While nothing is due, the same are read at every look.
 const PAGE: usize = 100;
+
+/// The attribute of such a message that names its survey. Masks leave the message alone: they would take its link for a secret.
+pub(crate) const ASKS: &str = "staff.asks.survey";
 
 /// Sends what is due, as long as the node runs.
 pub async fn keep(engine: Engine, state: ApiState) {
@@ -57,7 +59,16 @@ async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Prob
         return Ok(());
     };
     let after = noted.content.parse().unwrap_or(noted.begins_after);
+    let mut campaign: Campaign = state
+        .document(tenant, &later.campaign)
+        .await?
+        .ok_or_else(Problem::internal)?;
+    if !campaign.text.contains("{link}") {
+        campaign.text += "\n{link}";
+    }
     let mut sender = Sender {
+        campaign,
+        since_ms: sent_later_since(state, tenant, name).await?,
         state,
         tenant,
         name,
@@ -71,7 +82,34 @@ async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Prob
     sender.note().await.and(sent)
 }
 
+/// Whose conversation ended before, while it was asked in the chat, is not written to.
+async fn sent_later_since(state: &ApiState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
+    let (mut since_ms, mut after) = (None, 0);
+    loop {
+        let (document, limit) = (id_of::<Survey>(name), PAGE);
+        let Answer::Documents(versions) = state
+            .ask(tenant, Query::DocumentVersions { document, after, limit })
+            .await?
+        else {
+            return Err(Problem::internal());
+        };
+        for one in &versions {
+            let said = one
+                .body
+                .as_deref()
+                .and_then(|said| serde_json::from_str::<Survey>(said).ok());
+            since_ms = said.and_then(|said| said.later).and(since_ms.or(Some(one.at_ms)));
+            after = one.version;
+        }
+        if !is_full(&versions, PAGE) {
+            return Ok(since_ms.unwrap_or(Millis::MAX));
+        }
+    }
+}
+
 struct Sender<'a> {
+    campaign: Campaign,
+    since_ms: Millis,
     state: &'a ApiState,
     tenant: TenantId,
     name: &'a str,
@@ -99,7 +137,7 @@ impl Sender<'_> {
                 }
                 let end = event
                     .entry
-                    .filter(|entry| matches!(entry.kind, EntryKind::Closed { .. }));
+                    .filter(|entry| matches!(entry.kind, EntryKind::Closed { .. }) && entry.at_ms >= self.since_ms);
                 let to = match end {
                     Some(end) => self.recipient(end.conversation, end.at_ms).await?,
                     None => None,
@@ -123,7 +161,7 @@ impl Sender<'_> {
         };
         // What was opened again has another end to come.
         let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
-        let is_a_reply = view.attributes.get(CAMPAIGN) == Some(&Value::Text(self.later.campaign.clone()));
+        let is_a_reply = view.attributes.contains_key(ASKS);
         if !is_over || is_a_reply || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {
             return Ok(None);
         }
@@ -131,9 +169,8 @@ impl Sender<'_> {
         if verdicts.iter().any(|verdict| verdict.answers(self.name)) {
             return Ok(None);
         }
-        let campaign: Option<Campaign> = state.document(tenant, &self.later.campaign).await?;
-        let account = campaign.ok_or_else(Problem::internal)?.account;
-        let account: ChannelAccount = state.document(tenant, &account).await?.ok_or_else(Problem::internal)?;
+        let account = &self.campaign.account;
+        let account: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
         let (customer, _) = systems::customer(state, tenant, &view).await?;
         let by_mail = customer["email"].as_str().filter(|_| account.mail.is_some());
         let address = customer["addresses"][&account.channel].as_str().or(by_mail);
@@ -149,9 +186,24 @@ impl Sender<'_> {
         let first_node = || state.backend.directory().nodes.values().next().cloned();
         let site = self.later.site.clone().or_else(first_node).unwrap_or_default();
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
+        // Nobody is there to give the values that the text names.
+        let named = self
+            .campaign
+            .text
+            .split('{')
+            .skip(1)
+            .filter_map(|rest| rest.split('}').next());
+        let value = |name: &str| match name {
+            "link" => link.as_str(),
+            "name" => customer["name"].as_str().unwrap_or_default(),
+            field => customer["fields"][field].as_str().unwrap_or_default(),
+        };
+        let values = named.map(|name| (name, value(name))).chain([(ASKS, self.name)]);
         Ok(Some(Recipient {
             address: address.to_owned(),
-            values: [("link".to_owned(), link)].into(),
+            values: values
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
             time_zone: None,
         }))
     }
@@ -161,7 +213,8 @@ impl Sender<'_> {
         let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
-        let write = || write_to(self.state, &identity, self.later.campaign.clone(), key, to.clone());
+        let campaign = (self.later.campaign.clone(), self.campaign.clone());
+        let write = || write_to(self.state, &identity, campaign.clone(), key, to.clone());
         let mut sent = write().await;
         if let Err(problem) = &sent
             && let Some(pause) = problem.retry_after_ms.map(Duration::from_millis)
@@ -175,7 +228,9 @@ impl Sender<'_> {
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
             return Err(problem);
         }
-        tracing::debug!(tenant = %self.tenant, survey = self.name, code = problem.code, "a customer is not asked");
+        if problem.code != "no_consent" {
+            tracing::warn!(tenant = %self.tenant, survey = self.name, code = problem.code, "a customer is not asked");
+        }
         Ok(())
     }
 

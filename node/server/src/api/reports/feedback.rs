@@ -74,7 +74,7 @@ pub struct FeedbackFigures {
     pub orders: u64,
     /// Conversations with at least one.
     pub converted: u64,
-    /// Converted / `answered` of the same line of `/v1/reports`; there is none for topics and for steps.
+    /// Converted / `answered` of `/v1/reports`; of a queue or an agent, converted / their `assignments`. There is none for topics and for steps.
     pub conversion: Option<f64>,
     /// What the orders are worth, by currency.
     pub revenue: BTreeMap<String, f64>,
@@ -213,12 +213,17 @@ pub(crate) async fn answer(state: &ApiState, tenant: TenantId, wanted: FeedbackW
     feedback::each(state, tenant, past.ids(), take).await?;
     if body.all.orders > 0 {
         let of_all = answered(&past, None).await?.into_values().sum();
-        body.all.conversion = part(body.all.converted, of_all);
+        body.all.conversion = part(body.all.converted, body.all.converted.max(of_all));
         let by = wanted.by.unwrap_or_default();
         if by != FeedbackBy::Topic {
-            for (line, answered) in answered(&past, Some(by)).await? {
-                let figures = body.lines.entry(line).or_default();
-                figures.conversion = part(figures.converted, answered);
+            let served = answered(&past, Some(by)).await?;
+            served
+                .keys()
+                .for_each(|line| _ = body.lines.entry(line.clone()).or_default());
+            for (line, figures) in &mut body.lines {
+                // One that was served after the period may have begun in it.
+                let served = served.get(line).copied().unwrap_or_default();
+                figures.conversion = part(figures.converted, served.max(figures.converted));
             }
         }
     }
@@ -241,15 +246,18 @@ async fn answered(past: &Past<'_>, by: Option<FeedbackBy>) -> Result<BTreeMap<St
     let Answer::Report(lines) = past.state.ask(past.tenant, Query::Report(question)).await? else {
         return Err(Problem::internal());
     };
-    let lines = lines.into_iter().filter(|line| line.figures.visits.answered > 0);
-    let lines = lines.map(|line| {
+    let lines = lines.into_iter().map(|line| {
         let channel = line.key.channel.map(|channel| channel.0);
         let key = [
             or_empty(line.key.queue.flatten()),
             or_empty(line.key.agent),
             or_empty(channel),
         ];
-        (key.concat(), line.figures.visits.answered)
+        // An order counts for who had it last, who need not be who answered.
+        match by {
+            Some(FeedbackBy::Queue | FeedbackBy::Agent) => (key.concat(), line.figures.work.assignments),
+            _ => (key.concat(), line.figures.visits.answered),
+        }
     });
-    Ok(lines.collect())
+    Ok(lines.filter(|(_, count)| *count > 0).collect())
 }

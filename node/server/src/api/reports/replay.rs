@@ -151,10 +151,7 @@ pub(crate) async fn answer(state: &ApiState, tenant: TenantId, wanted: ReplayWan
         let _turn = turn;
         compare(&trace, policies)
     });
-    match compared.await.map_err(|_| Problem::internal())? {
-        Ok(body) => Ok(axum::Json(body)),
-        Err(error) => Err(Problem::unprocessable("replay_failed", error.to_string())),
-    }
+    compared.await.map_err(|_| Problem::internal())?.map(axum::Json)
 }
 
 async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
@@ -183,11 +180,13 @@ async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
     })
 }
 
-fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayBody, RehearsalError> {
+fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayBody, Problem> {
+    let failed = |error: RehearsalError| Problem::unprocessable("replay_failed", error.to_string());
     let (people, until) = (People::of(&trace.conversations), Instant::now() + REPLAY_DEADLINE);
     let run = |(number, policy): (u32, Policy)| {
-        let (plan, lost) = of_file(trace, &format!("policy {number}"), policy, Vec::new())?;
-        rehearse_until(trace, &people, &plan, ACCEPT_MS, Some(until)).map(|figures| ReplayRun::of(figures, lost))
+        let (plan, lost) = of_file(trace, &format!("policy {number}"), policy, Vec::new()).map_err(failed)?;
+        let figures = rehearse_until(trace, &people, &plan, ACCEPT_MS, Some(until));
+        figures.map(|figures| ReplayRun::of(figures, lost)).map_err(failed)
     };
     Ok(ReplayBody {
         recorded: ReplayRun::of(recorded(trace), Vec::new()),

@@ -230,7 +230,8 @@ function single(place) {
     const read = made.value === "" ? (isNeeded && schema.type === "string" ? "" : undefined) : how.read(made.value);
     const isWrong = made.value !== "" && read === undefined;
     made.setCustomValidity(isWrong ? t("Write it like this: {}", how.like) : "");
-    if (!isWrong) set(read);
+    // Not what it said on the way there: `1m` of `1m30`.
+    set(isWrong ? place.value : read);
   };
   const required = isNeeded && (schema.type !== "string" || schema.minLength > 0);
   return Object.assign(made, { value: value == null ? "" : how.write(value), required, autocomplete: "off" });

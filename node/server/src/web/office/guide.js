@@ -5,7 +5,7 @@ import { call, clusterStatus, get, newId, of, publicAddress, session } from "/we
 import { form } from "/web/office/form.js";
 import { officeHours } from "/web/office/hours.js";
 import { widgetTag, widgetTrial } from "/web/office/kinds.js";
-import { button, buttons, copyable, panel, put, quiet, select } from "/web/office/look.js";
+import { button, buttons, copyable, dateOf, panel, put, quiet, select } from "/web/office/look.js";
 import { t } from "/web/office/words.js";
 import { make } from "/web/parts.js";
 
@@ -13,7 +13,7 @@ const WIDGET = "site";
 
 async function makeCluster({ root, go, command }, node) {
   command(`kaiwa cluster init --node ${node}=127.0.0.1:7000`);
-  const asked = await form("InitBody", { nodes: [{ id: node, address: "127.0.0.1:7000" }] }, () => {}, { first: ["nodes"] });
+  const asked = await form("InitBody", { nodes: [{ id: node, address: "127.0.0.1:7000" }] }, () => {});
   const begin = () => asked.reportValidity() && call("POST", "/v1/admin/cluster/init", asked.value).then(() => go({}));
   root.append(panel(t("This node is in no cluster yet"), quiet(t("Name all nodes, each with the address of its node.cluster_listen.")), asked, buttons(button(t("Make the cluster"), begin, "primary"))));
 }
@@ -58,16 +58,21 @@ async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
 async function firstChat({ root, signal }, [mine, ...others]) {
   const address = await publicAddress();
   const state = make("p", { id: "progress", className: "banner", role: "status" });
+  const today = buttons(button(t("Open all of today"), async () => {
+    const [{ id, settings }] = (await get("/calendars")).calendars;
+    await call("PUT", of(`/calendars/${id}`), { ...settings, exceptions: [{ date: dateOf(new Date()), hours: [{ from_minute: 0, to_minute: 1440 }] }] });
+  }, "primary"));
   const look = async () => {
     const { now, lately, queues } = await get("/reports/board", {}, { quiet: true });
+    put(today, "hidden", queues[0].open);
     put(state, "textContent", lately.answered ? t("Your first chat has been answered. All is set up.")
-      : !queues[0].open ? t("You are closed now, so customers wait for the opening. To try it at once, change today under Hours.")
+      : !queues[0].open ? t("You are closed now, so customers wait for the opening.")
         : !now.available ? t("Nobody has signed in at a desk yet.") : now.waiting + now.serving ? t("A customer is there: accept, and answer.") : t("Waiting for the first customer."));
   };
   await look();
   const looking = setInterval(() => look().catch(() => {}), 1000); // the next look may have an answer
   signal.addEventListener("abort", () => clearInterval(looking));
-  root.replaceChildren(state,
+  root.replaceChildren(state, today,
     panel(`1. ${t("Open your desk, and sign in")}`, make("a", { href: mine.link, target: "_blank", rel: "noopener" }, t("The desk of {}", mine.name))),
     panel(`2. ${t("Ask something, and answer it")}`, widgetTrial(address, WIDGET)),
     panel(`3. ${t("Put this tag on your pages:")}`, widgetTag(address, WIDGET), make("a", { href: `?page=widget&id=${WIDGET}` }, t("Its look, and the sites that may have it"))),

@@ -117,7 +117,7 @@ const partsPage = ({ part, prefix, schema, first, fresh, columns, beside }) => a
       other?.show(now);
     };
     other?.show(value);
-    side.replaceChildren(panel("", await form(schema, value, changed, { first, known }), buttons(button(t("Back"), () => go({ id: null })), button(t("Remove"), remove))));
+    side.replaceChildren(panel("", await form(schema, value, changed, { first, known }), buttons(button(t("Back"), () => (!all[id] || draft.isValid()) && go({ id: null })), button(t("Remove"), remove))));
   };
   const other = beside?.((now) => {
     set(now);
@@ -207,7 +207,7 @@ async function showRules(view) {
     draft.sets(policy, "rules")(now);
     go({ id: next });
   };
-  const back = button(t("Back"), () => go({ id: null }));
+  const back = button(t("Back"), () => (!draft.isChanged() || draft.isValid()) && go({ id: null }));
   const where = (classification) => classification?.queues.map((queue) => policy.queues[queue]?.name).join(" → ");
   const fresh = () => ({ queues: known.que.slice(0, 1).map(([queue]) => queue) });
   let main;

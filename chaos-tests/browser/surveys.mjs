@@ -1,0 +1,71 @@
+// Surveys that are sent later, while the node that leads is killed: each customer is written to once, with a link that works.
+
+import assert from "node:assert/strict";
+import { makeItNoon, play, rest, soon, textMessagesTo } from "./scene.mjs";
+
+const CUSTOMERS = ["ann", "bob", "cleo", "dora", "eve", "finn", "gus", "hal"];
+
+// The text has no place for the link, and the mask would take it for a key.
+const mugs = (site, later) => `
+  [tenant]
+  name = "Mugs"
+  [[queue]]
+  name = "support"
+  auto_accept = true
+  [[agent]]
+  name = "mia"
+  queues = ["support"]
+  supervisor = true
+  channels = { web_chat = { concurrent_max = 9 }, sms = { concurrent_max = 1 } }
+  [[mask]]
+  name = "keys"
+  pattern = '[A-Za-z0-9_-]{32,}'
+  ${textMessagesTo(site)}
+  [[campaign]]
+  name = "how was it"
+  account = "sms"
+  text = "How was it, {name}?"
+  time_zone = "${process.env.TZ}"
+  queue = "support"
+  per_minute_max = 200
+  [[survey]]
+  name = "after"
+  questions = [{ name = "why" }]
+  ${later}
+`;
+
+makeItNoon();
+await play("surveys", async (scene) => {
+  const texts = [];
+  const site = await scene.site((_, body) => void texts.push(JSON.parse(body).text));
+  scene.load(mugs(site, ""));
+  const { id: leader, others: [node] } = await scene.leader();
+  const mia = scene.token("supervisor", "mia");
+  const desk = await scene.open(`${node}/desk#token=${mia}`);
+  await desk.hits("#sign-in");
+  const comes = async (name, at) => {
+    const they = (path, body) => rest(`${node}/v1/conversations${path}`, scene.token("customer", name), body);
+    const { receipt: { conversation } } = await they("", { channel: "web_chat", attributes: { name } });
+    await rest(`${node}/v1/customers/${name}`, mia, { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] }, "PATCH");
+    await soon("mia has it", async () => (await they(`/${conversation}`)).phase === "assigned");
+    return () => they(`/${conversation}/close`, {});
+  };
+
+  // Who went while it was asked in the chat is not written to.
+  await comes("zoe", 9).then((goes) => goes());
+  scene.load(mugs(site, `later = { after = "1s", campaign = "how was it", site = "${node}" }`));
+  for (const goes of await Promise.all(CUSTOMERS.map(comes))) await goes();
+  await soon("the first is asked", () => texts.length);
+  await scene.cluster.kill(leader);
+  const asked = async () => (await rest(`${node}/v1/conversations`, mia)).conversations.filter(({ channel }) => channel === "sms").map(({ customer }) => customer);
+  await soon("the last is asked", async () => (await asked().catch(() => [])).includes(CUSTOMERS.at(-1)));
+  assert.deepEqual((await asked()).sort(), CUSTOMERS);
+
+  const [, link] = /^How was it, [a-z]+\?\n(\S+)$/.exec(texts[0]);
+  const customer = await scene.open(link);
+  await customer.fills("textarea", `My key is ${"k".repeat(40)}`);
+  await customer.hits("button").then(() => customer.sees("Thank you", "main"));
+  const { words } = await rest(`${node}/v1/reports/feedback?from_ms=${Date.now() - 3600000}&until_ms=${Date.now()}`, mia);
+  assert.deepEqual(words.map((one) => one.words), [{ why: "My key is ***" }]);
+  console.log("each customer was asked once, though the leader was killed");
+});

@@ -59,6 +59,7 @@ cargo xtask chaos              every scenario of faults on real processes, about
 cargo xtask chaos run NAME …   one scenario: --seed N --for SECONDS --only FAULT,…; `chaos list` names them
 cargo xtask chaos bugs         known bugs put back in, each of which must be found
 cargo xtask chaos-soak HOURS   scenarios with all faults, one seed after another
+cargo xtask instructions       what a message costs in a build for tests, held to bounds; needs valgrind
 cargo xtask fuzz [SECONDS]     libFuzzer at each decoder of what comes from outside, for a minute each; needs a C++ compiler
 cargo xtask files              files on nodes with a real store (conda-forge's seaweedfs) and a real scanner (Debian's clamav-daemon)
 cargo xtask channels [WHICH]   mail, messaging, sms and translation with what stands at their other ends; the node that leads is killed meanwhile;
@@ -87,6 +88,7 @@ fn main() -> ExitCode {
             rest,
         ),
         ["chaos-soak", rest @ ..] if !rest.is_empty() => chaos("soak", rest),
+        ["instructions"] => instructions(),
         ["fuzz"] => fuzz("60"),
         ["fuzz", seconds] => fuzz(seconds),
         ["files"] => cargo(FILES),
@@ -118,6 +120,41 @@ fn verify() -> Result<()> {
     all_at_once(BESIDE_EACH_OTHER.map(|list| move || cargo_at_once(&tests(list))))?;
     cargo(&tests(ALONE))?;
     cargo(&tests(&["--doc"]))
+}
+
+/// Instructions a message in a build for tests: a fifth more than it takes, and half as much again where the size of batches matters.
+const INSTRUCTIONS_MAX: &str = "read=55000,engine=59000,apply=555000,apply.state=56000,hub=9000,write=108000";
+
+/// Fails when a message has become dearer. A release build would tell more, and takes half an hour.
+fn instructions() -> Result<()> {
+    cargo(&[EVERYTHING, &["--all-targets"]].concat())?;
+    let built = target_folder()?.join("debug");
+    // valgrind would read its debug information for longer than a node may take to start.
+    let bare = built.join("kaiwa-bare");
+    let stripped = Command::new("strip")
+        .args(["-g", "-o"])
+        .arg(&bare)
+        .arg(built.join("kaiwa"))
+        .status();
+    ensure!(
+        stripped.context("this needs `strip`, of binutils")?.success(),
+        "the binary was not stripped"
+    );
+    let mut count = Command::new(built.join("kaiwa-bench"));
+    count.args([
+        "instructions",
+        "--conversations",
+        "2",
+        "--waves",
+        "15",
+        "--at-most",
+        INSTRUCTIONS_MAX,
+    ]);
+    ensure!(
+        count.arg("--binary").arg(bare).status()?.success(),
+        "a message takes too many instructions"
+    );
+    Ok(())
 }
 
 /// Builds all tests. Clippy looks on (`xtask/rustc`), and cargo repeats what was warned of in earlier builds.

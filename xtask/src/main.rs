@@ -123,7 +123,7 @@ fn verify() -> Result<()> {
 }
 
 /// Instructions a message in a build for tests: a fifth more than it takes, and half as much again where the size of batches matters.
-const INSTRUCTIONS_MAX: &str = "read=55000,engine=59000,apply=555000,apply.state=56000,hub=9000,write=108000";
+const INSTRUCTIONS_MAX: &str = "read=55000,engine=68000,apply=555000,apply.state=56000,hub=9000,write=108000";
 
 /// Fails when a message has become dearer. A release build would tell more, and takes half an hour.
 fn instructions() -> Result<()> {

@@ -30,7 +30,7 @@ const WARM_UP_WAVES: usize = 3;
 /// What is told apart: functions, with all that they call.
 const PARTS: [(&str, &str); 7] = [
     ("read", "protocol::frames::from_client::FromClient::parse"),
-    ("engine", "server::engine::Engine::have_applied::{{closure}}"),
+    ("engine", "server::requests::carry_out::{{closure}}"),
     ("apply", "cluster::raft::machine::Machine::apply_entry"),
     ("apply.state", "routing::state::State::apply"),
     ("hub", "server::actors::supervisor::shard_actors::ShardActors::push"),

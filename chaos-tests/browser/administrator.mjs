@@ -30,7 +30,7 @@ await play("administrator", async (scene) => {
   await does("set up an empty cluster", async () => {
     await ada.fills(field("company"), "Mugs");
     await ada.chooses(field("days"), "Every day");
-    await ada.run(`${ada.$(field("to"))}.value = "10:00"`);
+    await ada.run(`(${ada.$(field("to"))}).value = "10:00"`);
     await ada.fills(field("agents"), "mia, ken");
     await presses("Set it up");
     await ada.sees("data-widget");

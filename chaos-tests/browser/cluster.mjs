@@ -46,7 +46,7 @@ export class Cluster {
     const said = (pattern) => pattern.exec(text)?.[1];
     this.admin = { url: said(/ admin (http\S+)/), key: said(/admin key +(\S+)/), tenant: said(/tenant +(ten_\S+)/) };
     this.pids = new Map([...text.matchAll(/ node (\d+) .* pid (\d+)/g)].map(([, node, pid]) => [Number(node), Number(pid)]));
-    await until("all nodes are up", 30000, async () => (await this.state()).seen.nodes.every((node) => node.answers));
+    await until("all nodes are up", 30000, async () => (await this.state()).seen.nodes.filter((node) => node.answers).length === 3);
   }
 
   /** One node instead, as `kaiwa start` runs it; again on the same ports and data, once it has ended. Gives the link that it prints. */

@@ -152,7 +152,7 @@ fn instructions() -> Result<()> {
     ]);
     ensure!(
         count.arg("--binary").arg(bare).status()?.success(),
-        "a message takes too many instructions"
+        "the instructions were too many, or could not be counted"
     );
     Ok(())
 }

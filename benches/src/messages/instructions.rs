@@ -102,7 +102,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
             "valgrind",
             "--tool=callgrind",
             "--instr-atstart=no",
-            // It runs one thread at a time. Without turns, some starts of a build for tests never came to an end.
+            // It runs one thread at a time. Without turns, one that spins can keep the others waiting.
             "--fair-sched=yes",
             "--separate-threads=yes",
             "--compress-strings=no",

@@ -146,7 +146,8 @@ impl LocalCluster {
             cluster.prepare(id)?;
             cluster.start_node(id)?;
         }
-        cluster.wait_live(Duration::from_secs(30)).await?;
+        // Under valgrind a start has taken more than half a minute.
+        cluster.wait_live(Duration::from_secs(120)).await?;
         cluster.init().await?;
         cluster.wait_ready(Duration::from_secs(60)).await?;
         Ok(cluster)

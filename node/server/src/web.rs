@@ -239,13 +239,13 @@ mod tests {
 
     #[test]
     fn the_widget_is_small() {
-        // Its loader names all that every page loads. Notifications and surveys come when they are needed.
+        // Its own files name all that it needs, but for the survey after a chat.
         let text_of = |file: &str| FILES.iter().find(|(path, _, _)| *path == file).unwrap().2;
-        let loader = text_of("/widget.js");
-        let is_its = |path: &str| path.contains('.') && loader.contains(path);
+        let own = ["/widget.js", "/web/widget.js"].map(text_of);
+        let is_its = |path: &str| path.contains('.') && own.iter().any(|text| text.contains(path));
         let files = FILES.iter().zip(&*PACKED).filter(|((path, _, _), _)| is_its(path));
         let bytes: Vec<_> = files.map(|((path, _, _), packed)| (path, packed.gzip.len())).collect();
-        assert_eq!(bytes.len(), 11, "{bytes:?}");
+        assert_eq!(bytes.len(), 12, "{bytes:?}");
         assert!(
             bytes.iter().map(|(_, bytes)| bytes).sum::<usize>() <= 30_000,
             "{bytes:?}"

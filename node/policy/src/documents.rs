@@ -19,6 +19,7 @@ mod channel;
 mod customer_field;
 mod disposition;
 mod mask;
+mod model;
 mod retention_rule;
 mod secret;
 mod survey;
@@ -36,6 +37,7 @@ pub use channel::{
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use mask::{Mask, Masks};
+pub use model::Model;
 pub use retention_rule::RetentionRule;
 pub use secret::Secret;
 pub use survey::{Survey, SurveyAsks, SurveyLater, SurveyQuestion};
@@ -53,6 +55,7 @@ pub const KINDS: [Kind; 13] = [
     Kind::of::<Mask>(),
     Kind::of::<RetentionRule>(),
     Kind::of::<Secret>(),
+    Kind::of::<Model>(),
     Kind::of::<Webhook>(),
     Kind::of::<ChannelAccount>(),
     Kind::of::<System>(),

@@ -32,12 +32,17 @@ impl Document for Webhook {
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
-        let after = ["https://", "http://"]
-            .iter()
-            .find_map(|scheme| self.url.strip_prefix(scheme));
-        let named = after.is_some_and(|after| !after.starts_with(['/', ':', '?', '#']) && !after.is_empty());
-        let written = self.url.bytes().all(|byte| byte.is_ascii_graphic());
-        let right = "it is written https://HOST/PATH, in ASCII and without spaces";
-        (!named || !written).then(|| ("url", right.to_owned()))
+        wrong_url(&self.url).map(|right| ("url", right))
     }
+}
+
+/// What would be right, if this is no URL that can be called.
+pub(super) fn wrong_url(url: &str) -> Option<String> {
+    let after = ["https://", "http://"]
+        .iter()
+        .find_map(|scheme| url.strip_prefix(scheme));
+    let named = after.is_some_and(|after| !after.starts_with(['/', ':', '?', '#']) && !after.is_empty());
+    let written = url.bytes().all(|byte| byte.is_ascii_graphic());
+    let right = "it is written https://HOST/PATH, in ASCII and without spaces";
+    (!named || !written).then(|| right.to_owned())
 }

@@ -1,0 +1,49 @@
+use routing::documents::Needed;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Document, Secret, id_of};
+
+/// A model behind an OpenAI-compatible API, on your own machines or somebody else's. It is asked only for what other documents name it for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Model {
+    /// The API's base URL: what stands before `/chat/completions`.
+    #[schema(min_length = 1, max_length = 2000, example = "http://127.0.0.1:8080/v1")]
+    pub url: String,
+    /// What the model is called there.
+    #[schema(min_length = 1, max_length = 200, example = "qwen2.5-7b-instruct")]
+    pub model: String,
+    /// The name of the secret that is sent as the bearer token; left out: none is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub key: Option<String>,
+    /// How long an answer is waited for.
+    #[serde(default = "deadline_ms")]
+    #[schema(minimum = 100, maximum = 600_000)]
+    pub deadline_ms: u64,
+}
+
+fn deadline_ms() -> u64 {
+    10_000
+}
+
+impl Model {
+    /// The URL of one of its endpoints: `chat/completions`.
+    pub fn endpoint(&self, path: &str) -> String {
+        format!("{}/{path}", self.url.trim_end_matches('/'))
+    }
+}
+
+impl Document for Model {
+    const KIND: &'static str = "model";
+
+    fn needs(&self) -> Vec<Needed> {
+        let key = self.key.as_deref().map(id_of::<Secret>);
+        key.map(Needed::Document).into_iter().collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        super::webhook::wrong_url(&self.url).map(|right| ("url", right))
+    }
+}

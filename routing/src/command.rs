@@ -651,6 +651,8 @@ pub enum Command {
         /// So long after it the next may leave for the same queue.
         pace_ms: u64,
     },
+    /// A bot's answer, or what a model has found. Since version 3.
+    Turn(Box<crate::turn::Turn>),
 }
 
 impl Command {
@@ -700,6 +702,7 @@ impl Command {
             | Self::WantPerson { .. }
             | Self::Receive { .. }
             | Self::Fate { .. }
+            | Self::Turn(_)
             | Self::BeginOutbound { .. } => 3,
             _ => 1,
         }

@@ -50,5 +50,6 @@ pub mod report;
 pub mod settings;
 pub mod simulation;
 pub mod state;
+pub mod turn;
 pub mod view;
 pub mod words;

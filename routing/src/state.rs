@@ -60,6 +60,7 @@ mod sound;
 mod talk;
 mod tenant;
 mod timers;
+mod turn;
 mod valid;
 mod window;
 
@@ -662,6 +663,7 @@ fn decide(
             };
             receive::receive(d, newcomer, &came)
         }
+        Command::Turn(turn) => turn::take(d, turn),
         Command::Fate { sent, fate } => receive::fate(d, sent, fate),
         Command::BeginOutbound {
             to,

@@ -94,9 +94,10 @@ fn place(command: &Command) -> usize {
         Command::Receive { .. } => 69,
         Command::Fate { .. } => 70,
         Command::BeginOutbound { .. } => 71,
+        Command::Turn(_) => 72,
     }
 }
-const VARIANTS: usize = 72;
+const VARIANTS: usize = 73;
 
 const C: ConversationId = ConversationId(0x0190_aaaa_bbbb_7ccc_8ddd_eeee_ffff_0001);
 const A: AgentId = AgentId(0x0190_aaaa_bbbb_7ccc_8ddd_eeee_ffff_0002);

@@ -118,6 +118,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::WantPerson { conversation }
         | Command::Receive { conversation, .. }
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
+        Command::Turn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
         | Command::PutTenant { .. }
         | Command::PutQueue { .. }

@@ -94,7 +94,7 @@ impl Planned {
 }
 
 /// Without what a node fills in: a retry through another one, or a moment later, may have something else there. That is new ids, what the
-/// rules said, what a token says, hours and days made from settings, and as what part of a conversation, under which epoch, somebody acts.
+/// rules and models said, what a token says, hours and days made from settings, and as what part of a conversation, under which epoch, somebody acts.
 fn as_said(command: Command) -> Command {
     // As long as a cluster is upgraded, decimals may come in either form.
     let mut said = command.in_version(1);
@@ -106,7 +106,8 @@ fn as_said(command: Command) -> Command {
             ..
         } => {
             (*conversation, *classification) = (ConversationId(0), Classification::default());
-            attributes.retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES));
+            attributes
+                .retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name.as_str()));
         }
         Command::BeginOutbound {
             conversation,

@@ -7,6 +7,7 @@ use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
 use routing::files::Blob;
 use routing::ids::*;
 use routing::keys::RuleNumber;
+use routing::turn::{Moves, Then, Turn};
 
 use super::{A, C, Q, admin, asked, body, classification};
 
@@ -53,6 +54,7 @@ pub(super) fn of_version_3() -> Vec<Command> {
         forgetting(),
         mentions(),
         channels(),
+        turns(),
     ]
     .concat()
 }
@@ -189,4 +191,24 @@ fn files() -> Vec<Command> {
         },
         Command::RemoveFile { file, bytes: 70_000 },
     ]
+}
+
+fn turns() -> Vec<Command> {
+    let moves = Moves {
+        messages: vec![body()],
+        note: Some(body()),
+        rating: Some(4),
+        then: Then::HandOver {
+            queue: Q,
+            agent: Some(A),
+        },
+    };
+    let turn = Turn {
+        conversation: C,
+        after: Some(3),
+        attributes: [("order".to_owned(), Some(Value::Number(5)))].into(),
+        priority: Some(8),
+        owner: Some((A, Epoch(7), moves)),
+    };
+    vec![Command::Turn(Box::new(turn))]
 }

@@ -5,6 +5,7 @@ use routing::command::{Command, Value};
 use routing::customers::Known;
 use routing::ids::{Channel, CustomerId};
 use routing::settings::Classification;
+use routing::turn::{Moves, Then, Turn};
 
 use super::parse::{Fallible, Names, Words, attributes, body, parts, principal};
 
@@ -138,4 +139,29 @@ pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
     };
     let news = vec![(customer, known)];
     Ok(Command::LearnOfCustomers { news, by })
+}
+
+/// `turn c1 by=bot epoch=1 after=2 say="one,two" to=people first=mia`; a model's has no `by`.
+pub(super) fn turn(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(words.next("conversation")?);
+    let agent = words.key("first").map(|agent| names.agent(agent));
+    let queue = words.key("to").map(|queue| names.queue(queue));
+    let moves = Moves {
+        messages: parts(words.key("say")).map(body).collect(),
+        then: queue.map_or(Then::Wait, |queue| Then::HandOver { queue, agent }),
+        ..Moves::default()
+    };
+    Ok(Command::Turn(Box::new(Turn {
+        conversation,
+        after: words.key("after").map(str::parse).transpose()?,
+        attributes: attributes(words)
+            .into_iter()
+            .map(|(name, value)| (name, Some(value)))
+            .collect(),
+        priority: words.key("priority").map(str::parse).transpose()?,
+        owner: match words.key("by") {
+            Some(bot) => Some((names.agent(bot), words.epoch()?, moves)),
+            None => None,
+        },
+    })))
 }

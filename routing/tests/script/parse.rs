@@ -530,6 +530,7 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
             body: body(words.next("text")?),
         },
         "receive" => customers::receive(names, words)?,
+        "turn" => customers::turn(names, words)?,
         "fate" => customers::fate(names, words)?,
         "write_first" => customers::write_first(names, words)?,
         "outsider" => customers::outsider(names, words)?,

@@ -8,6 +8,7 @@
 //! | `staff.tag.press` | staff, as a tag | staff | staff, as a tag |
 //! | `staff.mentioned.agt_…` | a note that mentions them | nobody | staff, as `mentioned` |
 //! | `staff.outsider.driver` | staff, as somebody who takes part by a channel | staff | staff, as `outsiders` |
+//! | `staff.bot_place` | a bot that the cluster runs | that bot | nobody |
 //!
 //! Rules see all of them under their plain names in `attributes`, where staff count before tokens, and tokens before customers; and in
 //! `trusted` only what staff and tokens say.
@@ -40,7 +41,7 @@ pub fn mentioned_in(name: &str) -> Option<AgentId> {
 
 /// Whether it is shown as what it stands for, and not as an attribute.
 pub fn is_shown_otherwise(name: &str) -> bool {
-    [TAG, MENTION_ATTRIBUTES, OUTSIDER_ATTRIBUTES]
+    [TAG, MENTION_ATTRIBUTES, OUTSIDER_ATTRIBUTES, routing::turn::PLACE]
         .iter()
         .any(|begin| name.starts_with(begin))
 }
@@ -106,7 +107,7 @@ impl Identity {
         };
         match is_shown_otherwise(&name) {
             true => Err(Denied::Forbidden(
-                "what begins with `tag.`, `mentioned.` or `outsider.` is set as a tag, by a note, or by who takes part",
+                "what begins with `tag.`, `mentioned.` or `outsider.` is set as a tag, by a note, or by who takes part; `bot_place` by a bot",
             )),
             false => Ok(name),
         }

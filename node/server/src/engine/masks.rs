@@ -94,6 +94,21 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         }
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
         Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
+        Command::Turn(turn) => {
+            // A bot's place has nothing that was not masked when it came, and a pattern of digits would break it.
+            let said = turn
+                .attributes
+                .iter_mut()
+                .filter(|(name, _)| *name != routing::turn::PLACE);
+            let bodies = turn
+                .owner
+                .iter_mut()
+                .flat_map(|(.., moves)| moves.messages.iter_mut().chain(&mut moves.note));
+            said.flat_map(|(_, value)| value)
+                .filter_map(text)
+                .chain(bodies.map(|body| &mut body.text))
+                .collect()
+        }
         Command::Rate { comment, .. } => comment.as_mut().into_iter().collect(),
         _ => Vec::new(),
     }

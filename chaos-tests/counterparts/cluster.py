@@ -173,7 +173,7 @@ class Cluster:
         self.processes[leader].wait()
         return leader
 
-    def ask(self, method, path, body=None, token=None):
+    def ask(self, method, path, body=None, token=None, seconds=5):
         """The API, for the agent unless there is another token, at whichever node answers; a repeat is known by its key."""
         key = f"{secrets.randbits(40)}-1"
         for _ in range(300):
@@ -182,7 +182,7 @@ class Cluster:
                 said = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
                 request = urllib.request.Request(f"http://127.0.0.1:{node.api}{path}", said, headers, method=method)
                 try:
-                    return json.load(urllib.request.urlopen(request, timeout=5))
+                    return json.load(urllib.request.urlopen(request, timeout=seconds))
                 except urllib.error.HTTPError as error:
                     why = error.read().decode()
                     if error.code not in (429, 500, 502, 503, 504):
@@ -198,6 +198,12 @@ class Cluster:
         token = self.token("customer", "visitor")
         said = {"channel": "web_chat", "attributes": attributes, "message": {"text": text}}
         self.ask("POST", "/v1/conversations", said, token)
+        with self.connection(token):
+            yield
+
+    @contextmanager
+    def connection(self, token):
+        """A WebSocket that has greeted, and says nothing more."""
         hello = json.dumps({"v": 1, "type": "hello", "instance": 7}).encode()
         with socket.create_connection(("127.0.0.1", self.balancer.port)) as page:
             upgrade = "GET /v1/ws HTTP/1.1\r\nHost: 127.0.0.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"

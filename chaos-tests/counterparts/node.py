@@ -62,7 +62,7 @@ admin_keys = [{{ name = "check", key_env = "KAIWA_ADMIN_KEY" }}]
         """A command of `kaiwa`, whatever it says; raises with that if it fails."""
         done = subprocess.run([self.kaiwa, *words], env=self.environment, capture_output=True, text=True)
         if done.returncode:
-            raise RuntimeError(f"kaiwa {' '.join(map(str, words))}: {done.stderr}")
+            raise RuntimeError(f"kaiwa {' '.join(map(str, words))}: {done.stdout}{done.stderr}")
         return done.stdout
 
     def ask(self, method, path, body=None):

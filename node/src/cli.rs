@@ -7,6 +7,7 @@ mod backup;
 mod campaign;
 mod cluster;
 mod feed;
+mod mcp;
 mod policy;
 mod practice;
 mod replay;
@@ -76,6 +77,8 @@ enum Command {
     Campaign(campaign::CampaignArgs),
     /// Prints what has happened in a tenant, in order, and goes on with it
     Feed(feed::FeedArgs),
+    /// Gives an assistant tools (Model Context Protocol, on standard input and output), with the rights of one person
+    Mcp(mcp::McpArgs),
     /// Runs what has happened again, under another policy
     #[command(subcommand)]
     Replay(replay::ReplayCommand),
@@ -232,6 +235,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Audit(command) => audit::run(command),
         Command::Campaign(args) => campaign::run(&args),
         Command::Feed(args) => feed::run(&args),
+        Command::Mcp(args) => mcp::run(args),
         Command::Report(args) => report::run(&args),
         Command::Token(command) => token::run(command),
         Command::Practice(args) => practice::run(args),

@@ -16,7 +16,7 @@ struct Channel {
     npm: &'static [&'static str],
 }
 
-const CHANNELS: [Channel; 5] = [
+const CHANNELS: [Channel; 7] = [
     Channel {
         name: "mail",
         debian: &[("postfix", "postfix"), ("dovecot", "dovecot-imapd dovecot-lmtpd")],
@@ -41,6 +41,18 @@ const CHANNELS: [Channel; 5] = [
         npm: &[],
     },
     Channel {
+        name: "bots",
+        debian: &[],
+        pypi: &["standardwebhooks==1.4.2", "mcp==2.4.1"],
+        npm: &[],
+    },
+    Channel {
+        name: MODEL,
+        debian: &[],
+        pypi: &["gguf==0.19.0", "huggingface_hub==2.8.0"],
+        npm: &[],
+    },
+    Channel {
         name: "translation",
         debian: &[("apertium", "apertium apertium-eng-spa")],
         pypi: &[],
@@ -56,16 +68,18 @@ const CHANNELS: [Channel; 5] = [
 
 /// A shop is much to install: it is tried when it is named.
 const SHOP: &str = "shop";
+/// So is a language model.
+const MODEL: &str = "model";
 
 /// One channel's story, or all of them.
 pub(crate) fn run(which: Option<&str>) -> Result<()> {
     let channels: Vec<&Channel> = CHANNELS
         .iter()
-        .filter(|channel| which.map_or(channel.name != SHOP, |which| which == channel.name))
+        .filter(|channel| which.map_or(![SHOP, MODEL].contains(&channel.name), |which| which == channel.name))
         .collect();
     ensure!(
         !channels.is_empty(),
-        "there are mail, messaging, sms, translation and shop"
+        "there are mail, messaging, sms, bots, model, translation and shop"
     );
     // As everything else is built: another choice of packages would build most of them again.
     cargo(EVERYTHING)?;

@@ -62,7 +62,7 @@ cargo xtask chaos-soak HOURS   scenarios with all faults, one seed after another
 cargo xtask instructions       what a message costs in a build for tests, held to bounds; needs valgrind
 cargo xtask fuzz [SECONDS]     libFuzzer at each decoder of what comes from outside, for a minute each; needs a C++ compiler
 cargo xtask files              files on nodes with a real store (conda-forge's seaweedfs) and a real scanner (Debian's clamav-daemon)
-cargo xtask channels [WHICH]   mail, messaging, sms and translation with what stands at their other ends; the node that leads is killed meanwhile;
+cargo xtask channels [WHICH]   mail, messaging, sms, bots and translation with what stands at their other ends; the node that leads is killed meanwhile;
                                `channels shop` does the same with a shop beside the chat, whose installation takes minutes
 cargo xtask pages              the pages in Chromium, in a few minutes (chaos-tests/browser/README.md)
 cargo xtask browser            the same, and people look away from their pages, in Chromium and in real time (chaos-tests/browser/README.md)
@@ -269,7 +269,7 @@ fn fuzz(seconds: &str) -> Result<()> {
 }
 
 /// What is tried in a browser within seconds.
-const QUICK: [&str; 14] = [
+const QUICK: [&str; 15] = [
     "quotes.mjs",
     "first-chat.mjs",
     "joined.mjs",
@@ -281,6 +281,7 @@ const QUICK: [&str; 14] = [
     "administrator.mjs",
     "surveys.mjs",
     "company.mjs",
+    "bots.mjs",
     "practice.mjs",
     "languages.mjs",
     "login.mjs",

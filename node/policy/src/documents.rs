@@ -13,11 +13,15 @@ use utoipa::openapi::{RefOr, Schema};
 use crate::document::{self, Fault, Names};
 use crate::toml_input::Item;
 
+mod article;
+mod assistant;
+mod bot;
 mod campaign;
 mod canned_answer;
 mod channel;
 mod customer_field;
 mod disposition;
+mod flow;
 mod mask;
 mod model;
 mod retention_rule;
@@ -28,6 +32,9 @@ mod tag;
 mod webhook;
 mod widget;
 
+pub use article::Article;
+pub use assistant::Assistant;
+pub use bot::Bot;
 pub use campaign::Campaign;
 pub use canned_answer::Macro;
 pub use channel::{
@@ -36,6 +43,9 @@ pub use channel::{
 };
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
+pub use flow::{
+    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandOver, FlowLookUp, FlowOption, FlowStep,
+};
 pub use mask::{Mask, Masks};
 pub use model::Model;
 pub use retention_rule::RetentionRule;
@@ -47,7 +57,7 @@ pub use webhook::Webhook;
 pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
 
 /// Every kind; what names others stands behind them.
-pub const KINDS: [Kind; 13] = [
+pub const KINDS: [Kind; 18] = [
     Kind::of::<Macro>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
@@ -59,6 +69,10 @@ pub const KINDS: [Kind; 13] = [
     Kind::of::<Webhook>(),
     Kind::of::<ChannelAccount>(),
     Kind::of::<System>(),
+    Kind::of::<Article>(),
+    Kind::of::<Flow>(),
+    Kind::of::<Bot>(),
+    Kind::of::<Assistant>(),
     Kind::of::<Campaign>(),
     Kind::of::<Survey>(),
     Kind::of::<Widget>(),

@@ -54,6 +54,7 @@ pub mod files;
 pub mod forgetting;
 pub mod handling;
 pub mod health;
+pub mod help;
 pub mod input;
 pub mod later;
 pub mod login;
@@ -96,6 +97,8 @@ pub struct ApiState {
     pub files: Arc<Files>,
     /// The rules of all tenants; the node's only one, for its cache.
     pub classifier: Arc<Classifier>,
+    /// Indexes of articles.
+    pub articles: crate::articles::Articles,
     /// What pages of others show.
     pub widgets: Widgets,
     /// What wallboards show.

@@ -9,6 +9,7 @@ use routing::settings::Classification;
 use crate::api::problem::Problem;
 use crate::directory::DirectoryState;
 use crate::metrics;
+use crate::models::Helper;
 use crate::query::{Answer, Query};
 use crate::requests::{Core, Start, unexpected};
 
@@ -21,14 +22,19 @@ pub async fn classify(
     start: &mut Start,
     wishes: &Wishes,
 ) -> Result<Classification, Problem> {
-    let (rules, fallback, retention) = match core.query(tenant, Query::Rules).await? {
+    let (rules, fallback, retention, assistant) = match core.query(tenant, Query::Rules).await? {
         Answer::Rules {
             rules,
             fallback,
             retention,
-        } => (rules, fallback, retention),
+            assistant,
+        } => (rules, fallback, retention, assistant),
         other => return Err(unexpected(&other)),
     };
+    let helper = assistant.and_then(|said| Helper::of(core, tenant, &said)).map(Box::new);
+    if let Some(helper) = &helper {
+        Box::pin(helper.label(start)).await;
+    }
     let draw = split_draw(start.conversation);
     let classified = classifier
         .classify(&rules, fallback.as_ref(), start.situation(), wishes, draw)
@@ -39,7 +45,10 @@ pub async fn classify(
             };
             Problem::unprocessable(code, error.to_string())
         })?;
-    let classification = report(classified, tenant, directory);
+    let mut classification = report(classified, tenant, directory);
+    if let Some(helper) = &helper {
+        helper.raise(start, &mut classification);
+    }
     // The id says for ever which rule keeps it.
     let queue = classification.queues.first();
     let kept_by = retention.iter().find_map(|rule| {

@@ -257,6 +257,18 @@ impl Engine {
         found
     }
 
+    /// The states of the shards that this node leads.
+    pub(crate) fn led_states(&self) -> Vec<crate::shard_host::SharedState> {
+        let leads = |shard| {
+            self.inner
+                .shards
+                .leadership(shard)
+                .is_some_and(|now| now.borrow().ready)
+        };
+        let all = self.inner.replicas.states().into_iter();
+        all.filter_map(|(shard, state)| leads(shard).then_some(state)).collect()
+    }
+
     /// Files of which everything is here, as far as this node knows, and which nobody has finished yet.
     pub fn unfinished_files(&self) -> Vec<Whose> {
         let mut found = Vec::new();

@@ -13,7 +13,9 @@
 
 pub mod actors;
 pub mod api;
+pub mod articles;
 pub mod auth;
+pub mod bots;
 pub mod calls;
 pub mod certificate;
 pub mod channels;
@@ -35,6 +37,7 @@ pub mod logging;
 pub mod login;
 pub mod looks;
 pub mod metrics;
+pub mod models;
 pub mod origins;
 pub mod placement;
 pub mod query;
@@ -51,6 +54,7 @@ pub mod server;
 pub mod shard_host;
 pub mod stored;
 pub mod systems;
+pub mod tally;
 pub mod tenant_alone;
 pub mod traces;
 pub mod wall_clock;

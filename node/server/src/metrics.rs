@@ -251,6 +251,16 @@ pub fn not_served(error: &EngineError) {
     }
 }
 
+/// A turn of a bot that the cluster runs is in the log.
+pub fn bot_turn(outcome: &'static str) {
+    counter!("kaiwa_bot_turns_total", "outcome" => outcome).increment(1);
+}
+
+/// What came of asking a language model.
+pub fn model_call(outcome: &'static str) {
+    counter!("kaiwa_model_calls_total", "outcome" => outcome).increment(1);
+}
+
 /// What came of sending an event to a webhook.
 pub fn webhook_attempt(outcome: &Outcome) {
     let outcome = match outcome {

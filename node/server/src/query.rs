@@ -366,6 +366,8 @@ pub enum Answer {
         fallback: Option<Classification>,
         /// Documents of the kind `retention_rule`.
         retention: Vec<DocumentVersion>,
+        /// The first of the kind `assistant`.
+        assistant: Option<DocumentVersion>,
     },
     Why(Why),
     /// (agent, when, what they became).

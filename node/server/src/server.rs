@@ -21,7 +21,9 @@ use crate::api::health;
 use crate::api::seams::{Authority, Gatekeeper};
 use crate::api::widget::Widgets;
 use crate::api::{self, ApiState};
+use crate::articles::Articles;
 use crate::auth::{AdminKeys, Verifier};
+use crate::bots;
 use crate::certificate::{BETWEEN_NODES, FOR_CLIENTS, Watched};
 use crate::channels::letterbox::Boxes;
 use crate::channels::{Channels, imap, lmtp};
@@ -144,6 +146,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
             engine.clone(),
             Duration::from_secs(config.cluster.replace_after_s),
         )),
+        tokio::spawn(bots::keep(engine.clone(), state.clone())),
         tokio::spawn(rosters::keep(engine.clone())),
         tokio::spawn(feedback::later::keep(engine.clone(), state.clone())),
         tokio::spawn(forget_old_feeds(engine.clone())),
@@ -282,6 +285,7 @@ fn routers(
         rates,
         files,
         classifier,
+        articles: Articles::default(),
         widgets: Widgets::default(),
         boards: Default::default(),
         channels: Channels::default(),

@@ -9,7 +9,7 @@
 
 pub(crate) mod pages;
 pub mod progress;
-mod sending;
+pub(crate) mod sending;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;

@@ -37,7 +37,7 @@ fn is_stars(instead: &str) -> bool {
     instead == stars()
 }
 
-fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
+pub(super) fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
     RegexBuilder::new(pattern)
         .size_limit(PATTERN_MAX_BYTES)
         .dfa_size_limit(PATTERN_MAX_BYTES)
@@ -45,7 +45,7 @@ fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
 }
 
 /// What is wrong with a pattern, and where. `regex` draws it, over several lines.
-fn wrong(error: &regex::Error) -> String {
+pub(super) fn wrong(error: &regex::Error) -> String {
     let text = match error {
         regex::Error::CompiledTooBig(max) => {
             return format!(

@@ -26,6 +26,9 @@ pub struct Widget {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub fields: Vec<WidgetField>,
+    /// It shows articles that fit while the first message is being written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub articles: bool,
     /// When it speaks first, as long as somebody is there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32)]

@@ -15,6 +15,7 @@ use protocol::status::ReloadBody;
 
 pub mod agents;
 pub mod audit;
+pub mod authors;
 pub mod calendars;
 pub mod cluster;
 pub mod conversations;
@@ -54,6 +55,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .merge(policy::routes())
         .merge(stranded::routes())
         .merge(documents::routes())
+        .merge(authors::routes())
         .merge(feed::routes())
         .merge(audit::routes())
         .merge(webhooks::routes())

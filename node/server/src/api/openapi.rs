@@ -47,6 +47,12 @@ const WITHOUT_KEY: &[&str] = &[
     "DELETE /v1/admin/tenants/{tenant}/customers/{customer}",
     "/v1/conversations/{conversation}/files",
     "/v1/files/{file}",
+    "/v1/articles/search",
+    "/v1/articles/votes",
+    "/v1/translations",
+    "/v1/admin/tenants/{tenant}/articles/search",
+    "/v1/admin/tenants/{tenant}/flows/try",
+    "/v1/admin/tenants/{tenant}/translations",
     "/v1/admin/tenants/{tenant}",
     "/v1/admin/tenants/{tenant}/keys/{kid}",
     "/v1/admin/tenants/{tenant}/login",
@@ -72,6 +78,7 @@ pub fn public_routes() -> OpenApiRouter<ApiState> {
         .merge(me::routes())
         .merge(mentions::routes())
         .merge(search::routes())
+        .merge(super::help::routes())
         .merge(documents::routes())
         .merge(customers::routes())
         .merge(files::routes())

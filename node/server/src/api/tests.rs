@@ -14,6 +14,7 @@ mod feedback;
 mod files;
 mod files_elsewhere;
 mod forgetting;
+mod help;
 mod life;
 mod mentions;
 mod parts;

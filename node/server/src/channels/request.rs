@@ -19,7 +19,7 @@ const ANSWER_MAX_BYTES: usize = 1024 * 1024;
 /// In addresses, all but these is written as `%20` (RFC 3986, 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// What expressions know that people have written: in an address it stands as `for_address` has it.
-const BY_PEOPLE: [&str; 4] = ["to", "text", "customer", "agent"];
+const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
 /// No service is left alone for longer, whatever it asks for.
 const LEFT_ALONE_MAX_S: u64 = 3_600;
 

@@ -260,7 +260,15 @@ pub(crate) fn answer(
         Query::Skills => with(&|tenant| Answer::Skills(tenant.skills().clone())),
         Query::Rules => {
             let mut answer = with(&rules_of)?;
-            if let Answer::Rules { retention, .. } = &mut answer {
+            if let Answer::Rules {
+                retention, assistant, ..
+            } = &mut answer
+            {
+                let first = of_tenant(state, tenant_id, |tenant| {
+                    let first = tenant.documents(policy::documents::Assistant::KIND, "").next();
+                    first.map(|(id, version)| (id.clone(), version))
+                })?;
+                *assistant = documents(rows, shard, tenant_id, first)?.pop();
                 *retention = retention_rules(state, rows, shard, tenant_id)?;
             }
             Ok(answer)
@@ -510,5 +518,6 @@ pub(crate) fn rules_of(tenant: &Tenant) -> Answer {
         rules: rules.to_vec(),
         fallback: fallback(rules, said, tenant.queues().map(|view| view.queue)),
         retention: Vec::new(),
+        assistant: None,
     }
 }

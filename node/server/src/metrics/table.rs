@@ -134,6 +134,14 @@ pub const METRICS: &[Metric] = &[
         "Commands and questions of clients that were in order and could not be served, by reason: no_leader, outcome_unknown, overloaded, disk_full.",
     ),
     counter(
+        "kaiwa_bot_turns_total",
+        "Turns of flows and of bots behind webhooks, by outcome: answered, handed_over, closed, failed (and so handed over).",
+    ),
+    counter(
+        "kaiwa_model_calls_total",
+        "Calls of language models, by outcome: answered, failed (also too late), over_budget (not made).",
+    ),
+    counter(
         "kaiwa_webhook_attempts_total",
         "Events sent to webhooks, by outcome: delivered, refused, no_answer, gone.",
     ),
@@ -382,6 +390,11 @@ pub const AT_START: &[(&str, &[(&str, &str)])] = &[
         &[("actor_type", "queue_manager"), ("reason", "failed")],
     ),
     ("kaiwa_rule_failures_total", &[]),
+    ("kaiwa_bot_turns_total", &[("outcome", "answered")]),
+    ("kaiwa_bot_turns_total", &[("outcome", "failed")]),
+    ("kaiwa_model_calls_total", &[("outcome", "answered")]),
+    ("kaiwa_model_calls_total", &[("outcome", "failed")]),
+    ("kaiwa_model_calls_total", &[("outcome", "over_budget")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "refused")]),
     ("kaiwa_channel_received_total", &[("outcome", "taken")]),

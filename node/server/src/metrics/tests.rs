@@ -58,6 +58,8 @@ fn report_everything() {
     draining(false);
     config_reload("ok");
     not_served(&EngineError::NoLeader);
+    bot_turn("answered");
+    model_call("answered");
     webhook_attempt(&Outcome::Delivered);
     webhook_behind_seconds("t", Duration::from_secs(5));
     file_scanned(&Verdict::Clean);

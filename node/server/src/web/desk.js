@@ -1,6 +1,7 @@
 // The agent's desk: what comes, what is shown of it, and what can be done.
 
 import { Alerts } from "/web/alerts.js";
+import { Assist } from "/web/assist.js";
 import { Beside } from "/web/beside.js";
 import { Columns } from "/web/columns.js";
 import { Composer } from "/web/composer.js";
@@ -39,7 +40,7 @@ const lookedUp = new Set(); // ids whose names were asked for
 let search = "";
 let found = { queues: [], agents: [] }; // what may be chosen: the first that the search means
 let deskParts = []; // of the desk that comes next
-const documents = { macro: [], disposition: [], tag: [], customer_field: [], system: [] }; // what the tenant has set: [{ name, document }]
+const documents = { macro: [], disposition: [], tag: [], customer_field: [], system: [], assistant: [] }; // what the tenant has set: [{ name, document }]
 const refused = [];
 const NEWS_MAX = 20;
 const news = []; // what became of this agent and their work without them, until they say that they have read it
@@ -49,10 +50,11 @@ const palette = new Palette(say);
 const alerts = new Alerts($("alerts"), say);
 const entries = new Entries(say, { agent: (id) => agentName(id), queue: (id) => queueName(id), customer: (known) => titled(known) }, () => api);
 const transcript = new Transcript($("entries"), {
-  key: (entry) => entries.key(entry, chats.get(chosen)),
-  make: (entry) => entries.make(entry, chats.get(chosen)),
+  key: (entry) => entries.key(entry, chats.get(chosen)) + assist.key(entry),
+  make: (entry) => assist.make(entry, (one) => entries.make(one, chats.get(chosen))),
 });
 const composer = new Composer($("compose"), say, (insert) => palette.open(say.whom, colleagues((agent, name) => insert({ agent, name })), findTargets));
+const assist = new Assist(say, composer, { api: () => api, settings: () => documents.assistant[0]?.document, changed: show, failed: notice });
 const columns = new Columns($("columns"), say, {
   look(conversation) {
     const [known, said] = [chats.get(conversation), connection.entriesOf(conversation)];
@@ -79,7 +81,7 @@ function begin({ token }) {
   sendsFiles($("file"), $("talk"), api, () => chosen, (name, why = say.no_connection) => notice(name ? say.file_not_sent(name, why) : ""));
   beside = new Beside(api, say, notice);
   countParts = beside.counts($("text"), () => chats.get(chosen)?.channel);
-  const panes = (conversation, who) => beside.panes(conversation, who, documents.system);
+  const panes = (conversation, who) => [...beside.panes(conversation, who, documents.system), assist.pane];
   person = new Person($("person"), past, say, { fields: () => documents.customer_field, panes });
   Object.assign(person, { changed: show, failed: notice });
   $("page").hidden = false;
@@ -99,6 +101,7 @@ function begin({ token }) {
       lookedUp.clear();
       findTargets("");
       findDocuments();
+      assist.learn();
       findMentions();
       beside.learn().then(show);
       show();
@@ -491,6 +494,7 @@ function showTalk() {
   person.show(chosen, known);
   $("typing").textContent = typingIn(known);
   const said = connection.entriesOf(chosen);
+  assist.show(chosen, known, said);
   transcript.show(chosen, said, unsent(chosen, said));
   markRead(chosen);
 }

@@ -4,6 +4,7 @@ import { element, make, moment } from "/web/parts.js";
 
 const FRESH_MS = 60000;
 const SUMMARY = "staff.summary";
+const MODEL_SUMMARY = "staff.model_summary";
 
 /** How somebody is called who has no name yet. */
 export function called(customer, say, attributes = {}) {
@@ -32,10 +33,12 @@ export class Person {
     if (state === this.shown || isUsed) return;
     Object.assign(this, { shown: state, at: conversation });
     const { say } = this;
-    const rows = Object.entries(attributes).map(([name, value]) => this.row(name, this.value(value)));
+    const { [MODEL_SUMMARY]: summary, ...others } = attributes;
+    const rows = Object.entries(others).filter(([name, value]) => others[`staff.${name}`] !== value).map(([name, value]) => this.row(name, this.value(value)));
     this.root.replaceChildren(
       element("h2", "", called(customer, say, attributes)),
       element("p", "quiet", customer),
+      ...(summary ? [element("h3", "", say.model_summary), element("p", "", summary)] : []),
       ...this.profile(known?.profile),
       ...panes,
       element("h3", "", say.this_chat),
@@ -96,7 +99,7 @@ export class Person {
     const items = earlier.map((one) => {
       const tags = (one.tags ?? []).map((tag) => ` #${tag}`).join("");
       const button = make("button", { type: "button", onclick: () => this.past.read(one) }, moment(one.started_at_ms, say.code));
-      const summary = one.attributes[SUMMARY];
+      const summary = one.attributes[SUMMARY] ?? one.attributes[MODEL_SUMMARY];
       return make("li", {}, button, element("span", "quiet", `${one.disposition ?? say.phases[one.phase] ?? one.phase}${tags}`),
         ...(summary ? [element("p", "", summary)] : []));
     });

@@ -21,8 +21,8 @@ export function partsOf({ text, media_type }) {
 }
 
 /** What to send: a plain text, if it is no more. */
-export const rich = ({ text, choices, place, sticker }) =>
-  (choices.length || place || sticker ? { text: JSON.stringify({ text, choices, place, sticker }), media_type: RICH } : { text });
+export const rich = ({ text, choices, place, sticker, original }) =>
+  (choices.length || place || sticker || original ? { text: JSON.stringify({ text, choices, place, sticker, original }), media_type: RICH } : { text });
 
 /** The same in one text, for lists and for whoever only reads. */
 export function plain(body) {

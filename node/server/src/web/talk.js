@@ -116,6 +116,7 @@ export class Talk {
     this.api = new Api(() => this.connection);
     this.current = sessionStorage.getItem(`${this.connection.key}:current`);
     this.listen();
+    if (widget.articles) import("/web/answers.js").then((answers) => answers.default(this));
     this.banner(say.connecting);
     this.looking = setInterval(() => this.look(), 5000);
     this.connection.start().then(() => {

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
 use policy::documents::{Secret, Webhook};
-use reqwest::{Client, StatusCode, Url, header, redirect};
+use reqwest::{Client, RequestBuilder, StatusCode, Url, header, redirect};
 use sha2::Sha256;
 
 use super::{Event, Outcome};
@@ -65,6 +65,17 @@ impl Receiver {
         };
         (event.number, outcome)
     }
+}
+
+/// Another call with this body, signed in the same way; `None`: the secret is no webhook's.
+pub(crate) fn signed(request: RequestBuilder, secret: &Secret, id: &str, body: &str) -> Option<RequestBuilder> {
+    let (key, at_s) = (Key::new_from_slice(&secret.bytes()?).ok()?, now_ms() / 1_000);
+    let request = request.header("webhook-id", id).header("webhook-timestamp", at_s);
+    Some(
+        request
+            .header("webhook-signature", signatures(&[key], id, at_s, body.as_bytes()))
+            .body(body.to_owned()),
+    )
 }
 
 /// `v1,…` for each key: a receiver that knows one of them is content.

@@ -519,6 +519,7 @@ impl Rig {
             rates: Rates::new(1_000, 10_000),
             files: Arc::new(Files::new(files).unwrap()),
             classifier: Arc::default(),
+            articles: Default::default(),
             widgets: Widgets::default(),
             boards: Default::default(),
             channels: Default::default(),

@@ -28,6 +28,7 @@ route                     frame               customer  owner  colleague  guest 
 GET                       follow              +         +      +          +      +
 GET entries               .                   +         +      +          +      +
 GET export                .                   +         +      +          +      +
+GET suggestion            .                   -         +      +          +      +
 GET why                   .                   -         +      +          +      +
 POST messages             message             +         +      -          -      +
 POST files                .                   +         +      -          -      +
@@ -133,6 +134,13 @@ const BESIDE: [&str; 4] = [
     "POST /v1/text-messages/parts",
 ];
 
+/// Articles are for everybody with a token, translations for staff; `api/tests/help.rs` tries them.
+const HELP: [&str; 3] = [
+    "POST /v1/articles/search",
+    "POST /v1/articles/votes",
+    "POST /v1/translations",
+];
+
 /// For supervisors; `api/tests/forgetting.rs` tries them.
 const FORGETTING: [&str; 2] = [
     "DELETE /v1/conversations/{conversation}",
@@ -210,6 +218,7 @@ fn everything_is_in_a_table() {
             .iter()
             .filter_map(|row| row.route)
             .chain(OPEN)
+            .chain(HELP)
             .chain(OF_FILES)
             .chain(FORGETTING)
             .chain(BESIDE)

@@ -11,10 +11,10 @@ import { make } from "/web/parts.js";
 
 const QUIET = { quiet: true };
 
-async function showAll({ root, go }, kind, { columns }) {
+async function showAll({ root, go }, kind, { columns, below }) {
   const all = await every(`/documents/${kind}`, "documents");
   root.append(panel("", buttons(button(t("New"), () => go({ id: "" }), "primary")),
-    table([plain("name", ({ name }) => go({ id: name })), ...((await columns?.()) ?? []), { name: "at_ms", text: ({ at_ms }) => when(at_ms) }, plain("by")], all)));
+    table([plain("name", ({ name }) => go({ id: name })), ...((await columns?.()) ?? []), { name: "at_ms", text: ({ at_ms }) => when(at_ms) }, plain("by")], all)), below?.() ?? "");
 }
 
 async function choices(naming = {}) {
@@ -40,6 +40,7 @@ async function showOne(view, kind, { schema, first, naming, fresh, beside, isSec
     edited = next;
     other?.show?.(next.value);
   };
+  other?.addEventListener("edit", ({ detail }) => draw(detail).then(view.edited));
   const headers = id ? { "if-match": `"${saved.version}"` } : { "if-none-match": "*" };
   const save = async () => {
     if (!name.reportValidity() || !edited.reportValidity()) return;

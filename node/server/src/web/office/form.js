@@ -78,7 +78,7 @@ function field(place) {
   return make("label", { className: inner.type }, element("span", "", label(name)), inner, hint);
 }
 
-const BEFORE_OTHERS = ["name", "when", "weekday", "date", "skill", "queues", "priority"];
+const BEFORE_OTHERS = ["name", "when", "say", "weekday", "date", "skill", "queues", "priority"];
 
 function fields(place) {
   const { schema: { properties, required = [] }, first, set } = place;
@@ -143,7 +143,7 @@ function pairs(place) {
       const key = part(0, "name", place.name === "skills" ? "SkillName" : propertyNames, "name");
       return row(resolved(of), Object.assign(key, { className: "key" }), part(1, "value", of, place.name), sign("×", t("Remove"), () => change(all.toSpliced(at, 1))));
     });
-    const isByLanguage = ["title", "greeting", "label", "text"].includes(place.name);
+    const isByLanguage = ["title", "greeting", "label", "text", "say", "retry"].includes(place.name);
     const next = () => (isByLanguage && ["en", "ja"].find((code) => all.every(([name]) => name !== code))) || "";
     return [...rows, adding(place, () => change([...all, [next(), blank(of)]], all.length))];
   });
@@ -223,7 +223,7 @@ function single(place) {
   }
   const whole = name.endsWith("_ms") ? "duration" : HOUR.test(name) ? "hour" : "number";
   const how = WRITTEN[schema.type === "integer" ? whole : schema.type] ?? WRITTEN.json;
-  const isLong = how === WRITTEN.json || schema.maxLength > 2000 || ["when", "text", "body"].includes(name) || String(value).includes("\n");
+  const isLong = how === WRITTEN.json || schema.maxLength > 2000 || ["when", "text", "say", "body"].includes(name) || String(value).includes("\n");
   const limits = { type: "number", min: schema.minimum ?? "", max: schema.maximum ?? "", step: schema.type === "integer" ? 1 : "any" };
   const made = how === WRITTEN.number ? make("input", limits) : isLong ? make("textarea", { rows: 2 }) : make("input");
   made.oninput = () => {

@@ -6,8 +6,11 @@
 //   fresh()             what a new one says
 //   columns()           more of them in its list
 //   beside(name, view)  an element beside the form; its `show(document)`, if it has one, is called with each change. A new one has no name yet.
+//                       Its event `edit` puts `detail` into the form.
+//   below()             an element below its list
 
 import { call, get, of, publicAddress, randomBytes, session } from "/web/office/api.js";
+import { BOT_KINDS } from "/web/office/bots.js";
 import { button, buttons, copyable, panel, plain, quiet, table, tabs, tiles, when } from "/web/office/look.js";
 import { label, language, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
@@ -125,6 +128,7 @@ export const KINDS = {
     beside: () => preview(({ questions }, code) => surveyForm(document, questions, code, () => undefined)),
   },
   campaign: { title: t("Campaigns"), doc: "campaigns.md", naming: { account: "channel", consent: "customer_field" } },
+  ...BOT_KINDS,
   macro: { title: t("Canned answers") },
   tag: { title: t("Tags") },
   disposition: { title: t("Dispositions") },

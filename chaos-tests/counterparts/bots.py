@@ -1,0 +1,317 @@
+#!/usr/bin/env python3
+"""The bot of docs/bots.md as it is printed, the flows of ops/bots, and `kaiwa mcp` with the protocol's own client.
+
+Needs standardwebhooks and mcp from PyPI. `cargo xtask channels bots` builds the nodes and runs it.
+"""
+
+import asyncio
+import base64
+import json
+import os
+import re
+import secrets
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from importlib.util import find_spec
+
+from cluster import RICH, until
+from node import ROOT, free_ports
+from story import run
+
+PAGE = (ROOT / "docs/bots.md").read_text()
+FLOWS = ["answers", "opening hours", "order status", "lead", "satisfaction"]
+BOT = """
+[[queue]]
+name = "{name}"
+idle_pause = "1s"
+[[agent]]
+name = "{name}"
+queues = ["{name}"]
+attributes = {{ bot = true }}
+channels = {{ web_chat = {{ concurrent_max = 50 }}, telegram = {{ concurrent_max = 50 }} }}
+[[bot]]
+name = "{name}"
+people = "{people}"
+{more}
+"""
+RULE = """
+[[rule]]
+name = "{name}"
+when = "attributes.to == '{name}'"
+queues = ["{name}"]
+"""
+OTHERS = """
+[[assistant]]
+name = "ours"
+detect_language = true
+[[rule]]
+name = "Japanese"
+when = "channel == 'telegram' && attributes.language == 'ja'"
+queues = ["answers"]
+[[calendar]]
+name = "later"
+zone = "UTC"
+weekly = { DAY = "09:00-10:00" }
+[[queue]]
+name = "closed"
+calendar = "later"
+[[agent]]
+name = "sue"
+supervisor = true
+queues = ["closed"]
+channels = { web_chat = { concurrent_max = 1 } }
+""".replace("DAY", time.strftime("%a", time.gmtime(time.time() + 3 * 86400)).lower())
+
+
+class Shop(BaseHTTPRequestHandler):
+    """Knows one order, and holds its answer until the story lets it go."""
+
+    asked, answers, sent = threading.Event(), threading.Event(), []
+
+    def do_GET(self):
+        self.asked.set()
+        self.answers.wait()
+        is_known = self.path == "/orders/48213?email=a%2Bb%40example.org" and self.headers["authorization"] == "Bearer sesame"
+        self.reply(200 if is_known else 404, {"status": "shipped"})
+
+    def do_POST(self):
+        """As Telegram, and as a bot that answers with what the customer writes."""
+        said = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        if "chat_id" in said:
+            self.sent.append(said)
+            self.reply(200, {"ok": True, "result": {"chat": {"id": 7}, "message_id": 100 + len(self.sent)}})
+        else:
+            self.reply(200, json.loads(said["text"]))
+
+    def reply(self, status, said):
+        try:
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(json.dumps(said).encode())
+        except OSError:
+            pass  # the node that asked was killed
+
+    def log_message(self, *_):
+        pass
+
+
+class Bots:
+    missing = None if find_spec("standardwebhooks") and find_spec("mcp") else "PyPI's standardwebhooks or mcp is missing"
+
+    def __init__(self, folder):
+        self.folder, self.process, self.port = folder, None, None
+        self.secret = "whsec_" + base64.b64encode(secrets.token_bytes(32)).decode()
+        self.shop = ThreadingHTTPServer(("127.0.0.1", 0), Shop)
+        threading.Thread(target=self.shop.serve_forever, daemon=True).start()
+
+    def document(self, cluster):
+        cluster.file = cluster.file.replace('when = "true"', "when = \"attributes.to == 'support'\"")
+        shop = f"http://127.0.0.1:{self.shop.server_port}"
+        printed = "".join(re.findall(r"```toml\n(.*?)```", PAGE, re.S)).replace("whsec_…", self.secret).replace(":8700", f":{self.port}")
+        shipped = "".join(file.read_text() for file in sorted((ROOT / "ops/bots").glob("*.toml")))
+        bots = {name: f'flow = "{name}"' for name in FLOWS}
+        bots |= {"impatient": 'flow = "lead"\nclose_after = "1s"', "puppet": f'url = "{shop}"\nsecret = "robo"'}
+        made = [BOT.format(name=name, more=more, people="closed" if name == "opening hours" else "support") for name, more in bots.items()]
+        made += [RULE.format(name=name) for name in [*bots, "front", "connected"]]
+        made.append(cluster.shipped("telegram", telegram_bot_token="1", telegram_webhook_secret="sesame").replace("https://api.telegram.org", shop))
+        return printed + shipped.replace("https://shop.example", shop).replace('"…"', '"sesame"') + "".join(made) + OTHERS
+
+    def start(self, _):
+        (program,) = re.findall(r"```python\n(.*?)```", PAGE, re.S)
+        assert len(program.splitlines()) <= 20
+        self.port = self.port or free_ports(1)[0]
+        with open(self.folder / "bot.log", "a") as log:
+            self.process = subprocess.Popen([sys.executable, "-c", program], env={**os.environ, "BOT_SECRET": self.secret, "PORT": str(self.port)}, stderr=log)
+
+    def stop(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+
+def admin(cluster, path):
+    return cluster.up[0].ask("GET", f"/v1/admin/tenants/{cluster.tenant}/{path}")
+
+
+class Chat:
+    """A customer in a queue, and what a supervisor sees of them."""
+
+    def __init__(self, cluster, queue, text):
+        self.cluster, self.token = cluster, cluster.token("customer", secrets.token_hex(4))
+        said = {"channel": "web_chat", "attributes": {"to": queue}, "message": {"text": text}}
+        self.id = cluster.ask("POST", "/v1/conversations", said, self.token)["conversation"]["conversation"]
+        self.path = f"/v1/conversations/{self.id}"
+
+    def view(self):
+        return self.cluster.ask("GET", self.path, token=self.cluster.sue)
+
+    def texts(self, kind="message"):
+        said = [entry["content"] for entry in self.cluster.ask("GET", f"{self.path}/entries?limit=500", token=self.cluster.sue)["entries"]]
+        bodies = [one["body"] for one in said if one["kind"] == kind and one.get("author") != {"role": "customer"}]
+        return [json.loads(body["text"])["text"] if body.get("media_type") == RICH else body["text"] for body in bodies]
+
+    def hears(self, words):
+        try:
+            until(f"the bot says {words!r}", lambda: words in "".join(self.texts()[-1:]))
+        except RuntimeError:
+            print(self.texts(), self.texts("note"), self.view())
+            raise
+        return self
+
+    def says(self, text):
+        self.cluster.ask("POST", f"{self.path}/messages", {"body": {"text": text}}, self.token)
+        return self
+
+    def comes_to(self, queue):
+        until(f"it is in {queue}", lambda: self.view()["queue"] == self.cluster.queues[queue], 60)
+        return self.view()["attributes"]
+
+    def ends(self):
+        until("it is closed", lambda: self.view()["phase"] == "closed")
+        return self.view()
+
+
+def by_webhook(cluster, bots, say):
+    chat = Chat(cluster, "front", "forgot pasword").hears("choose Reset")
+    bots.stop()
+    chat.says("送料はいくらですか")
+    bots.start(cluster)
+    chat.hears("500円").says("Are you hiring?")
+    assert chat.comes_to("support")["staff.question"] == "Are you hiring?"
+    say("the printed bot answers, is killed and started again, answers, and hands over")
+    assert cluster.accept() == chat.id
+    asyncio.run(assistants(cluster, chat))
+    say("an assistant finds and drafts with its person's rights, and sends only when it is allowed to")
+    cluster.ask("POST", f"{chat.path}/transfer", {"to": {"kind": "queue", "queue": cluster.queues["front"]}})
+    cluster.ask("POST", "/v1/me/sign-out", {})
+    chat.hears("What can I help you with?")
+    bots.stop()
+    cluster.load(bots.document(cluster).replace('deadline = "20s"', 'deadline = "1s"'))
+    chat.says("refund pls").comes_to("support")
+    assert "did not answer within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
+    say("the agent asks it back; it dies for good, and people have the conversation after its deadline")
+
+    Chat(cluster, "puppet", json.dumps({"hand_over": {"queue": "closed", "agent": "aiko"}})).comes_to("closed")
+    Chat(cluster, "puppet", json.dumps({"end": True})).ends()
+    for answer, why in [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "at most 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]:
+        chat = Chat(cluster, "puppet", json.dumps(answer))
+        chat.comes_to("support")
+        assert why in chat.texts("note")[0] and not chat.texts(), chat.texts("note")
+    say("a bot's wrong answer is a hand-over that says what was wrong")
+
+
+async def assistants(cluster, chat):
+    from mcp import ClientSession, StdioServerParameters
+    from mcp.client.stdio import stdio_client
+
+    reply, now_ms = {"conversation": chat.id, "text": "We are."}, int(time.time() * 1000)
+    of_agent = [
+        ("my_conversations", {}, chat.id),
+        ("find_conversations", {"text": "hiring"}, chat.id),
+        ("read_conversation", {"conversation": chat.id}, "Are you hiring?"),
+        ("read_conversation", {"conversation": "../me?"}, None),
+        ("find_articles", {"text": "refund"}, "five working days"),
+        ("live_report", {}, None),
+        ("draft_reply", reply, "seq"),
+        ("send_reply", reply, None),
+    ]
+    of_supervisor = [("live_report", {}, "queues"), ("report", {"from_ms": now_ms - 3_600_000, "until_ms": now_ms}, "service_level"), ("send_reply", reply, "seq")]
+    of_another = [("read_conversation", {"conversation": chat.id}, None), ("draft_reply", reply, None)]
+    for token, more, calls in [(cluster.agent, [], of_agent), (cluster.token("agent", "sock"), [], of_another), (cluster.sue, ["--allow-send"], of_supervisor)]:
+        server = StdioServerParameters(command=str(cluster.nodes[0].kaiwa), args=["mcp", "--url", cluster.address, *more], env={"KAIWA_TOKEN": token})
+        async with stdio_client(server) as streams, ClientSession(*streams) as session:
+            await session.initialize()
+            assert ("send_reply" in [tool.name for tool in (await session.list_tools()).tools]) == bool(more)
+            for tool, given, wanted in calls:
+                got = (await session.call_tool(tool, given)).model_dump(by_alias=True)
+                assert got["isError"] == (wanted is None) and (wanted or "") in got["content"][0]["text"], (tool, got)
+        assert chat.texts().count("We are.") == len(more) and chat.texts("note") == ["Draft: We are."]
+
+
+def connected(cluster):
+    """A bot on the WebSocket that dies with a conversation in its hands."""
+    token = cluster.token("agent", "sock")
+    with cluster.connection(token):
+        cluster.ask("POST", "/v1/me/sign-in", {}, token)
+        chat = Chat(cluster, "connected", "Hello")
+        (offer,) = until("it is offered", lambda: cluster.ask("GET", "/v1/me", token=token)["conversations"])
+        cluster.ask("POST", f"{chat.path}/offer/accept", {"epoch": offer["epoch"]}, token)
+        cluster.ask("POST", f"{chat.path}/messages", {"body": {"text": "Let me"}}, token)
+    return chat
+
+
+def flows(cluster, say):
+    Chat(cluster, "answers", "こんにちは").hears("ご用件").says("領収書がほしい").hears("解決しましたか").says("１").ends()
+    until("the vote counts", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
+    Chat(cluster, "answers", "Is the wool organic?").hears("email address")
+    assert admin(cluster, "articles/unanswered")["questions"] == [{"text": "Is the wool organic?", "times": 1}]
+    night = Chat(cluster, "opening hours", "Hello").hears("email address").says("ann@example.org")
+    assert night.comes_to("closed")["email"] == "ann@example.org" and "closed now" in night.texts()[0]
+    assert Chat(cluster, "satisfaction", "Thanks").hears("How satisfied").says("2").hears("better").says("Be faster").ends()["rating"] == 2
+    Chat(cluster, "impatient", "Hello").hears("company").ends()
+    say("flows answer from articles, take a message at night, ask for a rating, and close after silence")
+
+
+def by_messenger(cluster, say):
+    for number, (text, answers) in enumerate([("返品したい", 2), ("はい", 3)]):
+        said = {"message": {"chat": {"id": 7}, "message_id": number, "from": {"first_name": "Hana"}, "text": text}}
+        headers = {"content-type": "application/json", "x-telegram-bot-api-secret-token": "sesame"}
+        urllib.request.urlopen(urllib.request.Request(f"{cluster.address}/v1/channels/{cluster.tenant}/telegram", json.dumps(said).encode(), headers), timeout=30)
+        until("the answers have left", lambda: len(Shop.sent) == answers)
+    assert "30日以内" in Shop.sent[0]["text"] and Shop.sent[1]["reply_markup"]["keyboard"][0] == [{"text": "はい"}], Shop.sent
+    say("a message by a messenger is routed by its language, and a flow answers it with buttons")
+    cluster.up[0].ask("DELETE", f"/v1/admin/tenants/{cluster.tenant}/documents/bot/puppet")
+    puppet = cluster.token("agent", "puppet")
+    until("a bot whose document is gone is signed out", lambda: cluster.ask("GET", "/v1/me", token=puppet)["agent"]["presence"] == "offline")
+
+
+def failures(cluster, bots, say):
+    orders = [Chat(cluster, "order status", "Where is my order?") for _ in range(8)]
+    for chat in orders:
+        chat.hears("order number").says("It is ４８２１３.")
+    for chat in orders:
+        chat.hears("email address")
+    for chat in orders:
+        chat.says("a+b@example.org")
+    assert Shop.asked.wait(30)
+    dead = cluster.kill_the_leader()
+    Shop.answers.set()
+    for chat in orders:
+        chat.hears("Order 48213: shipped").says("yes")
+    for chat in orders:
+        chat.ends()
+        assert len(chat.texts()) == 3, chat.texts()
+    say(f"node {dead}, which led, is killed during the look-ups of {len(orders)} flows: each customer is answered once")
+    Chat(cluster, "order status", "Where is order 99999?").hears("email").says("a@example.org").comes_to("support")
+
+    lead = Chat(cluster, "lead", "Hello").hears("company").says("Acme").hears("How many")
+    until("it rests", lambda: lead.view()["phase"] == "paused")
+    cluster.load(bots.document(cluster).replace("When would you like to start?", "Another question"))
+    for process in cluster.processes.values():
+        process.kill()
+        process.wait()
+    for node in cluster.nodes:
+        cluster.start(node)
+    lead.says("about 40").hears("like to start").says("Within three months").hears("email").says("ann@acme.example")
+    assert lead.comes_to("support") == {"to": "lead", "staff.language": "en", "company": "Acme", "seats": 40, "start": "soon", "email": "ann@acme.example", "staff.qualified": True}
+    say("a flow that waits is changed, and all nodes are killed: it goes on where it was, as it was")
+
+
+def story(cluster, bots, say):
+    cluster.sue = cluster.token("supervisor", "sue")
+    cluster.queues = {one["settings"]["name"]: one["id"] for one in admin(cluster, "queues")["queues"]}
+    by_webhook(cluster, bots, say)
+    left = connected(cluster)
+    flows(cluster, say)
+    by_messenger(cluster, say)
+    failures(cluster, bots, say)
+    left.comes_to("support")
+    say("a bot on the WebSocket has died in mid-sentence: people have the conversation")
+
+
+if __name__ == "__main__":
+    sys.exit(run(__doc__, ["web_chat"], Bots, story))

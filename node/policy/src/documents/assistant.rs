@@ -1,0 +1,95 @@
+use std::collections::BTreeMap;
+
+use routing::documents::Needed;
+use routing::limits::NAME_MAX_BYTES;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Document, Mask, Model, id_of};
+
+const INTENTS_MAX: usize = 32;
+const MEANING_MAX_BYTES: usize = 300;
+
+/// What is found out about conversations, and what a model may be asked for. A tenant needs one; of several, the first by name counts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Assistant {
+    /// The language of the first message becomes the attribute `language`, for rules. It needs no model.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detect_language: bool,
+    /// The name of the model that is asked for all that follows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub model: Option<String>,
+    /// Where the detector does not know the language, the model chooses among these codes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 32, example = json!(["en", "fr", "pt"]))]
+    pub languages: Vec<String>,
+    /// Labels and what they mean. One of them, or `other`, becomes the attribute `intent` of a new conversation.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(example = json!({"billing": "payments, invoices, refunds"}))]
+    pub intents: BTreeMap<String, String>,
+    /// Who writes angrily while they wait, or to a bot, gets at least this priority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 9)]
+    pub angry_priority: Option<u8>,
+    /// A new conversation waits so long for its labels, and is then routed without them.
+    #[serde(default = "labels_within_ms")]
+    #[schema(minimum = 100, maximum = 60_000)]
+    pub labels_within_ms: u64,
+    /// It words suggested replies; otherwise they are the text of the best article.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suggestions: bool,
+    /// It sums a conversation up when that is handed over, and at its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub summaries: bool,
+    /// It translates at the desk, and articles for their authors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub translation: bool,
+    /// The tenant's budget: calls of all nodes together, from midnight UTC.
+    #[serde(default = "calls_per_day")]
+    pub calls_per_day: u32,
+    /// What is hidden from the model, beside card numbers and what the tenant's masks hide from everybody.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 16)]
+    pub hide: Vec<Mask>,
+}
+
+fn labels_within_ms() -> u64 {
+    2_000
+}
+
+fn calls_per_day() -> u32 {
+    10_000
+}
+
+impl Document for Assistant {
+    const KIND: &'static str = "assistant";
+    const FOR_STAFF: bool = true;
+
+    fn needs(&self) -> Vec<Needed> {
+        let model = self.model.as_deref().map(id_of::<Model>);
+        model.map(Needed::Document).into_iter().collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        let labels = !self.intents.is_empty() || !self.languages.is_empty() || self.angry_priority.is_some();
+        if self.model.is_none() && (labels || self.suggestions || self.summaries || self.translation) {
+            return Some((
+                "model",
+                "all but `detect_language` needs the name of a model".to_owned(),
+            ));
+        }
+        if self.languages.iter().any(|code| !crate::language::is_code(code)) {
+            return Some(("languages", "they are written as codes: `fr`, `pt-BR`".to_owned()));
+        }
+        let is_long =
+            |(label, meaning): (&String, &String)| label.len() > NAME_MAX_BYTES || meaning.len() > MEANING_MAX_BYTES;
+        if self.intents.len() > INTENTS_MAX || self.intents.iter().any(is_long) {
+            let right =
+                format!("at most {INTENTS_MAX}, of {NAME_MAX_BYTES} bytes each, explained in {MEANING_MAX_BYTES}");
+            return Some(("intents", right));
+        }
+        self.hide.iter().find_map(Mask::mistake).map(|(_, why)| ("hide", why))
+    }
+}

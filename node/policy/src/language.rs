@@ -1,0 +1,216 @@
+//! The language of a short message: English, German, Spanish, Japanese, Chinese or Korean, or unknown.
+//!
+//! Detectors that count letter sequences need a sentence or two, and are sure of themselves with less. Here the script decides where it can, and
+//! common words where it cannot; names of products, numbers and punctuation say nothing. A wrong team costs more than none, so doubt is `None`.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::LazyLock;
+
+use encoding_rs::{BIG5, Encoding, GBK, SHIFT_JIS};
+use icu_normalizer::ComposingNormalizerBorrowed;
+
+/// Of a long mail, the beginning tells.
+const READ_MAX_BYTES: usize = 2_000;
+/// Other lists in `words.txt` are there so that their languages are not taken for these.
+const LATIN: [&str; 3] = ["en", "de", "es"];
+/// Particles and pronouns of Chinese that Japanese has as characters, but hardly without kana.
+const CHINESE: &str = "我你您他她們嗎呢吧啊這那哪很沒麼幫";
+
+/// Word → the lists that have it.
+static WORDS: LazyLock<HashMap<&str, BTreeSet<&str>>> = LazyLock::new(|| {
+    let mut words: HashMap<_, BTreeSet<_>> = HashMap::new();
+    for (list, word) in lists() {
+        words.entry(word).or_default().insert(list.trim_end_matches('*'));
+    }
+    words
+});
+
+fn lists() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let lines = include_str!("language/words.txt")
+        .lines()
+        .filter(|line| !line.starts_with('#'));
+    let lines = lines.filter_map(|line| line.split_once(' '));
+    lines.flat_map(|(list, words)| words.split(' ').map(move |word| (list, word)))
+}
+
+/// Whether a word says nothing of what a text in this language is about.
+pub(crate) fn is_stop_word(language: &str, word: &str) -> bool {
+    static STOP: LazyLock<BTreeSet<(&str, &str)>> = LazyLock::new(|| {
+        lists()
+            .filter_map(|(list, word)| Some((list.strip_suffix('*')?, word)))
+            .collect()
+    });
+    STOP.contains(&(language, word))
+}
+
+/// Full-width letters and half-width katakana as the usual ones (NFKC).
+pub(crate) fn narrowed(text: &str) -> String {
+    ComposingNormalizerBorrowed::new_nfkc().normalize(text).into_owned()
+}
+
+/// A text as it is compared: in one width, without capitals.
+pub fn folded(text: &str) -> String {
+    narrowed(text).to_lowercase()
+}
+
+/// As people type who are in a hurry: without accents and apostrophes.
+pub(crate) fn bare(folded: &str) -> String {
+    let letters = folded.chars().filter(|c| !matches!(c, '\'' | '’'));
+    let plain = |c| match c {
+        'á' => 'a',
+        'é' => 'e',
+        'í' => 'i',
+        'ó' => 'o',
+        'ú' => 'u',
+        c => c,
+    };
+    letters.map(plain).collect()
+}
+
+/// Whether it is written like `ja` or `pt-BR`.
+pub fn is_code(text: &str) -> bool {
+    (2..=12).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+}
+
+/// Of texts by language: the one in this language, else in English, else any.
+pub fn pick<'a>(texts: &'a BTreeMap<String, String>, language: &str) -> Option<&'a str> {
+    let wanted = [language, language.split('-').next().unwrap_or_default(), "en"];
+    let found = wanted.into_iter().find_map(|code| texts.get(code));
+    found.or_else(|| texts.values().next()).map(String::as_str)
+}
+
+pub(crate) fn is_kana(c: char) -> bool {
+    matches!(c, 'ぁ'..='ゖ' | 'ァ'..='ヺ')
+}
+
+pub(crate) fn is_han(c: char) -> bool {
+    matches!(c, '\u{3400}'..='\u{9fff}' | '々')
+}
+
+pub(crate) fn is_hangul(c: char) -> bool {
+    matches!(c, '\u{1100}'..='\u{11ff}' | '가'..='힣')
+}
+
+/// Its code by ISO 639-1; `None`: unknown.
+pub fn detect(text: &str) -> Option<&'static str> {
+    let text = folded(&text[..text.floor_char_boundary(READ_MAX_BYTES)]);
+    let count = |is: fn(char) -> bool| text.chars().filter(|c| is(*c)).count();
+    let (kana, hangul, han) = (count(is_kana), count(is_hangul), count(is_han));
+    // Addresses are made of English words, whoever writes them.
+    let parts = text.split(|c: char| c.is_whitespace() || c >= '\u{3000}');
+    let latin: Vec<&str> = parts
+        .filter(|part| !part.contains('@') && !part.contains("://"))
+        .collect();
+    let latin = bare(&latin.join(" "));
+    let words: Vec<&str> = latin
+        .split(|c: char| !c.is_alphanumeric())
+        .filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic))
+        .filter(|word| !is_stop_word("any", word))
+        .collect();
+    let by_words = by_words(&words, &latin);
+    // A sentence that quotes a foreign word or has a name below it has grammar of its own, which a product's name has not.
+    let grammar = by_words.map_or(0, |language| {
+        words.iter().filter(|word| is_stop_word(language, word)).count()
+    });
+    match kana + hangul + han {
+        0 => by_words,
+        others if grammar >= 3 && grammar > others => by_words,
+        _ if hangul > kana => Some("ko"),
+        _ if kana > 0 => Some("ja"),
+        _ => by_characters(&text),
+    }
+}
+
+fn by_words(words: &[&str], text: &str) -> Option<&'static str> {
+    let mut votes: BTreeMap<&'static str, usize> = BTreeMap::new();
+    for word in words.iter().filter(|word| word.len() > 2 || words.len() > 1) {
+        let stem = |ending: &str| WORDS.get(word.strip_suffix(ending).filter(|stem| stem.len() > 3)?);
+        let lists = WORDS
+            .get(word)
+            .or_else(|| ["s", "ed", "ing"].into_iter().find_map(stem));
+        let by_form = lists.is_none().then(|| by_form(word)).flatten();
+        for language in lists.into_iter().flatten().copied().chain(by_form) {
+            *votes.entry(language).or_default() += 1;
+        }
+    }
+    *votes.entry("es").or_default() += usize::from(text.contains(['¿', '¡']));
+    let (best, most) = votes.iter().max_by_key(|(_, votes)| **votes)?;
+    let is_alone = votes.values().filter(|votes| *votes == most).count() == 1;
+    // Any language has a word that is also one of these.
+    let is_enough = *most > 0 && (most * 2 >= words.len() || (*most >= 3 && most * 3 >= words.len()));
+    (is_alone && is_enough && LATIN.contains(best)).then_some(*best)
+}
+
+/// Of a word that is in no list.
+fn by_form(word: &str) -> Option<&'static str> {
+    let ends = |endings: &[&str]| word.len() > 6 && endings.iter().any(|ending| word.ends_with(ending));
+    match word {
+        _ if word.chars().any(|c| !c.is_ascii() && !"äöüßñ".contains(c)) => Some("other"),
+        _ if word.contains('ß') || ends(&["ung", "ungen", "keit", "heit", "lich", "ieren", "iert"]) => Some("de"),
+        _ if word.contains('ñ') || ends(&["cion", "ciones", "miento", "dad"]) => Some("es"),
+        _ if ends(&["ly", "ness", "ted", "red", "ked", "sed"]) => Some("en"),
+        _ => None,
+    }
+}
+
+/// Without kana. The countries have simplified their characters differently, and their old encodings list those in common use.
+fn by_characters(text: &str) -> Option<&'static str> {
+    let is_all_in = |encoding: &'static Encoding, first: std::ops::RangeInclusive<u8>, second_min: u8| {
+        text.chars().filter(|c| is_han(*c) && *c != '々').all(|c| {
+            let mut room = [0; 4];
+            let (bytes, ..) = encoding.encode(c.encode_utf8(&mut room));
+            matches!(*bytes, [one, two] if first.contains(&one) && two >= second_min)
+        })
+    };
+    // JIS X 0208 level 1; GB 2312; Big5's frequent characters.
+    let japanese = is_all_in(SHIFT_JIS, 0x88..=0x98, 0);
+    let chinese = is_all_in(GBK, 0xb0..=0xf7, 0xa1) || is_all_in(BIG5, 0xa4..=0xc6, 0);
+    let has = |language| lists().any(|(list, word)| list == language && text.contains(word));
+    match (japanese, chinese) {
+        (true, false) => Some("ja"),
+        (false, true) => Some("zh"),
+        _ if has("ja") => Some("ja"),
+        _ if has("zh") || text.contains(|c| CHINESE.contains(c)) => Some("zh"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_published_detectors_are_wrong() {
+        for (text, language) in [
+            ("Google Playで課金した分を返金してほしい", Some("ja")),
+            ("在吗？？？", Some("zh")),
+            ("注文番号は１２３４５６７８です", Some("ja")),
+            ("refund pls", Some("en")),
+            ("？？？", None),
+            ("", None),
+        ] {
+            assert_eq!(detect(text), language, "{text}");
+        }
+    }
+
+    /// The scores are those in docs/models.md.
+    #[test]
+    fn five_hundred_short_messages() {
+        let (mut right, mut unknown, mut wrong) = (0, Vec::new(), Vec::new());
+        for (language, text) in include_str!("language/messages.tsv")
+            .lines()
+            .filter_map(|line| line.split_once('\t'))
+        {
+            match detect(text).unwrap_or("unknown") {
+                found if found == language => right += 1,
+                "unknown" => unknown.push(text),
+                found => wrong.push((text, found)),
+            }
+        }
+        assert_eq!(
+            (right, unknown.len(), wrong.len()),
+            (482, 18, 0),
+            "{unknown:?} {wrong:?}"
+        );
+    }
+}

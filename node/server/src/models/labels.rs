@@ -1,0 +1,163 @@
+//! Labels of a new conversation, before the rules see it: its language, what the customer wants, and how they feel.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use policy::language::detect;
+use protocol::attribute::origin::for_rules;
+use routing::limits::ATTRIBUTES_MAX;
+use routing::settings::Classification;
+use routing::turn::{LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
+use serde_json::{Value, json};
+
+use super::{Helper, Prompt, away};
+use crate::api::problem::Problem;
+use crate::bots::turn::attribute;
+use crate::metrics;
+use crate::requests::Start;
+
+pub(super) const ANGRY: &str = "angry";
+const OTHER: &str = "other";
+
+/// A label's name, what it is, and the values that it may have.
+pub(super) type Wanted<'a> = (&'static str, String, Vec<&'a str>);
+
+pub(super) fn sentiment() -> Wanted<'static> {
+    (
+        "sentiment",
+        "how the customer feels".to_owned(),
+        vec!["neutral", "happy", ANGRY],
+    )
+}
+
+impl Helper<'_> {
+    /// The labels, and who gave them. Whatever a customer tells the model to say, it is one of the values or nothing.
+    pub(super) async fn labels(
+        &self,
+        text: String,
+        wanted: &[Wanted<'_>],
+    ) -> Result<(BTreeMap<&'static str, String>, String), Problem> {
+        let lines: Vec<_> = wanted
+            .iter()
+            .map(|(name, what, values)| format!("\"{name}\": {what}. One of: {}.", values.join(", ")))
+            .collect();
+        let task = format!(
+            "Classify the customer's message. Answer with a JSON object that has these fields.\n{}",
+            lines.join("\n")
+        );
+        let properties: Value = wanted
+            .iter()
+            .map(|(name, _, values)| (*name, json!({ "type": "string", "enum": values })))
+            .collect();
+        let names: Vec<_> = wanted.iter().map(|(name, ..)| name).collect();
+        let schema = Some(
+            json!({ "type": "object", "properties": properties, "required": names, "additionalProperties": false }),
+        );
+        let said = self
+            .ask(Prompt {
+                task,
+                text,
+                tokens_max: 100,
+                schema,
+            })
+            .await?;
+        // Servers that know no schemas let their models write around it.
+        let object = said
+            .text
+            .trim_start_matches(|c| c != '{')
+            .trim_end_matches(|c| c != '}');
+        let object: Value = serde_json::from_str(object).map_err(|_| away("it says no JSON"))?;
+        let given = wanted.iter().filter_map(|(name, _, values)| {
+            Some((
+                *name,
+                object[name].as_str().filter(|value| values.contains(value))?.to_owned(),
+            ))
+        });
+        Ok((
+            given.collect(),
+            format!("{} ({}, version {})", said.model, self.id, self.version),
+        ))
+    }
+
+    /// Adds what is found in the first message. What staff or a token says stays.
+    pub(crate) async fn label(&self, start: &mut Start) {
+        let has_room = start.attributes.len() + LABELS.len() <= ATTRIBUTES_MAX;
+        let Some(text) = start
+            .message
+            .as_ref()
+            .filter(|_| has_room)
+            .map(|first| first.text.clone())
+        else {
+            return;
+        };
+        let is_open = |start: &Start, name: &str| !for_rules(&start.attributes).1.contains_key(name);
+        if self.set.detect_language
+            && is_open(start, "language")
+            && let Some(language) = detect(&text)
+        {
+            start.attributes.insert(LANGUAGE.to_owned(), attribute(language));
+        }
+        let (set, mut wanted) = (&self.set, Vec::new());
+        if !set.intents.is_empty() {
+            let meanings: Vec<_> = set
+                .intents
+                .iter()
+                .map(|(label, meaning)| format!("{label} = {meaning}"))
+                .collect();
+            let values = set
+                .intents
+                .keys()
+                .map(String::as_str)
+                .filter(|label| *label != OTHER)
+                .chain([OTHER]);
+            wanted.push((
+                "intent",
+                format!("what it is about ({})", meanings.join("; ")),
+                values.collect(),
+            ));
+        }
+        if !set.languages.is_empty() {
+            let values = set.languages.iter().map(String::as_str).chain([OTHER]);
+            wanted.push(("language", "the code of its language".to_owned(), values.collect()));
+        }
+        wanted.extend(set.angry_priority.map(|_| sentiment()));
+        wanted.retain(|(name, ..)| is_open(start, name));
+        if wanted.is_empty() {
+            return;
+        }
+        let record =
+            match tokio::time::timeout(Duration::from_millis(set.labels_within_ms), self.labels(text, &wanted)).await {
+                Ok(Ok((labels, by))) => {
+                    let known = labels
+                        .iter()
+                        .filter(|(name, value)| (**name, value.as_str()) != ("language", OTHER));
+                    start
+                        .attributes
+                        .extend(known.map(|(name, value)| (format!("staff.{name}"), attribute(value))));
+                    let all: Vec<_> = labels.into_values().collect();
+                    format!("{}: by {by}", all.join(", "))
+                }
+                Ok(Err(problem)) => format!("no: {}", problem.detail),
+                Err(_) => {
+                    metrics::model_call("failed");
+                    format!("no: there was no answer within {} ms", set.labels_within_ms)
+                }
+            };
+        start.attributes.insert(LABELLED.to_owned(), attribute(&record));
+    }
+
+    /// After the rules.
+    pub(crate) fn raise(&self, start: &mut Start, given: &mut Classification) {
+        let is_angry =
+            start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELLED);
+        if let Some(priority) = self
+            .set
+            .angry_priority
+            .filter(|priority| is_angry && *priority > given.priority)
+        {
+            let why = format!("from {} to {priority}: the first message is angry", given.priority);
+            start.attributes.insert(RAISED.to_owned(), attribute(&why));
+            given.priority = priority;
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Counts that any node adds to, kept in the log as the checkpoint of a document: calls of a model, votes for an article.
+
+use std::time::Duration;
+
+use routing::command::Command;
+use routing::documents::{Checkpoint, DocumentId};
+use routing::ids::TenantId;
+use routing::rejection::Rejection;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::sync::Mutex;
+
+use crate::error::EngineError;
+use crate::query::{Answer, Query};
+use crate::requests::Core;
+
+/// When other nodes write at the same moment.
+const TRIES: u64 = 20;
+/// Within a node one waits for the other, rather than propose what will be refused.
+static WRITING: [Mutex<()>; 64] = [const { Mutex::const_new(()) }; 64];
+
+/// As it stands.
+pub(crate) async fn read<T: DeserializeOwned + Default>(
+    core: &dyn Core,
+    tenant: TenantId,
+    document: &DocumentId,
+) -> Result<(T, Checkpoint), EngineError> {
+    match core.query(tenant, Query::Checkpoint(document.clone())).await? {
+        Answer::Checkpoint(Some(kept)) => Ok((serde_json::from_str(&kept.content).unwrap_or_default(), kept)),
+        _ => Err(EngineError::Rejected(Rejection::UnknownDocument(document.to_string()))),
+    }
+}
+
+/// Changes it by compare-and-set; `false`: `change` has said no.
+pub(crate) async fn change<T: Serialize + DeserializeOwned + Default>(
+    core: &dyn Core,
+    tenant: TenantId,
+    document: &DocumentId,
+    change: impl Fn(&mut T) -> bool,
+) -> Result<bool, EngineError> {
+    let hash = xxhash_rust::xxh3::xxh3_64_with_seed(document.name.as_bytes(), tenant.0 as u64);
+    let _alone = WRITING[hash as usize % WRITING.len()].lock().await;
+    for tried in 1..=TRIES {
+        let (mut tally, kept) = read(core, tenant, document).await?;
+        if !change(&mut tally) {
+            return Ok(false);
+        }
+        let command = Command::Checkpoint {
+            document: document.clone(),
+            expected: kept.revision,
+            content: json!(tally).to_string().into(),
+        };
+        match core.command(tenant, None, command).await {
+            Err(EngineError::Rejected(Rejection::StaleDocument { .. })) => {}
+            done => return done.map(|_| true),
+        }
+        tokio::time::sleep(Duration::from_millis(rand::random_range(0..5 * tried))).await;
+    }
+    Err(EngineError::Overloaded { retry_after_ms: 1_000 })
+}

@@ -13,12 +13,17 @@ use utoipa::openapi::{RefOr, Schema};
 use crate::document::{self, Fault, Names};
 use crate::toml_input::Item;
 
+mod article;
+mod assistant;
+mod bot;
 mod campaign;
 mod canned_answer;
 mod channel;
 mod customer_field;
 mod disposition;
+mod flow;
 mod mask;
+mod model;
 mod retention_rule;
 mod secret;
 mod survey;
@@ -27,6 +32,9 @@ mod tag;
 mod webhook;
 mod widget;
 
+pub use article::Article;
+pub use assistant::Assistant;
+pub use bot::Bot;
 pub use campaign::Campaign;
 pub use canned_answer::Macro;
 pub use channel::{
@@ -35,7 +43,11 @@ pub use channel::{
 };
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
+pub use flow::{
+    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandOver, FlowLookUp, FlowOption, FlowStep,
+};
 pub use mask::{Mask, Masks};
+pub use model::Model;
 pub use retention_rule::RetentionRule;
 pub use secret::Secret;
 pub use survey::{Survey, SurveyAsks, SurveyLater, SurveyQuestion};
@@ -45,7 +57,7 @@ pub use webhook::Webhook;
 pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
 
 /// Every kind; what names others stands behind them.
-pub const KINDS: [Kind; 13] = [
+pub const KINDS: [Kind; 18] = [
     Kind::of::<Macro>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
@@ -53,9 +65,14 @@ pub const KINDS: [Kind; 13] = [
     Kind::of::<Mask>(),
     Kind::of::<RetentionRule>(),
     Kind::of::<Secret>(),
+    Kind::of::<Model>(),
     Kind::of::<Webhook>(),
     Kind::of::<ChannelAccount>(),
     Kind::of::<System>(),
+    Kind::of::<Article>(),
+    Kind::of::<Flow>(),
+    Kind::of::<Bot>(),
+    Kind::of::<Assistant>(),
     Kind::of::<Campaign>(),
     Kind::of::<Survey>(),
     Kind::of::<Widget>(),

@@ -22,6 +22,9 @@ pub const EMAIL: &str = "email";
 /// Attribute of what began with a message to a customer who had not written: the name of its campaign.
 pub const CAMPAIGN: &str = "staff.campaign";
 
+/// Attribute of a telephone call: the name of its line. Nobody can change it.
+pub const TELEPHONE_LINE: &str = "token.telephone_line";
+
 /// Attribute of a customer's chat with the address of their browser, for notifications when they have left the page.
 pub const PUSH: &str = "push";
 

@@ -166,6 +166,8 @@ pub const MENTIONS_KEPT: usize = 100;
 pub const RECEIVED_KNOWN: usize = 64;
 /// For so long after its last word a conversation by a channel stays in the state, closed or not: as long as answers are tried.
 pub const REACHED_FOR_MS: u64 = 3 * 24 * 3_600_000;
+/// A call stays in the state for at least so long after its end: its recording and its transcript come later.
+pub const CALL_KEPT_MS: u64 = 3_600_000;
 /// Who may have a read cursor in one conversation.
 pub const READERS_MAX: usize = 64;
 /// How long a reopened or resumed conversation waits for its last agent alone, in milliseconds.

@@ -365,6 +365,11 @@ impl Conversation {
         self.left_at_ms.is_none()
     }
 
+    /// People speak in it: that nothing is written means nothing.
+    pub(crate) fn is_call(&self) -> bool {
+        self.attributes.contains_key(crate::channels::TELEPHONE_LINE)
+    }
+
     pub(crate) fn open(&self) -> bool {
         !matches!(self.stage, Stage::Closed { .. } | Stage::WrapUp { .. })
     }

@@ -204,12 +204,16 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
 /// It can be opened again until then. Only the state knows where people of channels are reached, and which of their messages have come: so it stays
 /// as long as an answer may still be tried, or a provider repeat itself.
 fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Rejection> {
+    let recorded_until_ms = match d.since(3) && d.conversation(id)?.is_call() {
+        true => d.at_ms.saturating_add(limits::CALL_KEPT_MS),
+        false => 0,
+    };
     let row = d.enter(id, Stage::Closed { until_ms })?;
     let leaves_ms = match row.more().told_ms {
         0 => until_ms,
         told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHED_FOR_MS)),
     };
-    row.set_alarm(Alarm::Archive, leaves_ms);
+    row.set_alarm(Alarm::Archive, leaves_ms.max(recorded_until_ms));
     Ok(())
 }
 

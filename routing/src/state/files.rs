@@ -160,6 +160,7 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
             epoch: row.epoch,
         },
         Principal::Agent(agent) if row.role_of(*agent).is_some() => Author::Participant { agent: *agent },
+        Principal::Admin(_) if row.is_call() => Author::System,
         _ => Author::Supervisor(by.clone()),
     })
 }

@@ -30,6 +30,9 @@ impl Tenant {
             return None;
         }
         let settings = &self.kept.queues.get(&row.queue?)?.settings;
+        if settings.idle_pause_ms > 0 && row.is_call() {
+            return None;
+        }
         let timers: Vec<_> = row.timers().collect();
 
         row.awaiting_reply = *author == Author::Customer;

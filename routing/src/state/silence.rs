@@ -9,6 +9,8 @@
 //!   not said anything since it had its first agent, the customer has `silent_abandon_ms` to answer. Their first message ends
 //!   the matter for good (until it is reopened); who has had no word from an agent yet is not to blame for their silence (`no_reply`
 //!   is for that). Then it is closed as `silent_abandoned`, unresolved, and the agent has the queue's wrap-up.
+//!
+//! Neither applies to telephone calls.
 
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
@@ -24,7 +26,7 @@ pub(crate) fn broken(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
         return Ok(());
     };
     let (idle_ms, due_ms) = (d.queue(queue)?.settings.idle_pause_ms, d.at_ms);
-    if idle_ms > 0 {
+    if idle_ms > 0 && !(d.since(3) && row.is_call()) {
         let due_ms = due_ms.saturating_add(idle_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::IdlePause, due_ms);
     } else if row.alarm(Alarm::IdlePause).is_some() {
@@ -40,7 +42,8 @@ pub(crate) fn asked(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         return Ok(());
     };
     let silent_ms = d.queue(queue)?.settings.silent_abandon_ms;
-    if silent_ms > 0 && !row.customer_spoke && row.alarm(Alarm::SilentAbandon).is_none() {
+    let speaks = row.customer_spoke || (d.since(3) && row.is_call());
+    if silent_ms > 0 && !speaks && row.alarm(Alarm::SilentAbandon).is_none() {
         let due_ms = d.at_ms.saturating_add(silent_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::SilentAbandon, due_ms);
     }

@@ -283,7 +283,7 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     match row.stage {
         Stage::Offered { deadline_ms, .. } => needs(Alarm::OfferDeadline, Some(deadline_ms))?,
         Stage::WrapUp { deadline_ms, .. } => needs(Alarm::WrapUpEnd, Some(deadline_ms))?,
-        Stage::Closed { until_ms } if row.more().told_ms > 0 => {
+        Stage::Closed { until_ms } if row.more().told_ms > 0 || row.is_call() => {
             needs(Alarm::Archive, row.alarm(Alarm::Archive).max(Some(until_ms)))?;
         }
         Stage::Closed { until_ms } => needs(Alarm::Archive, Some(until_ms))?,

@@ -53,7 +53,8 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     };
     may_say(d, id, &author)?;
     let row = d.conversation(id)?;
-    if !row.open() {
+    let is_recording = d.since(3) && author == Author::System && row.is_call();
+    if !row.open() && !is_recording {
         if author != Author::Customer || !d.since(3) {
             return Err(valid::wrong_state(row, "open"));
         }

@@ -1,5 +1,6 @@
 //! The binary `kaiwa`.
 
+mod bridge;
 mod cli;
 mod demo;
 mod mint;

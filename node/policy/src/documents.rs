@@ -29,7 +29,9 @@ mod secret;
 mod survey;
 mod system;
 mod tag;
+mod telephone;
 mod webhook;
+mod webrtc;
 mod widget;
 
 pub use article::Article;
@@ -53,11 +55,13 @@ pub use secret::Secret;
 pub use survey::{Survey, SurveyAsks, SurveyLater, SurveyQuestion};
 pub use system::{Notes, Shows, System, over};
 pub use tag::Tag;
+pub use telephone::Telephone;
 pub use webhook::Webhook;
+pub use webrtc::WebRtc;
 pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
 
 /// Every kind; what names others stands behind them.
-pub const KINDS: [Kind; 18] = [
+pub const KINDS: [Kind; 20] = [
     Kind::of::<Macro>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
@@ -68,6 +72,8 @@ pub const KINDS: [Kind; 18] = [
     Kind::of::<Model>(),
     Kind::of::<Webhook>(),
     Kind::of::<ChannelAccount>(),
+    Kind::of::<Telephone>(),
+    Kind::of::<WebRtc>(),
     Kind::of::<System>(),
     Kind::of::<Article>(),
     Kind::of::<Flow>(),

@@ -283,6 +283,18 @@ fn owns(agent: AgentId, view: &ConversationView) -> bool {
     view.agent == Some(agent)
 }
 
+/// Who gets what `from` signals: a call between browsers is the customer's and the owner's alone.
+pub fn other_end(from: Reader, view: &ConversationView) -> Option<Reader> {
+    let owner = view
+        .agent
+        .filter(|_| matches!(view.phase, Phase::Assigned | Phase::Paused))?;
+    match from {
+        Reader::Customer => Some(Reader::Agent(owner)),
+        Reader::Agent(agent) if agent == owner => Some(Reader::Customer),
+        _ => None,
+    }
+}
+
 /// A colleague has asked them to look.
 fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
     view.attributes.contains_key(&mentioned(agent))

@@ -18,6 +18,8 @@ const FRAME_TEXT_MAX_BYTES: usize = BODY_MAX_BYTES
 pub const FRAME_REST_MAX_BYTES: usize = 128 << 10;
 /// One WebSocket frame, in bytes, from and to clients.
 pub const FRAME_MAX_BYTES: usize = 1 << 20;
+/// What one browser tells another to set up a call, in bytes.
+pub const SIGNAL_MAX_BYTES: usize = 16 << 10;
 /// The largest whole number that every reader of JSON has exactly.
 pub const JSON_WHOLE_MAX: u64 = 1 << 53;
 /// Rows of one page of a listing.

@@ -71,8 +71,10 @@ pub mod seams;
 pub mod search;
 pub mod surveys;
 pub mod tags;
+pub mod telephone;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod webrtc;
 pub mod widget;
 
 use caller::RequestKey;
@@ -178,7 +180,11 @@ impl ApiState {
     }
 
     /// The conversation as it is, whoever asks.
-    async fn view(&self, tenant: TenantId, conversation: ConversationId) -> Result<ConversationView, Problem> {
+    pub(crate) async fn view(
+        &self,
+        tenant: TenantId,
+        conversation: ConversationId,
+    ) -> Result<ConversationView, Problem> {
         match self.ask(tenant, Query::Conversation(conversation)).await? {
             Answer::Conversation(Some(view)) => Ok(view),
             Answer::Conversation(None) => Err(Problem::no_such_conversation()),

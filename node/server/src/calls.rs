@@ -30,6 +30,9 @@ pub const RIGHTS: u16 = 1006;
 /// Call: the masks of a tenant have changed. Its [`TenantId`] → nothing, once the node has read them.
 pub const MASKS: u16 = 1007;
 
+/// Frame: for the other end of a call between browsers. [`SignalFrame`].
+pub const SIGNAL: u16 = 1010;
+
 /// What of the agents a node has applied: its process, and how often its rights have grown since that began. Another one means that
 /// something may have changed.
 pub type RightsMark = (u64, u64);
@@ -131,6 +134,7 @@ pub enum WirePushKind<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentIt
     Read(ConversationId, Reader, Seq),
     Typing(ConversationId, Reader, bool),
     AgentItem(I),
+    Signal(ConversationId, Reader, Arc<str>),
 }
 
 /// A [`WirePush`] as its sender has it, written the same way.
@@ -145,6 +149,7 @@ impl WirePushRef<'_> {
             WirePushKind::Read(id, reader, seq) => WirePushKind::Read(id, reader, seq),
             WirePushKind::Typing(id, who, typing) => WirePushKind::Typing(id, who, typing),
             WirePushKind::AgentItem(item) => WirePushKind::AgentItem(item.clone().into()),
+            WirePushKind::Signal(id, who, ref signal) => WirePushKind::Signal(id, who, signal.clone()),
         };
         WirePush {
             tenant: self.tenant,
@@ -164,10 +169,25 @@ where
         match self {
             Self::Entry(entry) => Followed::Conversation(entry.conversation),
             Self::Conversation(view) => Followed::Conversation(view.conversation),
-            Self::Read(id, ..) | Self::Typing(id, ..) => Followed::Conversation(*id),
+            Self::Read(id, ..) | Self::Typing(id, ..) | Self::Signal(id, ..) => Followed::Conversation(*id),
             Self::AgentItem(item) => Followed::Agent(item.agent),
         }
     }
+}
+
+/// For the other end of a call between browsers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SignalFrame {
+    /// Which shard.
+    pub shard: u32,
+    /// Whose.
+    pub tenant: TenantId,
+    /// Where.
+    pub conversation: ConversationId,
+    /// From whom.
+    pub who: Reader,
+    /// What; only browsers read it.
+    pub signal: Arc<str>,
 }
 
 /// Somebody types, or stopped.

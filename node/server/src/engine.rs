@@ -16,8 +16,8 @@ use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::TryFutureExt;
 use routing::command::{Command, IdempotencyKey, VERSION};
-use routing::event::Receipt;
-use routing::ids::{AgentId, TenantId};
+use routing::event::{ConversationView, Receipt};
+use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::state::Tenant;
@@ -29,7 +29,7 @@ use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor::SupervisorMessage;
 use crate::calls::{
     LISTEN, ListenCall, ListenReply, MASKS, PUSHES, QUERY, QUERY_SETTINGS, QueryCall, QueryReply, RIGHTS, RightsMark,
-    TYPING, TypingFrame,
+    SIGNAL, SignalFrame, TYPING, TypingFrame,
 };
 use crate::directory::{DirectoryCommand, DirectoryReply, DirectoryState};
 use crate::error::EngineError;
@@ -44,7 +44,7 @@ use crate::replicas::{DIRECTORY, Replicas};
 use crate::rosters::{Agents, Rosters};
 use crate::stored::{AUDIT, FEED, feed_key};
 use crate::traces;
-use protocol::limits::PAGE_MAX;
+use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
 use protocol::token::TenantKey;
 
 pub(crate) mod answer;
@@ -517,6 +517,14 @@ impl Engine {
         Some(view.settings)
     }
 
+    /// A conversation as this node's replica has it, without asking anybody: it may be behind.
+    pub fn view_here(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
+        let shard = self.directory().shard_of(tenant);
+        let shard = shard.filter(|shard| self.inner.shards.is_here(*shard))?;
+        let state = self.inner.replicas.state(shard)?;
+        state.read().tenant(tenant)?.conversation(conversation)
+    }
+
     /// The key with this id, and whose it is (from the local copy of the directory).
     pub fn tenant_key(&self, kid: &str) -> Option<(TenantId, TenantKey)> {
         self.directory().keys.get(kid).cloned()
@@ -682,6 +690,14 @@ impl Service for NodeService {
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes) {
         match kind {
             PUSHES => self.hub.deliver(&body),
+            SIGNAL => {
+                if let Ok(frame) = codec::decode::<SignalFrame>(&body, 2 * SIGNAL_MAX_BYTES)
+                    && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))
+                {
+                    // Browsers repeat what gets no answer.
+                    let _ = supervisor.post(SupervisorMessage::Signal(frame));
+                }
+            }
             TYPING => {
                 if let Ok(frame) = codec::decode::<TypingFrame>(&body, 1024)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))

@@ -55,6 +55,7 @@ pub mod shard_host;
 pub mod stored;
 pub mod systems;
 pub mod tally;
+pub mod telephone;
 pub mod tenant_alone;
 pub mod traces;
 pub mod wall_clock;

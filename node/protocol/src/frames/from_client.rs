@@ -110,6 +110,11 @@ pub enum ClientFrame {
         conversation: ConversationId,
         typing: bool,
     },
+    /// For the other end of a call between browsers: from the customer to the owner, or back. Never in the log; not acknowledged.
+    Signal {
+        conversation: ConversationId,
+        signal: String,
+    },
     Close {
         number: u64,
         conversation: ConversationId,

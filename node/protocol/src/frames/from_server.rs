@@ -40,6 +40,11 @@ pub enum ServerFrame {
         who: Party,
         typing: bool,
     },
+    /// From the other end of a call between browsers.
+    Signal {
+        conversation: ConversationId,
+        signal: String,
+    },
     /// Conversations of the `desk` that comes next: one frame does not hold them all.
     DeskPart {
         conversations: Vec<Conversation>,

@@ -28,6 +28,8 @@ pub enum ConversationMessage {
     Listeners(NodeId, Listeners),
     /// Somebody types.
     Typing(Reader, bool),
+    /// For the other end of a call between browsers.
+    Signal(Reader, Arc<str>),
     /// A customer came, when this was the count of comings and goings: back, unless they went again at once. A new leader is told of
     /// those who left a moment ago as if they came and went.
     CustomerCame(u64),
@@ -169,6 +171,11 @@ impl Actor for Conversation {
             ConversationMessage::Typing(who, typing) => {
                 let what = WirePushKind::Typing(self.conversation, who, typing);
                 let tenant = self.tenant;
+                let nodes = state.nodes.keys().copied();
+                self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+            }
+            ConversationMessage::Signal(who, signal) => {
+                let (tenant, what) = (self.tenant, WirePushKind::Signal(self.conversation, who, signal));
                 let nodes = state.nodes.keys().copied();
                 self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
             }

@@ -29,7 +29,7 @@ use super::feed::{EventBatch, EventFeed, Fed};
 use super::mailbox::{Mailbox, Posted};
 use super::measure::{ActorFigures, Measures};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
-use crate::calls::{Followed, ListenCall, ListenReply, Listeners, TypingFrame};
+use crate::calls::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
 use crate::directory::SharedDirectory;
 use crate::gateway::hub::Hub;
 use crate::limits::LISTENER_SILENCE;
@@ -52,6 +52,8 @@ pub enum SupervisorMessage {
     Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
     /// Somebody types.
     Typing(TypingFrame),
+    /// For the other end of a call between browsers.
+    Signal(SignalFrame),
     /// Nobody listens to a conversation and its actor drives nothing.
     ConversationIdle(TenantId, ConversationId),
     /// An agent has no connection.
@@ -464,6 +466,13 @@ impl Actor for ShardSupervisor {
                 {
                     // Typing may be lost.
                     let _ = actor.post(ConversationMessage::Typing(frame.who, frame.typing));
+                }
+            }
+            SupervisorMessage::Signal(frame) => {
+                let at = (frame.tenant, frame.conversation);
+                if let Some(actor) = state.actors.as_ref().and_then(|c| c.conversations.get(&at)) {
+                    // Browsers repeat what gets no answer.
+                    let _ = actor.post(ConversationMessage::Signal(frame.who, frame.signal));
                 }
             }
             SupervisorMessage::ConversationIdle(tenant, id) => {

@@ -105,12 +105,12 @@ async fn json_of(request: Request, most: usize) -> Result<Bytes, Problem> {
 }
 
 /// Until a body of so many bytes is here: the same speed is asked of all that are large.
-fn deadline(bytes: usize) -> Duration {
+pub(super) fn deadline(bytes: usize) -> Duration {
     BODY_DEADLINE * u32::try_from(bytes.div_ceil(REQUEST_MAX_BYTES).max(1)).unwrap_or(u32::MAX)
 }
 
 /// A body of at most `most` bytes, if it is here in time.
-async fn whole(body: Body, most: usize, within: Duration) -> Result<Bytes, Problem> {
+pub(super) async fn whole(body: Body, most: usize, within: Duration) -> Result<Bytes, Problem> {
     let read = timeout(within, to_bytes(body, most)).await;
     let read = read.map_err(|_| {
         let detail = format!("a request's body must be here within {} s", within.as_secs());

@@ -22,7 +22,8 @@ use utoipa_axum::routes;
 use super::problem::{FieldProblem, MEDIA_TYPE, Problem};
 use super::{
     ApiState, admin, beside, channels, conversations, customers, documents, export, files, forgetting, handling,
-    health, later, login, me, mentions, messages, orders, participants, reports, search, surveys, tags, widget,
+    health, later, login, me, mentions, messages, orders, participants, reports, search, surveys, tags, telephone,
+    webrtc, widget,
 };
 
 const ABOUT: &str = "Routing cluster for live chat. Names are snake_case; times are Unix milliseconds (`_ms`); ids are \
@@ -53,6 +54,9 @@ const WITHOUT_KEY: &[&str] = &[
     "/v1/admin/tenants/{tenant}/articles/search",
     "/v1/admin/tenants/{tenant}/flows/try",
     "/v1/admin/tenants/{tenant}/translations",
+    "/v1/conversations/{conversation}/softphone",
+    "/v1/telephones/{tenant}/{telephone}/calls",
+    "/v1/telephones/{tenant}/{telephone}/files",
     "/v1/admin/tenants/{tenant}",
     "/v1/admin/tenants/{tenant}/keys/{kid}",
     "/v1/admin/tenants/{tenant}/login",
@@ -89,6 +93,8 @@ pub fn public_routes() -> OpenApiRouter<ApiState> {
         .merge(orders::routes())
         .merge(widget::routes())
         .merge(channels::routes())
+        .merge(telephone::routes())
+        .merge(webrtc::routes())
         .merge(beside::routes())
         .merge(served_on_both())
 }

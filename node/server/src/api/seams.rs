@@ -12,8 +12,8 @@ use cluster::status::{ClusterId, ClusterStatus};
 use cluster::transport::{NodeId, PeerAddress};
 use futures::future::BoxFuture;
 use routing::command::{Command, IdempotencyKey};
-use routing::event::Receipt;
-use routing::ids::{AgentId, TenantId};
+use routing::event::{ConversationView, Receipt};
+use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::settings::AgentSettings;
 use tokio::sync::mpsc;
 
@@ -42,6 +42,9 @@ pub trait Backend: Core {
     async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError>;
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
     fn status(&self) -> ClusterStatus;
+    fn view_here(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
+        None
+    }
     async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError>;
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError>;
     async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError>;
@@ -109,6 +112,10 @@ impl Backend for Engine {
 
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError> {
         self.shards().init(nodes, shards).await
+    }
+
+    fn view_here(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
+        Engine::view_here(self, tenant, conversation)
     }
 
     fn status(&self) -> ClusterStatus {

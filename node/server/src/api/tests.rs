@@ -23,5 +23,6 @@ pub(crate) mod rig;
 mod search;
 mod stranded;
 mod tags;
+mod telephone;
 mod webhooks;
 mod widget;

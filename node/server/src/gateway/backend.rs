@@ -56,6 +56,8 @@ pub trait Backend: Core {
     fn watch_drain(&self, to: Inbox) -> Guard;
     /// [`super::hub::Hub::typing`].
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
+    /// [`super::hub::Hub::signal`].
+    fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str);
     /// This node takes no new connections.
     fn draining(&self) -> bool;
     /// This node's id.

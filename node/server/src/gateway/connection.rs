@@ -32,6 +32,7 @@ mod desk;
 mod following;
 mod rights;
 mod sight;
+mod signals;
 mod targets;
 mod waiting;
 
@@ -181,6 +182,7 @@ impl Connection {
                 );
             }
             ClientFrame::Typing { conversation, typing } => self.typing(id, conversation, typing, out),
+            ClientFrame::Signal { conversation, signal } => self.signal(id, conversation, &signal, out),
             ClientFrame::Follow { conversation, cursor } => self.check_follow(Some(id), conversation, cursor),
             ClientFrame::Unfollow { conversation } => {
                 self.unfollow(conversation);

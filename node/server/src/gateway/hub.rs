@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use self::telling::ShardListening;
 use super::inbox::Inbox;
 use crate::actors::fan_out::open_pushes;
-use crate::calls::{Followed, Listeners, PushHead, TYPING, TypingFrame, WirePush, WirePushKind};
+use crate::calls::{Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind};
 use crate::directory::SharedDirectory;
 
 /// What a socket is given.
@@ -38,6 +38,8 @@ pub enum Push {
     Read(ConversationId, Reader, Seq),
     /// Somebody types, or stopped; never in the log.
     Typing(ConversationId, Reader, bool),
+    /// For the other end of a call between browsers; never in the log.
+    Signal(ConversationId, Reader, Arc<str>),
     /// An item of the followed agent's stream.
     AgentItem(Arc<AgentItem>),
     /// Things may have been missed in this conversation: read from the cursor on, and its view again.
@@ -158,6 +160,22 @@ impl Hub {
             };
             // Typing may be lost.
             let _ = shards.send(leader, TYPING, codec::encode(&frame));
+        }
+    }
+
+    /// For the other end of a call between browsers. It may be lost, as typing may.
+    pub fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
+        if let (Some(shard), Some(shards)) = (self.shard_of(tenant), self.inner.shards.get())
+            && let Some(leader) = shards.leadership(shard).and_then(|l| l.borrow().leader)
+        {
+            let frame = SignalFrame {
+                shard: shard.0,
+                tenant,
+                conversation,
+                who,
+                signal: signal.into(),
+            };
+            let _ = shards.send(leader, SIGNAL, codec::encode(&frame));
         }
     }
 
@@ -328,6 +346,7 @@ impl Followers {
             WirePushKind::Conversation(view) => Push::Conversation(view),
             WirePushKind::Read(id, reader, seq) => Push::Read(id, reader, seq),
             WirePushKind::Typing(id, who, typing) => Push::Typing(id, who, typing),
+            WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, signal),
             WirePushKind::AgentItem(item) => Push::AgentItem(item),
         };
         self.give_all(&key, &push);

@@ -154,6 +154,10 @@ impl Backend for NodeBackend {
         self.engine.hub().typing(tenant, conversation, who, typing);
     }
 
+    fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
+        self.engine.hub().signal(tenant, conversation, who, signal);
+    }
+
     fn draining(&self) -> bool {
         self.engine.draining()
     }

@@ -3,6 +3,7 @@
 import { Alerts } from "/web/alerts.js";
 import { Assist } from "/web/assist.js";
 import { Beside } from "/web/beside.js";
+import { Calls } from "/web/call-desk.js";
 import { Columns } from "/web/columns.js";
 import { Composer } from "/web/composer.js";
 import { Connection } from "/web/connection.js";
@@ -40,7 +41,7 @@ const lookedUp = new Set(); // ids whose names were asked for
 let search = "";
 let found = { queues: [], agents: [] }; // what may be chosen: the first that the search means
 let deskParts = []; // of the desk that comes next
-const documents = { macro: [], disposition: [], tag: [], customer_field: [], system: [], assistant: [] }; // what the tenant has set: [{ name, document }]
+const documents = { macro: [], disposition: [], tag: [], customer_field: [], system: [], assistant: [], webrtc: [] }; // what the tenant has set: [{ name, document }]
 const refused = [];
 const NEWS_MAX = 20;
 const news = []; // what became of this agent and their work without them, until they say that they have read it
@@ -72,12 +73,14 @@ const isWide = matchMedia("(width > 70rem)"); // there is room for columns
 isWide.onchange = show;
 let person;
 let past;
+let calls;
 let beside;
 let countParts;
 
 function begin({ token }) {
   api = new Api(() => connection);
   past = new Past(api, say, (entry, known) => entries.make(entry, known));
+  calls = new Calls($("calls"), past, say, { chats, titled, notice, changed: show });
   sendsFiles($("file"), $("talk"), api, () => chosen, (name, why = say.no_connection) => notice(name ? say.file_not_sent(name, why) : ""));
   beside = new Beside(api, say, notice);
   countParts = beside.counts($("text"), () => chats.get(chosen)?.channel);
@@ -239,11 +242,12 @@ const HANDLERS = {
     known.typingUntil = typing ? performance.now() + 6000 : 0;
     setTimeout(show, 6100);
   },
+  signal: (signal) => calls.signalled(signal),
   error: ({ code, detail }) => notice(`${detail} (${code})`),
 };
 
-function offer({ conversation, epoch, deadline_ms, customer, queue }) {
-  offers.set(conversation, { epoch, deadline_ms, customer, queue, from_ms: connection.now() });
+function offer({ conversation, epoch, deadline_ms, customer, queue, channel }) {
+  offers.set(conversation, { epoch, deadline_ms, customer, queue, channel, from_ms: connection.now() });
   alerts.tell(called(customer, say), queueName(queue), conversation);
 }
 
@@ -315,6 +319,7 @@ function show() {
 function paint() {
   if (!connection) return;
   showPresence();
+  calls.follow();
   showOffers();
   columns.show(chosen);
   showList();
@@ -373,7 +378,7 @@ function showOffers() {
   const waiting = [
     ...[...invitations].map(([conversation, known]) => ({ conversation, known, epoch: "invitation", title: asked(known), accept: say.join })),
     ...[...offers].map(([conversation, known]) =>
-      ({ conversation, known, epoch: known.epoch, title: `${titled(known)} · ${queueName(known.queue)}`, accept: say.accept })),
+      ({ conversation, known, epoch: known.epoch, title: `${known.channel === "voice" ? "☎ " : ""}${titled(known)} · ${queueName(known.queue)}`, accept: say.accept })),
   ];
   const list = $("offers");
   const keys = new Set(waiting.map(({ conversation, epoch }) => `${conversation} ${epoch}`));
@@ -390,7 +395,7 @@ function showOffers() {
   $("no-offers").hidden = waiting.length > 0;
 }
 
-function offerItem(key, { conversation, epoch, accept: word }) {
+function offerItem(key, { conversation, known, epoch, accept: word }) {
   const isOffer = epoch !== "invitation";
   const act = (accept) => {
     const buttons = item.querySelectorAll("button");
@@ -407,6 +412,7 @@ function offerItem(key, { conversation, epoch, accept: word }) {
       make("button", { className: "primary", onclick: () => act(true) }, word),
       make("button", { onclick: () => act(false) }, say.decline)));
   item.dataset.key = key;
+  if (known.channel === "voice") calls.earlier(item, conversation, known.customer);
   return item;
 }
 
@@ -663,6 +669,7 @@ function actions(known) {
   };
   const join = (role) => () => command({ type: "join", conversation: chosen, role });
   return [
+    ...calls.actions(chosen, known, documents.webrtc.length > 0),
     [assigned, say.transfer, asks(say.transfer_to, transfers, findTargets)],
     [open, say.consult, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "consult" })), findTargets)],
     [open, say.confer, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "conference" })), findTargets)],

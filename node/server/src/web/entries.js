@@ -70,7 +70,7 @@ export class Entries {
     if (isFile) item.append(shownFile(this.api(), content));
     const label = among && (kind === "note" ? say.note_by : say.whispers)(names.agent(agent));
     const came = this.came(entry, known);
-    const other = content.author?.name ?? names.customer(known);
+    const other = content.author?.name ?? (content.author?.role === "system" ? "kaiwa" : names.customer(known));
     item.append(element("small", "", `${label || (agent ? names.agent(agent) : other)} · ${at}${came ? ` · ${say[came]}` : ""}`));
     return item;
   }

@@ -184,6 +184,9 @@ export class Talk {
         // A conversation that goes on elsewhere (another tab) is picked up; one that has ended is not.
         if (this.current === null && frame.phase !== "closed") this.choose(frame.conversation);
         break;
+      case "signal":
+        import("/web/call.js").then(({ signalled }) => signalled(this, frame));
+        break;
       case "waiting":
         this.places.set(frame.conversation, frame);
         break;

@@ -41,6 +41,7 @@ impl ClientFrame {
             | Self::Unfollow { .. }
             | Self::Read { .. }
             | Self::Typing { .. }
+            | Self::Signal { .. }
             | Self::Targets(_)
             | Self::Ping {}
             | Self::Pong {} => None,
@@ -93,6 +94,7 @@ impl ClientFrame {
             | Self::Note { conversation, .. }
             | Self::Read { conversation, .. }
             | Self::Typing { conversation, .. }
+            | Self::Signal { conversation, .. }
             | Self::Close { conversation, .. }
             | Self::Reopen { conversation, .. }
             | Self::Pause { conversation, .. }

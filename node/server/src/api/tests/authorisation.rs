@@ -15,6 +15,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "files" => json!({"any": "bytes"}),
         "notes" => json!({"body": {"text": "x"}}),
         "system/notes" => json!({"system": "shop", "text": "x"}),
+        "softphone" => json!({"sdp": "v=0"}),
         "read" => json!({"seq": 1}),
         "attributes" => json!({"attributes": {"plan": "gold"}}),
         "tags" => json!({"remove": ["press"]}),

@@ -248,6 +248,7 @@ impl Connection {
                     });
                 }
             }
+            Push::Signal(conversation, from, signal) => self.signalled(conversation, from, &signal, out),
             Push::AgentItem(item) => {
                 let items = self
                     .agent

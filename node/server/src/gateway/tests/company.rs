@@ -239,3 +239,40 @@ async fn a_waiting_customer_is_told_where_they_stand() {
     assert_eq!(ServerFrame::parse(shown).unwrap(), frame);
     assert_eq!(frame.to_text(), shown);
 }
+
+#[tokio::test]
+async fn signals_go_between_the_customer_and_the_owner_alone() {
+    let mut scene = scene().await;
+    let id = scene.conversation;
+    let (guest, mut guests) = Client::connect(vec![scene.url], "agent:2", 30);
+    guest.sign_in().await.unwrap();
+    scene.owner.invite(id, AgentId(2), Role::Conference).await.unwrap();
+    guest.answer_invitation(id, true).await.unwrap();
+    for events in [&mut scene.desk, &mut scene.chat, &mut guests] {
+        conversation_with(events, Role::Conference).await;
+    }
+    let signal = |from: &Client, signal: &str| {
+        from.say(ClientFrame::Signal {
+            conversation: id,
+            signal: signal.to_owned(),
+        })
+    };
+    let signalled = |frame: &ServerFrame| match frame {
+        ServerFrame::Signal { signal, .. } => Some(signal.clone()),
+        _ => None,
+    };
+    signal(&guest, "of a guest");
+    // Frames of one connection are taken in order.
+    guest.whisper(id, "sent").await.unwrap();
+    signal(&scene.owner, &"x".repeat(protocol::limits::SIGNAL_MAX_BYTES + 1));
+    signal(&scene.owner, "ring");
+    assert_eq!(frame(&mut scene.chat, signalled).await, "ring");
+    signal(&scene.customer, "offer");
+    assert_eq!(frame(&mut scene.desk, signalled).await, "offer");
+    let last = scene.owner.whisper(id, "done").await.unwrap().seq;
+    frame(&mut guests, |frame| {
+        assert_eq!(signalled(frame), None);
+        matches!(frame, ServerFrame::Entry(entry) if Some(entry.seq) == last).then_some(())
+    })
+    .await;
+}

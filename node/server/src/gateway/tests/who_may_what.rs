@@ -141,6 +141,16 @@ const HELP: [&str; 3] = [
     "POST /v1/translations",
 ];
 
+/// For those who are in a call, and for a telephone's bridge with its secret; `api/tests/telephone.rs` tries them.
+const OF_CALLS: [&str; 6] = [
+    "GET /v1/conversations/{conversation}/call",
+    "POST /v1/conversations/{conversation}/softphone",
+    "GET /v1/telephones/{tenant}/{telephone}/calls",
+    "POST /v1/telephones/{tenant}/{telephone}/calls",
+    "GET /v1/telephones/{tenant}/{telephone}/changes",
+    "POST /v1/telephones/{tenant}/{telephone}/files",
+];
+
 /// For supervisors; `api/tests/forgetting.rs` tries them.
 const FORGETTING: [&str; 2] = [
     "DELETE /v1/conversations/{conversation}",
@@ -152,6 +162,9 @@ const FOR_API_KEYS: &str = "/v1/admin/";
 
 /// Frames that ask for no right: they greet, keep a connection alive, end what was allowed, or (`typing`) reach only who follows.
 const NO_RIGHT_NEEDED: [&str; 5] = ["hello", "ping", "pong", "unfollow", "typing"];
+
+/// For the customer and the owner; `company.rs` tries it.
+const BETWEEN_BROWSERS: [&str; 1] = ["signal"];
 
 struct Row {
     route: Option<&'static str>,
@@ -220,6 +233,7 @@ fn everything_is_in_a_table() {
             .chain(OPEN)
             .chain(HELP)
             .chain(OF_FILES)
+            .chain(OF_CALLS)
             .chain(FORGETTING)
             .chain(BESIDE)
             .map(str::to_owned),
@@ -240,6 +254,7 @@ fn everything_is_in_a_table() {
     let rows = with.iter().chain(&without);
     let declared: BTreeSet<_> = (rows.filter_map(|row| row.frame))
         .chain(NO_RIGHT_NEEDED)
+        .chain(BETWEEN_BROWSERS)
         .map(str::to_owned)
         .collect();
     assert_eq!(declared, frames(), "frames, and their rights");

@@ -523,6 +523,17 @@ impl Backend for Node {
         self.world.follow(What::Drain(self.number), None, to)
     }
 
+    fn signal(&self, _: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
+        let inner = self.world.inner.lock();
+        for follower in inner
+            .followers
+            .iter()
+            .filter(|f| f.what == What::Conversation(conversation))
+        {
+            follower.to.put(Push::Signal(conversation, who, signal.into()));
+        }
+    }
+
     fn typing(&self, _: TenantId, conversation: ConversationId, who: Reader, typing: bool) {
         let inner = self.world.inner.lock();
         let others = inner

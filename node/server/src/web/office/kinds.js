@@ -127,6 +127,8 @@ export const KINDS = {
     fresh: () => ({ questions: [{ name: "recommend", asks: "nps" }, { name: "why", asks: "text" }] }),
     beside: () => preview(({ questions }, code) => surveyForm(document, questions, code, () => undefined)),
   },
+  telephone: { title: t("Telephone lines"), doc: "telephone.md", naming: { secret: "secret", transcribe_with: "model" } },
+  webrtc: { title: t("Calls in chats"), doc: "calls.md", naming: { secret: "secret" } },
   campaign: { title: t("Campaigns"), doc: "campaigns.md", naming: { account: "channel", consent: "customer_field" } },
   ...BOT_KINDS,
   macro: { title: t("Canned answers") },

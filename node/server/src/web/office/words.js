@@ -267,6 +267,8 @@ const ja = {
   "Widgets": "ウィジェット",
   "Channels": "チャネル",
   "Surveys": "アンケート",
+  "Telephone lines": "電話回線",
+  "Calls in chats": "チャット内通話",
   "Campaigns": "キャンペーン",
   "Canned answers": "定型文",
   "Tags": "タグ",

@@ -209,6 +209,8 @@ impl Backend for Sockets {
         Box::new(())
     }
 
+    fn signal(&self, _: TenantId, _: ConversationId, _: Reader, _: &str) {}
+
     fn typing(&self, _: TenantId, _: ConversationId, _: Reader, _: bool) {}
 
     fn draining(&self) -> bool {

@@ -1,0 +1,70 @@
+use routing::documents::Needed;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Document, Model, Secret, id_of};
+
+/// A telephone line: the calls that one `kaiwa bridge` holds. They are conversations of the channel `voice`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Telephone {
+    /// The name of the secret by which the bridge and the nodes know each other.
+    #[schema(min_length = 1, max_length = 64)]
+    pub secret: String,
+    /// The country code of numbers that come without one.
+    #[schema(min_length = 1, max_length = 3, example = "81")]
+    pub country: String,
+    /// Where the nodes reach the bridge, for agents who use the desk as their phone.
+    #[schema(min_length = 1, max_length = 2000, example = "http://10.0.0.9:7600")]
+    pub bridge_url: String,
+    /// Numbers that begin with one of these may be called back. None: nobody is. A caller can claim any number, so leave out what is expensive.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 64, example = json!(["+8190", "+813"]))]
+    pub callback_prefixes: Vec<String>,
+    /// Between two announcements to a caller who waits.
+    #[serde(default = "announce_every_ms")]
+    #[schema(minimum = 1000, maximum = 3_600_000)]
+    pub announce_every_ms: u64,
+    /// What callers and agents say to each other is kept as files of the conversation. Callers are told so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub record: bool,
+    /// The name of the model that writes a transcript of each recording.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub transcribe_with: Option<String>,
+}
+
+fn announce_every_ms() -> u64 {
+    45_000
+}
+
+impl Document for Telephone {
+    const KIND: &'static str = "telephone";
+
+    fn needs(&self) -> Vec<Needed> {
+        let model = self.transcribe_with.as_deref().map(id_of::<Model>);
+        let all = model.into_iter().chain([id_of::<Secret>(&self.secret)]);
+        all.map(Needed::Document).collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        if !is_digits(&self.country) {
+            return Some(("country", "it is written with digits alone: 81".to_owned()));
+        }
+        let mut prefixes = self.callback_prefixes.iter();
+        if let Some(wrong) = prefixes.find(|prefix| !prefix.strip_prefix('+').is_some_and(is_digits)) {
+            return Some((
+                "callback_prefixes",
+                format!("`{wrong}` is not a plus and digits, as +8190 is"),
+            ));
+        }
+        if self.transcribe_with.is_some() && !self.record {
+            return Some((
+                "transcribe_with",
+                "transcripts are made of recordings: set `record = true`".to_owned(),
+            ));
+        }
+        super::webhook::wrong_url(&self.bridge_url).map(|right| ("bridge_url", right))
+    }
+}

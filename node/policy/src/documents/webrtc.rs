@@ -1,0 +1,47 @@
+use routing::documents::Needed;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Document, Secret, id_of};
+
+/// How browsers reach each other. Where a tenant has one, agents can turn a chat into a call, a video call or a shared screen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WebRtc {
+    /// STUN and TURN servers. None: only browsers with no firewall between them are connected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 8, example = json!(["turn:turn.shop.example:3478"]))]
+    pub servers: Vec<String>,
+    /// The name of the secret that the TURN servers have as `static-auth-secret`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub secret: Option<String>,
+    /// Everything goes by way of a TURN server, so that neither side learns the other's address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relay_only: bool,
+}
+
+impl Document for WebRtc {
+    const KIND: &'static str = "webrtc";
+    const FOR_STAFF: bool = true;
+
+    fn needs(&self) -> Vec<Needed> {
+        let secret = self.secret.as_deref().map(id_of::<Secret>);
+        secret.map(Needed::Document).into_iter().collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        let is_known = |url: &str| matches!(url.split_once(':'), Some(("stun" | "turn" | "turns", host)) if !host.is_empty() && !host.contains('/'));
+        if let Some(wrong) = self.servers.iter().find(|url| !is_known(url)) {
+            return Some((
+                "servers",
+                format!("`{wrong}` is not stun:HOST:PORT, turn:HOST:PORT or turns:HOST:PORT"),
+            ));
+        }
+        match self.servers.iter().any(|url| url.starts_with("turn")) {
+            true if self.secret.is_none() => Some(("servers", "a TURN server needs `secret`".to_owned())),
+            false if self.relay_only => Some(("relay_only", "it needs a TURN server among `servers`".to_owned())),
+            _ => None,
+        }
+    }
+}

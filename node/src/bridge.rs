@@ -1,0 +1,134 @@
+//! `kaiwa bridge`: a back-to-back user agent with a mixer, on the machine of Kamailio and rtpengine.
+//!
+//! ```text
+//!   carrier, phones ── SIP ── Kamailio ──┐ loopback
+//!   their sound, desks ────── rtpengine ─┴── bridge ── HTTP ── any node
+//! ```
+//!
+//! It answers each caller itself and has a line of its own to each agent, so nothing that an agent's phone does can end the caller's line. It is a
+//! process apart from the nodes, so that no sound stops with one. Who is rung and who hears whom is the cluster's to say ([`server::telephone`]).
+//!
+//! Absent on purpose: registration, authentication, NAT, encryption, and every codec but PCMU. Those are Kamailio's and rtpengine's.
+
+mod call;
+mod desk;
+mod leg;
+mod nodes;
+mod rtp;
+mod sip;
+mod sounds;
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::Args;
+use parking_lot::Mutex;
+use routing::ids::ConversationId;
+use server::config::{LogFormat, LogSettings};
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{Semaphore, mpsc};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use self::nodes::Nodes;
+use self::sip::Sip;
+use self::sounds::Sounds;
+
+const SECRET: &str = "KAIWA_TELEPHONE_SECRET";
+/// For hanging up and for the last recordings, when it is stopped.
+const STOP_MAX: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Args)]
+#[command(after_help = "The line's secret is taken from the environment: KAIWA_TELEPHONE_SECRET")]
+pub(crate) struct BridgeArgs {
+    /// The public address of a node; give it once for each
+    #[arg(long = "node", value_name = "URL", required = true)]
+    nodes: Vec<reqwest::Url>,
+    /// The tenant's id
+    #[arg(long, value_name = "ID")]
+    tenant: String,
+    /// The name of its document of the kind `telephone`
+    #[arg(long, value_name = "NAME")]
+    telephone: String,
+    /// Folder with music and announcements; `ops/telephone/sounds.sh` makes one
+    #[arg(long, value_name = "DIR")]
+    sounds: PathBuf,
+    /// Where Kamailio listens, on this machine
+    #[arg(long, value_name = "IP:PORT")]
+    kamailio: SocketAddr,
+    /// Where rtpengine takes commands (its `listen-ng`)
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:2223")]
+    rtpengine: SocketAddr,
+    /// The port on 127.0.0.1 to which Kamailio sends calls
+    #[arg(long, value_name = "PORT", default_value_t = 5070)]
+    sip_port: u16,
+    /// Where the nodes reach it: the document's `bridge_url`
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7600")]
+    listen: SocketAddr,
+    /// Callers on the line at once; further ones hear that it is busy
+    #[arg(long, value_name = "N", default_value_t = 200)]
+    calls_max: u16,
+}
+
+/// What all calls share.
+struct Bridge {
+    nodes: Nodes,
+    sip: Sip,
+    sounds: Sounds,
+    rtpengine: SocketAddr,
+    /// Where desks are handed to their calls.
+    calls: Mutex<HashMap<ConversationId, mpsc::Sender<desk::Arrival>>>,
+    room: Arc<Semaphore>,
+    stopping: CancellationToken,
+    /// What is waited for at the end.
+    tasks: TaskTracker,
+}
+
+/// Until the process is told to stop.
+pub(crate) async fn run(args: BridgeArgs) -> Result<()> {
+    let filter = "info,rsipstack=error".to_owned();
+    server::logging::install(&LogSettings {
+        filter,
+        format: LogFormat::Text,
+    })?;
+    let secret = std::env::var(SECRET).with_context(|| format!("{SECRET} has to have the secret of the telephone"))?;
+    let sounds = Sounds::read(&args.sounds)?;
+    let listener = TcpListener::bind(args.listen)
+        .await
+        .with_context(|| format!("--listen {}", args.listen))?;
+    let nodes = Nodes::new(&args, secret)?;
+    // Before any call is taken: what is open now has no line.
+    let open = nodes.open_calls().await;
+    let (sip, requests) = Sip::listen(args.sip_port, args.kamailio).await?;
+    let bridge = Arc::new(Bridge {
+        nodes,
+        sip,
+        sounds,
+        rtpengine: args.rtpengine,
+        calls: Mutex::default(),
+        room: Arc::new(Semaphore::new(args.calls_max.into())),
+        stopping: CancellationToken::new(),
+        tasks: TaskTracker::new(),
+    });
+    tracing::info!(telephone = args.telephone, open = open.len(), "the bridge is up");
+    for report in open {
+        call::begin(&bridge, report, None);
+    }
+    tokio::spawn(sip::serve(bridge.clone(), requests));
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        served = axum::serve(listener, desk::router(bridge.clone())).into_future() => served?,
+        _ = terminate.recv() => {}
+        _ = tokio::signal::ctrl_c() => {}
+    }
+    bridge.room.close();
+    bridge.stopping.cancel();
+    bridge.tasks.close();
+    let stopped = tokio::time::timeout(STOP_MAX, bridge.tasks.wait()).await;
+    stopped.context("not every line was ended and every recording sent")
+}

@@ -1,0 +1,114 @@
+//! The desk as a phone. A node brings the browser's offer; rtpengine does ICE and DTLS with it, and gives the bridge plain RTP.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use routing::ids::AgentId;
+use serde_json::{Value, json};
+use server::telephone::is_secret;
+use server::telephone::wire::DeskOffer;
+use tokio::net::UdpSocket;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::Bridge;
+use super::leg::{Leg, Signalled};
+use super::rtp::{Peer, describe};
+
+/// For rtpengine's answer, at each of a few tries.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+const TRIES: usize = 3;
+
+/// A desk's leg, for its call.
+pub(super) struct Arrival {
+    pub agent: AgentId,
+    pub leg: Leg,
+    /// Dropped where the agent has no seat.
+    pub taken: oneshot::Sender<()>,
+}
+
+pub(super) fn router(bridge: Arc<Bridge>) -> Router {
+    let alive = async |State(bridge): State<Arc<Bridge>>| Json(json!({ "calls": bridge.calls.lock().len() }));
+    Router::new()
+        .route("/livez", get(alive))
+        .route("/softphone", post(softphone))
+        .with_state(bridge)
+}
+
+async fn softphone(
+    State(bridge): State<Arc<Bridge>>,
+    headers: HeaderMap,
+    Json(offer): Json<DeskOffer>,
+) -> Result<Json<Value>, StatusCode> {
+    let given = headers
+        .get(header::AUTHORIZATION)
+        .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
+    if !given.is_some_and(|given| is_secret(given, &bridge.nodes.secret)) {
+        return Err(StatusCode::UNAUTHORIZED);
+    }
+    let call = bridge
+        .calls
+        .lock()
+        .get(&offer.conversation)
+        .cloned()
+        .ok_or(StatusCode::NOT_FOUND)?;
+    let (leg, sdp) = connect(&bridge, &offer.sdp).await.map_err(|error| {
+        tracing::warn!(conversation = %offer.conversation, "a desk was not connected: {error:#}");
+        StatusCode::BAD_GATEWAY
+    })?;
+    let (agent, (taken, is_taken)) = (offer.agent, oneshot::channel());
+    // A call that has ended drops it.
+    let _ = call.send(Arrival { agent, leg, taken }).await;
+    is_taken.await.map_err(|_| StatusCode::CONFLICT)?;
+    Ok(Json(json!({ "sdp": sdp })))
+}
+
+async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
+    let (leg, tell) = Leg::new(true)?;
+    let id = format!("desk-{:032x}", rand::random::<u128>());
+    let (shared, dropped) = (bridge.clone(), tell.clone());
+    let delete = json!({ "command": "delete", "call-id": id, "from-tag": "desk", "delete-delay": 0 });
+    bridge.tasks.spawn(async move {
+        dropped.closed().await;
+        // Otherwise rtpengine gives it up by itself, later.
+        let _ = rtpengine(&shared, delete).await;
+    });
+    let plain = json!({
+        "command": "offer", "call-id": id, "from-tag": "desk", "sdp": offer,
+        "ICE": "remove", "transport-protocol": "RTP/AVP", "rtcp-mux": ["demux"], "SDES": ["off"],
+    });
+    let peer = Peer::read(rtpengine(bridge, plain).await?.as_bytes()).context("the browser offers no PCMU")?;
+    let ours = describe(leg.stream.port, 1, Some(&peer));
+    let answer = json!({
+        "command": "answer", "call-id": id, "from-tag": "desk", "to-tag": "bridge", "sdp": ours,
+        "flags": ["generate-mid"], "replace": ["origin", "session-connection"],
+    });
+    let answer = rtpengine(bridge, answer).await?;
+    tell.send_replace(Signalled::Up(peer));
+    Ok((leg, answer))
+}
+
+/// A command of its "ng" protocol; the description in the answer. It knows a repeat by the cookie.
+async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    socket.connect(bridge.rtpengine).await?;
+    let cookie = format!("{:x} ", rand::random::<u64>());
+    let mut bytes = vec![0; 1 << 16];
+    for _ in 0..TRIES {
+        socket.send(format!("{cookie}{command}").as_bytes()).await?;
+        if let Ok(length) = timeout(ANSWER_MAX, socket.recv(&mut bytes)).await {
+            let length = length.with_context(|| format!("rtpengine at {}", bridge.rtpengine))?;
+            let answer: Value =
+                serde_json::from_slice(bytes[..length].strip_prefix(cookie.as_bytes()).unwrap_or_default())?;
+            ensure!(answer["result"] == "ok", "rtpengine says {}", answer["error-reason"]);
+            return Ok(answer["sdp"].as_str().unwrap_or_default().to_owned());
+        }
+    }
+    bail!("rtpengine does not answer at {}", bridge.rtpengine)
+}

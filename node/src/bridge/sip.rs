@@ -1,0 +1,285 @@
+//! SIP, with Kamailio alone: callers are answered, phones are rung, and what happens in a dialog is told to its leg.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use rsipstack::EndpointBuilder;
+use rsipstack::dialog::dialog::{DialogState, DialogStateReceiver, TerminatedReason};
+use rsipstack::dialog::dialog_layer::DialogLayer;
+use rsipstack::dialog::invitation::InviteOption;
+use rsipstack::dialog::invite_dialog::InviteDialog;
+use rsipstack::sip::prelude::HeadersExt;
+use rsipstack::sip::{Header, Method, Request, StatusCode, parse_uri};
+use rsipstack::transaction::TransactionReceiver;
+use rsipstack::transaction::transaction::Transaction;
+use rsipstack::transport::TransportLayer;
+use rsipstack::transport::udp::UdpConnection;
+use server::telephone::wire::CallReport;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::leg::{Leg, Signalled};
+use super::rtp::{Peer, describe};
+use super::{Bridge, call};
+
+/// A phone rings for at most so long, whatever its queue allows.
+const RING_MAX: Duration = Duration::from_secs(60);
+/// For a phone to take the news that its transfer was accepted.
+const NOTIFY_MAX: Duration = Duration::from_secs(2);
+/// Of a name or a number, in bytes.
+const USER_MAX: usize = 64;
+
+pub(super) struct Sip {
+    dialogs: DialogLayer,
+    kamailio: SocketAddr,
+}
+
+impl Sip {
+    pub(super) async fn listen(port: u16, kamailio: SocketAddr) -> Result<(Self, TransactionReceiver)> {
+        let transports = TransportLayer::new(CancellationToken::new());
+        let socket = UdpConnection::create_connection((Ipv4Addr::LOCALHOST, port).into(), None, None).await;
+        transports.add_transport(socket.with_context(|| format!("--sip-port {port}"))?.into());
+        let endpoint = EndpointBuilder::new()
+            .with_user_agent("kaiwa")
+            .with_transport_layer(transports)
+            .build();
+        let (requests, dialogs) = (
+            endpoint.incoming_transactions()?,
+            DialogLayer::new(endpoint.inner.clone()),
+        );
+        tokio::spawn(async move { endpoint.serve().await });
+        Ok((Self { dialogs, kamailio }, requests))
+    }
+}
+
+/// As much of a name or a number as is safe in a header.
+fn user(given: &str) -> String {
+    let given = given.replace("%2B", "+").replace("%2b", "+");
+    let is_safe = |letter: &char| letter.is_ascii_alphanumeric() || "+-_.".contains(*letter);
+    given.chars().take_while(is_safe).take(USER_MAX).collect()
+}
+
+/// Whom a header names: `"Hana" <sip:+8190@host>;tag=1`.
+fn user_in(header: &str) -> String {
+    let address = header.rsplit_once('<').map_or(header, |(_, address)| address);
+    match address.split_once(':') {
+        Some((scheme, rest)) if scheme == "tel" || rest.contains('@') => user(rest),
+        _ => String::new(),
+    }
+}
+
+fn header<'r>(request: &'r Request, name: &str) -> &'r str {
+    let found = request.headers.iter().find(|header| header.name() == name);
+    found.map_or("", Header::value)
+}
+
+fn of_sdp() -> Option<Vec<Header>> {
+    Some(vec![Header::ContentType("application/sdp".into())])
+}
+
+pub(super) async fn serve(bridge: Arc<Bridge>, mut requests: TransactionReceiver) {
+    while let Some(request) = requests.recv().await {
+        let bridge = bridge.clone();
+        tokio::spawn(async move {
+            if let Err(error) = take(bridge, request).await {
+                tracing::warn!("a SIP request was not served: {error:#}");
+            }
+        });
+    }
+}
+
+async fn take(bridge: Arc<Bridge>, mut request: Transaction) -> Result<()> {
+    let is_in_dialog = request.original.to_header()?.tag()?.is_some();
+    if is_in_dialog && let Some(mut dialog) = bridge.sip.dialogs.match_dialog(&request) {
+        return Ok(dialog.handle(&mut request).await?);
+    }
+    let status = match request.original.method {
+        Method::Ack => return Ok(()),
+        _ if is_in_dialog => StatusCode::CallTransactionDoesNotExist,
+        Method::Invite => return answer(bridge, request).await,
+        Method::Options => StatusCode::OK,
+        _ => StatusCode::MethodNotAllowed,
+    };
+    Ok(request.reply(status).await?)
+}
+
+/// At once, and without asking the cluster: a call that is answered needs no memory of Kamailio's, and no carrier gives up on it.
+async fn answer(bridge: Arc<Bridge>, mut invite: Transaction) -> Result<()> {
+    let Some(peer) = Peer::read(&invite.original.body) else {
+        return Ok(invite.reply(StatusCode::NotAcceptableHere).await?);
+    };
+    let (Ok(room), Ok((leg, tell))) = (bridge.room.clone().try_acquire_owned(), Leg::new(false)) else {
+        tracing::warn!("a caller hears that the line is busy: see --calls-max, and the limit of open files");
+        return Ok(invite.reply(StatusCode::BusyHere).await?);
+    };
+    let (states, changes) = bridge.sip.dialogs.new_dialog_state_channel();
+    let mut dialog = bridge
+        .sip
+        .dialogs
+        .get_or_create_server_invite(&invite, states, None, None)?;
+    let port = leg.stream.port;
+    dialog.accept(of_sdp(), Some(describe(port, 1, Some(&peer)).into()))?;
+    tell.send_replace(Signalled::Up(peer));
+    let report = CallReport {
+        call: format!("{:032x}", rand::random::<u128>()),
+        from: user_in(header(&invite.original, "From")),
+        to: user(invite.original.uri.user().unwrap_or_default()),
+        ..CallReport::default()
+    };
+    call::begin(&bridge, report, Some(leg));
+    let line = Line {
+        bridge: bridge.clone(),
+        tell,
+        port,
+        may_refer: false,
+    };
+    let followed = dialog.clone();
+    bridge.tasks.spawn(async move {
+        line.follow(followed, changes).await;
+        // Until the cluster knows that it is over: while no node answers, calls must not pile up.
+        line.tell.closed().await;
+        drop(room);
+    });
+    Ok(dialog.handle(&mut invite).await?)
+}
+
+/// Rings a phone, after a pause. Kamailio knows where names and numbers are.
+pub(super) fn ring(bridge: &Arc<Bridge>, (from, to): (&str, &str), is_agent: bool, pause: Duration) -> Result<Leg> {
+    let (leg, tell) = Leg::new(false)?;
+    let port = leg.stream.port;
+    let address = |name: &str| {
+        let name = Some(user(name)).filter(|name| !name.is_empty());
+        parse_uri(&format!(
+            "sip:{}@{}",
+            name.as_deref().unwrap_or("anonymous"),
+            bridge.sip.kamailio
+        ))
+    };
+    let invite = InviteOption {
+        caller: address(from)?,
+        callee: address(to)?,
+        contact: bridge.sip.dialogs.build_local_contact(None, None)?,
+        offer: Some(describe(port, 1, None).into()),
+        call_id: Some(format!("{:032x}", rand::random::<u128>())),
+        ..InviteOption::default()
+    };
+    let line = Line {
+        bridge: bridge.clone(),
+        tell,
+        port,
+        may_refer: is_agent,
+    };
+    bridge.tasks.spawn(line.dial(invite, pause));
+    Ok(leg)
+}
+
+/// The signalling of one leg.
+struct Line {
+    bridge: Arc<Bridge>,
+    tell: watch::Sender<Signalled>,
+    port: u16,
+    may_refer: bool,
+}
+
+impl Line {
+    async fn dial(self, invite: InviteOption, pause: Duration) {
+        let dialogs = &self.bridge.sip.dialogs;
+        let (states, changes) = dialogs.new_dialog_state_channel();
+        let ringing = async {
+            sleep(pause).await;
+            timeout(RING_MAX, dialogs.do_invite(invite, states)).await
+        };
+        let answered = tokio::select! {
+            answered = ringing => answered,
+            // An invitation that is dropped is cancelled.
+            () = self.tell.closed() => return,
+        };
+        match answered {
+            Ok(Ok((dialog, Some(answer)))) if answer.status_code == StatusCode::OK => {
+                self.tell
+                    .send_replace(Peer::read(&answer.body).map_or(Signalled::Failed(Some(488)), Signalled::Up));
+                self.follow(dialog, changes).await;
+            }
+            Ok(Ok((_, Some(refusal)))) => {
+                _ = self
+                    .tell
+                    .send_replace(Signalled::Failed(Some(refusal.status_code.into())))
+            }
+            _ => _ = self.tell.send_replace(Signalled::Failed(None)),
+        }
+    }
+
+    /// Until either side hangs up. A reply that cannot be sent is to a request that has timed out.
+    async fn follow(&self, dialog: InviteDialog, mut changes: DialogStateReceiver) {
+        let mut version = 1;
+        loop {
+            let change = tokio::select! {
+                Some(change) = changes.recv() => change,
+                () = self.tell.closed() => break,
+            };
+            match change {
+                DialogState::Terminated(_, why) => {
+                    self.tell.send_replace(match why {
+                        TerminatedReason::UacBye | TerminatedReason::UasBye => Signalled::HungUp,
+                        _ => Signalled::Failed(None),
+                    });
+                    break;
+                }
+                DialogState::Updated(_, request, reply) => {
+                    let peer = Peer::read(&request.body);
+                    version += 1;
+                    let ours = describe(self.port, version, peer.as_ref());
+                    let _ = match &peer {
+                        None if !request.body.is_empty() => reply.reply(StatusCode::NotAcceptableHere).await,
+                        None if request.method == Method::Update => reply.reply(StatusCode::OK).await,
+                        _ => reply.respond(StatusCode::OK, of_sdp(), Some(ours.into())).await,
+                    };
+                    if let Some(peer) = peer {
+                        self.tell.send_replace(Signalled::Up(peer));
+                    }
+                }
+                DialogState::Refer(_, request, reply) if self.may_refer => {
+                    // The phone is done with it, whatever comes of the transfer: at worst the caller waits again, with their age.
+                    self.tell
+                        .send_replace(Signalled::Referred(user_in(header(&request, "Refer-To"))));
+                    let _ = reply.reply(StatusCode::Accepted).await;
+                    // The dialog tells when that reply has left.
+                    let _ = timeout(NOTIFY_MAX, changes.recv()).await;
+                    let _ = timeout(
+                        NOTIFY_MAX,
+                        dialog.notify_refer(StatusCode::OK, "terminated;reason=noresource"),
+                    )
+                    .await;
+                    break;
+                }
+                DialogState::Refer(_, _, reply) => _ = reply.reply(StatusCode::Forbidden).await,
+                DialogState::Options(_, _, reply)
+                | DialogState::Info(_, _, reply)
+                | DialogState::Notify(_, _, reply) => {
+                    let _ = reply.reply(StatusCode::OK).await;
+                }
+                _ => {}
+            }
+        }
+        if let Err(error) = dialog.bye().await {
+            tracing::debug!(%error, "a phone was not told that its call is over");
+        }
+        self.bridge.sip.dialogs.remove_dialog(&dialog.id());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_gives_its_user_and_nothing_that_could_end_a_header() {
+        assert_eq!(user_in("\"<sip:1@x>\" <sip:%2B8190;cpc=ordinary@host>;tag=1"), "+8190");
+        assert_eq!(user_in("tel:+81-90"), "+81-90");
+        assert_eq!(user_in("<sip:10.20.30.40>"), "");
+        assert_eq!(user("aiko\r\nRoute: x"), "aiko");
+    }
+}

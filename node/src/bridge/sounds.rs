@@ -1,0 +1,112 @@
+//! Music and announcements: whole sentences as WAV files, so that any language and any voice will do.
+
+use std::collections::HashMap;
+use std::io::Cursor;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use hound::{SampleFormat, WavReader, WavSpec, WavWriter};
+use server::telephone::wire::CallPlan;
+
+const FORMAT: WavSpec = WavSpec {
+    channels: 1,
+    sample_rate: 8_000,
+    bits_per_sample: 16,
+    sample_format: SampleFormat::Int,
+};
+const NEEDED: [&str; 5] = ["music", "callback-offer", "callback-confirmed", "closed", "recorded"];
+/// The longest wait that is announced, in minutes.
+const WAIT_MAX: u64 = 120;
+
+/// By the names of their files.
+pub(super) struct Sounds(HashMap<String, Vec<i16>>);
+
+impl Sounds {
+    pub(super) fn read(folder: &Path) -> Result<Self> {
+        let mut all = HashMap::new();
+        for entry in std::fs::read_dir(folder).with_context(|| format!("--sounds {}", folder.display()))? {
+            let path = entry?.path();
+            if let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wav")) {
+                all.insert(
+                    name.to_owned(),
+                    samples(&path).with_context(|| path.display().to_string())?,
+                );
+            }
+        }
+        for name in NEEDED {
+            ensure!(
+                all.contains_key(name),
+                "{} has no {name}.wav; ops/telephone/sounds.sh makes all that is needed",
+                folder.display()
+            );
+        }
+        Ok(Self(all))
+    }
+
+    /// Empty where there is no such file.
+    pub(super) fn get(&self, name: &str) -> &[i16] {
+        self.0.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    /// For a caller who waits. Their wait is rounded up to the next that there is a file for.
+    pub(super) fn announcement(&self, plan: &CallPlan) -> Vec<i16> {
+        let position = plan.position.map(|position| format!("position-{position}"));
+        let waits = plan.wait_ms.into_iter().flat_map(|ms| ms.div_ceil(60_000)..=WAIT_MAX);
+        let wait = waits
+            .map(|minutes| format!("wait-{minutes}"))
+            .find(|name| self.0.contains_key(name));
+        let offer = plan.callback.as_ref().map(|_| "callback-offer".to_owned());
+        [position, wait, offer]
+            .iter()
+            .flatten()
+            .flat_map(|name| self.get(name))
+            .copied()
+            .collect()
+    }
+}
+
+fn samples(path: &Path) -> Result<Vec<i16>> {
+    let reader = WavReader::open(path)?;
+    ensure!(
+        reader.spec() == FORMAT,
+        "it has to have 8000 Hz, 16 bits and one channel: sox IN -r 8000 -b 16 -c 1 OUT"
+    );
+    ensure!(reader.duration() > 0, "it is empty");
+    Ok(reader.into_samples().collect::<Result<_, _>>()?)
+}
+
+/// As a file.
+pub(super) fn wav(samples: &[i16]) -> Result<Vec<u8>> {
+    let mut file = Cursor::new(Vec::new());
+    let mut writer = WavWriter::new(&mut file, FORMAT)?;
+    samples.iter().try_for_each(|sample| writer.write_sample(*sample))?;
+    writer.finalize()?;
+    Ok(file.into_inner())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_announcement_has_what_is_known_and_promises_no_shorter_wait() {
+        let files = [
+            ("position-2", 2),
+            ("wait-5", 5),
+            ("wait-10", 10),
+            ("callback-offer", -1),
+        ];
+        let sounds = Sounds(files.map(|(name, sample)| (name.to_owned(), vec![sample])).into());
+        let said = |position, wait_ms, callback| {
+            sounds.announcement(&CallPlan {
+                position,
+                wait_ms,
+                callback,
+                ..CallPlan::default()
+            })
+        };
+        assert_eq!(said(Some(2), Some(300_000), Some("+81".to_owned())), [2, 5, -1]);
+        assert_eq!(said(Some(3), Some(300_001), None), [10]);
+        assert_eq!(said(Some(2), Some(600_001), None), [2]);
+    }
+}

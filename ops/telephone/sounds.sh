@@ -1,0 +1,23 @@
+#!/bin/sh
+# Makes music and English announcements for `kaiwa bridge`, to begin with: `ops/telephone/sounds.sh FOLDER`. Needs espeak-ng and sox.
+# Replace any of them with a recording of your own, in any language: WAV, 8000 Hz, 16 bits, one channel.
+set -eu
+folder=${1:?which folder}
+mkdir -p "$folder"
+say() {
+    espeak-ng -s 150 --stdout "$2" | sox -V1 -t wav - -r 8000 -b 16 -c 1 "$folder/$1.wav" gain -3 pad 0.2 0.2
+}
+
+say callback-offer "To be called back without losing your place, press 1."
+say callback-confirmed "We will call you back. Goodbye."
+say closed "We cannot take your call now. Please call again later."
+say recorded "This call is recorded."
+say position-1 "You are next."
+for place in $(seq 2 30); do
+    say "position-$place" "You are number $place in the queue."
+done
+say wait-1 "The expected wait is about a minute."
+for minutes in 2 3 5 10 15 20 30 45 60; do
+    say "wait-$minutes" "The expected wait is about $minutes minutes."
+done
+sox -V1 -n -r 8000 -b 16 -c 1 "$folder/music.wav" synth 3 pluck C4 pluck E4 pluck G4 pluck C5 delay 0 0.5 1 1.5 remix - fade 0 4.5 1 gain -n -12

@@ -16,7 +16,7 @@ struct Channel {
     npm: &'static [&'static str],
 }
 
-const CHANNELS: [Channel; 7] = [
+const CHANNELS: &[Channel] = &[
     Channel {
         name: "mail",
         debian: &[("postfix", "postfix"), ("dovecot", "dovecot-imapd dovecot-lmtpd")],
@@ -59,6 +59,18 @@ const CHANNELS: [Channel; 7] = [
         npm: &[],
     },
     Channel {
+        name: "voice",
+        debian: &[
+            ("kamailio", "kamailio"),
+            ("rtpengine", "rtpengine-daemon"),
+            ("baresip", "baresip-core"),
+            ("sipp", "sip-tester"),
+            ("turnserver", "coturn"),
+        ],
+        pypi: &[],
+        npm: &[],
+    },
+    Channel {
         name: SHOP,
         debian: &[],
         pypi: &[],
@@ -79,7 +91,8 @@ pub(crate) fn run(which: Option<&str>) -> Result<()> {
         .collect();
     ensure!(
         !channels.is_empty(),
-        "there are mail, messaging, sms, bots, model, translation and shop"
+        "there are {}",
+        Vec::from_iter(CHANNELS.iter().map(|channel| channel.name)).join(", ")
     );
     // As everything else is built: another choice of packages would build most of them again.
     cargo(EVERYTHING)?;

@@ -1,0 +1,433 @@
+#!/usr/bin/env python3
+"""Telephone calls through Kamailio, rtpengine and the bridge, with softphones, SIPp and browsers; judged by the tones that arrive.
+
+Needs Debian's kamailio, rtpengine-daemon, baresip-core and sip-tester; for the browsers chromium, nodejs and coturn.
+`cargo xtask channels voice` builds the nodes and runs it. VOICE_ONLY names chapters, and VOICE_SHOTS a folder for pictures.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import until
+from node import ROOT, wait_for
+from phones import SECRET, BarePhone, Edge, Gaps, Softphone, beside, free_port, hum, keep_connected, voices_in
+from story import run
+
+HANA, KEN = "+819011110001", "+818022220002"
+REFUSALS = (480, 486, 600, 603)
+CROWD = 50
+TENANT = """
+[tenant]
+name = "Shop"
+[[queue]]
+name = "support"
+offers_at_once = 8
+offer_timeout = "50s"
+decline_exclude = "1s"
+wrap_up = { manual_longest = "10m" }
+reopen_window = "1s"
+[[queue]]
+name = "sales"
+offers_at_once = 8
+offer_timeout = "50s"
+idle_pause = "1s"       # for chats: nobody types in a call
+silent_abandon = "1s"
+[[queue]]
+name = "crowd"
+auto_accept = true
+[[rule]]
+name = "sales"
+when = "has(attributes.dialed) && attributes.dialed == '200'"
+queues = ["sales"]
+[[rule]]
+name = "crowd"
+when = "has(attributes.dialed) && attributes.dialed == '300'"
+queues = ["crowd"]
+[[rule]]
+name = "all"
+when = "!has(attributes.dialed) || attributes.dialed == '100'"
+queues = ["support"]
+[[key]]
+kid = "check"
+algorithm = "HS256"
+secret_env = "SECRET"
+"""
+
+
+def agent(name, queues, at_once=1, more=""):
+    phone = "" if name == "aiko" else f'attributes = {{ phone = "{name}" }}'
+    channels = ", ".join(f"{channel} = {{ concurrent_max = {at_once} }}" for channel in ("voice", "web_chat"))
+    return f'[[agent]]\nname = "{name}"\nqueues = {json.dumps(queues)}\nlease_hold = "1h"\nchannels = {{ {channels} }}\n{phone}\n{more}\n'
+
+
+class Line(Edge):
+    phones = ("mia", "noa", "sue", "crowd", *(f"no{status}" for status in REFUSALS))
+    site = free_port()
+
+    def document(self, cluster, more=""):
+        staff = [agent("aiko", ["support"]), agent("mia", ["support"]), agent("noa", ["support", "sales"]), agent("crowd", ["crowd"], CROWD)]
+        staff += [agent("sue", [], more="supervisor = true"), *(agent(f"no{status}", ["sales"]) for status in REFUSALS)]
+        cluster.file = TENANT + "".join(staff)
+        return f"""
+[[secret]]
+name = "line"
+value = "{SECRET}"
+[[model]]
+name = "speech"
+url = "http://127.0.0.1:{self.model.server_port}/v1"
+model = "hums"
+deadline = "60s"
+[[webrtc]]
+name = "turn"
+servers = ["turn:127.0.0.1:{self.turn}"]
+secret = "line"
+relay_only = true
+[[widget]]
+name = "shop"
+origins = ["http://127.0.0.1:{self.site}"]
+[[telephone]]
+name = "main"
+secret = "line"
+country = "81"
+bridge_url = "http://127.0.0.1:{self.bridge_http}"
+callback_prefixes = ["+8190"]
+announce_every = "1s"
+{more}"""
+
+
+class Story:
+    """Each chapter begins and ends with no call, and with nobody available."""
+
+    def __init__(self, cluster, edge, say):
+        self.cluster, self.edge, self.say = cluster, edge, say
+        cluster.ask("POST", "/v1/me/sign-out", {})
+        self.tokens = {name: cluster.token("supervisor" if name == "sue" else "agent", name) for name in ("aiko", *edge.phones)}
+        cluster.agent = self.tokens["sue"]
+        self.ids = {name: cluster.ask("GET", "/v1/me", token=self.tokens[name])["agent"]["id"] for name in ("mia", "noa")}
+        for name in edge.phones:
+            beside(lambda name=name: keep_connected(cluster, self.tokens[name]))
+        edge.start_bridge(self.leader())
+        self.hana = Softphone(edge, "hana", HANA, port=edge.carrier)
+        self.ken = Softphone(edge, "ken", "0" + KEN[3:], codec="PCMA")
+        self.mia, self.noa, self.sue = (Softphone(edge, name) for name in ("mia", "noa", "sue"))
+        cluster.ask("PATCH", "/v1/customers/hana", {"add_addresses": [{"channel": "voice", "address": HANA}]})
+
+    def leader(self):
+        def leads():
+            shards = self.cluster.up[0].ask("GET", "/v1/admin/cluster/status")["shards"]
+            return next(shard["leader"] for shard in shards if shard["shard"] == self.cluster.shard)
+
+        return until("the shard has a leader", leads)
+
+    def revive(self, number):
+        node = self.cluster.nodes[number - 1]
+        self.cluster.start(node)
+        wait_for(f"{node.admin}/readyz", 60)
+
+    def sign(self, way, *names):
+        for name in names:
+            self.cluster.ask("POST", f"/v1/me/sign-{way}", {}, self.tokens[name])
+
+    def open(self):
+        return [one for one in self.cluster.ask("GET", "/v1/conversations?limit=500")["conversations"] if one["phase"] not in ("closed", "wrap_up")]
+
+    def calls(self, phone, number):
+        phone.dials(number)
+        theirs = HANA if phone is self.hana else KEN
+        return until("the call is a conversation", lambda: next((one["conversation"] for one in self.open() if one["attributes"].get("phone") == theirs), None))
+
+    def view(self, call, more=""):
+        return self.cluster.ask("GET", f"/v1/conversations/{call}{more}")
+
+    def reaches(self, call, phase):
+        until(f"the call is {phase}", lambda: self.view(call)["phase"] == phase)
+
+    def does(self, name, call, act, **said):
+        """At the desk."""
+        self.cluster.ask("POST", f"/v1/conversations/{call}/{act}", {"epoch": self.view(call)["epoch"], **said}, self.tokens[name])
+
+    def wraps_up(self, name, call):
+        self.reaches(call, "wrap_up")
+        self.does(name, call, "wrap-up/finish")
+
+    def talk(self, *phones):
+        """Each hears all the others, and nothing else."""
+        for phone, since in [(phone, len(phone.sound())) for phone in phones]:
+            phone.hears(*(other.name for other in phones if other is not phone), since=since)
+
+    def report(self, queue):
+        rows = self.cluster.ask("GET", f"/v1/reports?from_ms={int(time.time() - 3600) * 1000}&until_ms={int(time.time() + 900) * 1000}&by=queue,channel")["rows"]
+        return {row["channel"]: row for row in rows if row["name"] == queue}
+
+    def waiting(self):
+        hana, ken, mia, cluster = self.hana, self.ken, self.mia, self.cluster
+        first, second = self.calls(hana, 100), self.calls(ken, 100)
+        assert self.view(first)["customer"] == "hana"
+        for phone, sound in ((hana, "music"), (hana, "position-1"), (hana, "callback-offer"), (ken, "position-2")):
+            phone.hears(sound, since=0)
+        with Gaps(hana, ken) as gaps:
+            killed = cluster.kill_the_leader()
+            assert [self.view(call, "/why")["position"] for call in (first, second)] == [1, 2]
+            ken.hears("position-2")
+            hana.hears("music")
+        self.say(f"two wait, with music and their places; the leader is killed: places are kept, {gaps}")
+        for phone in (ken, hana):
+            phone.press("sndcode", "1")
+        hana.hears("callback-confirmed", since=0)
+        hana.becomes("idle")
+        assert (self.view(first)["callback"], self.view(second).get("callback")) == (HANA, None), "Ken's number is none that is called back"
+        self.revive(killed)
+        self.sign("in", "mia")
+        mia.picks_up()
+        assert HANA in mia.peer, mia.peer
+        hana.picks_up()
+        self.talk(hana, mia)
+        self.say(f"a key asks for a callback, which comes before who called later: {self.view(first, '/why')['summary']}")
+        for whom in ("another node", "the leader"):
+            with Gaps(hana, mia, ken) as gaps:
+                killed = self.leader() if whom == "the leader" else self.leader() % 3 + 1
+                cluster.processes[killed].kill()
+                cluster.processes[killed].wait()
+                assert self.view(first)["phase"] == "assigned"
+                self.talk(hana, mia)
+                ken.hears("position-1")
+            self.say(f"{whom} is killed while two speak and one waits: {gaps}")
+            self.revive(killed)
+        hana.hangs_up()
+        mia.becomes("idle")
+        self.wraps_up("mia", first)
+        mia.picks_up()
+        self.talk(ken, mia)
+        mia.hangs_up()
+        ken.becomes("idle")
+        self.wraps_up("mia", second)
+        self.sign("out", "mia")
+        assert self.report("support")["voice"]["answered"] == 2
+        self.say("after wrap-up the next is put through, from PCMA; either side can hang up; both count as answered")
+
+    def refusals(self):
+        ken, noa = self.ken, self.noa
+        assert BarePhone(self.edge, "mia").registers("a guess") == 401
+        assert BarePhone(self.edge, "stranger", "127.0.0.9").asks("INVITE").startswith("SIP/2.0 403")
+        ken.dials(999)
+        ken.hears("closed", since=0)
+        ken.becomes("idle")
+        phones = {status: BarePhone(self.edge, f"no{status}") for status in REFUSALS}
+        names = ["noa", *(phone.name for phone in phones.values())]
+        assert all(phone.registers() == 200 for phone in phones.values())
+        self.sign("in", *names)
+        call = self.calls(ken, 200)
+        noa.becomes("ringing")
+        for status, phone in phones.items():
+            phone.refuses(status)
+        until("four offers are declined", lambda: self.report("sales")["voice"]["offers_declined"] == 4)
+        noa.picks_up()
+        for _ in range(4):  # longer than this queue lets a chat be silent
+            self.talk(ken, noa)
+        assert self.view(call)["phase"] == "assigned"
+        ken.hangs_up()
+        self.reaches(call, "closed")
+        noa.becomes("idle")
+        call = self.calls(ken, 200)
+        noa.becomes("ringing")
+        self.does("noa", call, "offer/decline", reason="no")
+        noa.becomes("idle")
+        ken.hears("music")
+        ken.hangs_up()
+        self.reaches(call, "closed")
+        self.sign("out", *names)
+        self.say(f"five phones ring; {REFUSALS} each end one offer, and the fifth has the call; a decline at the desk silences the phone")
+
+    def handling(self):
+        hana, mia, noa, sue, cluster = self.hana, self.mia, self.noa, self.sue, self.cluster
+        self.sign("in", "mia", "noa", "sue")
+        call = self.calls(hana, 100)
+        noa.becomes("ringing")
+        self.does("mia", call, "offer/accept")
+        noa.becomes("idle")
+        mia.picks_up()
+        self.talk(hana, mia)
+        for on_hold, hana_hears, mia_hears in ((self.view(call)["epoch"], "music", []), (None, "mia", ["hana"])):
+            cluster.ask("PATCH", f"/v1/conversations/{call}/attributes", {"attributes": {"on_hold": on_hold}}, self.tokens["mia"])
+            hana.hears(hana_hears)
+            mia.hears(*mia_hears)
+        self.say("accepted at the desk, and put on hold there")
+        for role, mia_hears in (("monitor", ["hana"]), ("whisper", ["hana", "sue"])):
+            cluster.ask("POST", f"/v1/conversations/{call}/join", {"role": role})
+            if role == "monitor":
+                sue.picks_up()
+            sue.hears("hana", "mia")
+            mia.hears(*mia_hears)
+            hana.hears("mia")
+        sue.hangs_up()
+        self.does("mia", call, "invitations", agent=self.ids["noa"], role="conference")
+        noa.picks_up()
+        self.talk(hana, mia, noa)
+        noa.hangs_up()
+        until("the guests have left", lambda: not self.view(call).get("participants"))
+        self.does("mia", call, "invitations", agent=self.ids["noa"], role="consult")
+        noa.picks_up()
+        self.talk(mia, noa)
+        hana.hears("music")
+        mia.hangs_up()
+        self.talk(hana, noa)
+        assert self.view(call)["agent"] == self.ids["noa"]
+        self.say("a supervisor listens and whispers; a conference of three; a consultation, and a warm transfer by hanging up")
+        noa.press("transfer", f"sip:mia@{self.edge.address}")
+        mia.becomes("ringing")
+        mia.press("hangup")
+        until("she has refused", lambda: self.report("support")["voice"]["offers_declined"])
+        self.sign("out", "mia")
+        hana.hears("music")
+        noa.picks_up()
+        self.talk(hana, noa)
+        self.sign("in", "mia")
+        self.does("noa", call, "transfer", to={"kind": "agent", "agent": self.ids["mia"]})
+        mia.picks_up()
+        self.talk(hana, mia)
+        # Last, because baresip 1.0 no longer writes down what it hears once it has held a call.
+        for key, heard in (("hold", "music"), ("resume", "mia")):
+            mia.press(key)
+            hana.hears(heard)
+        self.does("mia", call, "close")
+        for phone in (hana, mia, noa):
+            phone.becomes("idle")
+        self.wraps_up("mia", call)
+        assert not any(entry["content"]["kind"] == "file" for entry in cluster.entries(call)), "nobody has switched recording on"
+        self.sign("out", "mia", "noa")
+        self.say("a phone's transfer (REFER) to a colleague who refuses: the caller stays, and is answered again; a transfer at the desk; hold at the phone")
+
+    def recording(self):
+        hana, mia, cluster = self.hana, self.mia, self.cluster
+        cluster.load(self.edge.document(cluster, 'record = true\ntranscribe_with = "speech"'))
+        self.sign("in", "mia")
+        call = self.calls(hana, 100)
+        mia.picks_up()
+        hana.hears("recorded", since=0)
+        for _ in range(3):
+            self.talk(hana, mia)
+        hana.hangs_up()
+        self.wraps_up("mia", call)
+
+        def kept(kind):
+            return [one for one in (entry["content"] for entry in cluster.entries(call)) if one["kind"] == kind and one["author"] == {"role": "system"}]
+
+        (transcript,), (file,) = until("there is a transcript", lambda: kept("message")), kept("file")
+        link = cluster.ask("GET", f"/v1/files/{file['file']}/link")["url"]
+        assert voices_in(urllib.request.urlopen(cluster.address + link).read()) == {"hana", "mia"}
+        assert transcript["body"]["text"] == "hums: hana mia", transcript
+        self.sign("out", "mia")
+        cluster.load(self.edge.document(cluster))
+        self.say("one recording with both voices and one transcript, though the model was away at first")
+
+    def browsers(self):
+        hana, edge, cluster = self.hana, self.edge, self.cluster
+        if lacks := [program for program in ("chromium", "node", "turnserver") if not shutil.which(program)]:
+            return self.say(f"SKIPPED: calls in browsers, for want of {lacks}")
+        edge.spawn("coturn", "turnserver", "-n", "--listening-ip=127.0.0.1", "--relay-ip=127.0.0.1", f"--listening-port={edge.turn}", "--use-auth-secret",
+                   f"--static-auth-secret={SECRET}", "--realm=shop", "--allow-loopback-peers", "--no-cli", "--no-tls", "--no-dtls", "--log-file=stdout",
+                   "--pidfile=coturn.pid", "--db=coturn.db", "--min-port=31001", "--max-port=32000")
+        hum(edge.folder / "desk.wav", "desk", 100)
+        token = cluster.token("customer", "hana")
+        said = {"channel": "web_chat", "message": {"text": "Where is my teapot?"}}
+        chat = cluster.ask("POST", "/v1/conversations", said, token)["conversation"]["conversation"]
+        cluster.ask("POST", f"/v1/conversations/{chat}/close", {}, token)
+        nodes = [f"http://127.0.0.1:{node.api}" for node in cluster.nodes]
+        given = {"nodes": nodes, "tenant": cluster.tenant, "agent": self.tokens["aiko"], "site": edge.site, "voice": str(edge.folder / "desk.wav")}
+        shots = ["--shots", os.environ["VOICE_SHOTS"]] if "VOICE_SHOTS" in os.environ else []
+        script = edge.spawn("browsers", "node", ROOT / "chaos-tests/browser/calls.mjs", "--browser", shutil.which("chromium"), *shots,
+                            env={**os.environ, "SCENE": json.dumps(given)}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        steps = {"dial": lambda: hana.dials(100), "hears": hana.hears, "is": hana.becomes, "kill": cluster.kill_the_leader, "revive": self.revive}
+        try:
+            for line in script.stdout:
+                if line.startswith("["):
+                    step, *words = json.loads(line)
+                    print(json.dumps(steps[step](*words)), file=script.stdin, flush=True)
+                else:
+                    self.say(line.strip())
+        finally:
+            script.stdin.close()  # it stops its browsers then
+            script.wait(120)
+        assert script.returncode == 0, "see browsers.log"
+        self.sign("out", "aiko")
+
+    def crowd(self):
+        edge, cluster = self.edge, self.cluster
+        phone = BarePhone(edge, "crowd")
+        assert phone.registers() == 200
+        phone.socket.close()
+        self.sign("in", "crowd")
+        agents = edge.sipp("agent", phone.port, "-m", CROWD)
+        callers = edge.sipp("caller", free_port(), "-s", 300, "-m", CROWD, "-l", CROWD, "-r", 10, edge.address)
+        until("all speak at once", lambda: [call["last_seq"] for call in self.open()] == [2] * CROWD, 90)  # joined, and connected
+        assert edge.calls() == CROWD
+        calls = self.open()
+        with ThreadPoolExecutor(10) as several:
+            list(several.map(lambda call: cluster.ask("POST", f"/v1/conversations/{call['conversation']}/close", {}, self.tokens["crowd"]), calls))
+        took = [cluster.entries(call["conversation"])[1]["at_ms"] - call["started_at_ms"] for call in calls]
+        assert (callers.wait(60), agents.wait(60)) == (0, 0), "SIPp has counted calls that failed"
+        for number in range(CROWD):
+            cluster.ask("POST", "/v1/conversations", {"channel": "web_chat", "customer": f"chat-{number}", "attributes": {"dialed": "300"}})
+            time.sleep(0.1)
+        until("all chats are assigned", lambda: [chat["phase"] for chat in self.open()] == ["assigned"] * CROWD)
+        for chat in self.open():
+            cluster.ask("POST", f"/v1/conversations/{chat['conversation']}/messages", {"body": {"text": "Hello"}}, self.tokens["crowd"])
+        for channel in ("voice", "web_chat"):
+            row = self.report("crowd")[channel]
+            assert (row["answered"], row["abandoned"]) == (CROWD, 0), row
+            self.say(f"{CROWD} at once, {channel}: assigned after {row['average_speed_of_answer_ms']} ms in the mean, {row['wait_max_ms']} ms at most")
+        self.say(f"both ends of a call were connected after {sum(took) // CROWD} ms in the mean, {max(took)} ms at most")
+        until("nothing of any call is left", lambda: edge.calls() == 0 and (edge.rtpengine("list") or {}).get("calls") == [], 60)
+
+    def deaths(self):
+        hana, ken, mia, edge = self.hana, self.ken, self.mia, self.edge
+        call = self.calls(hana, 100)
+        edge.kill("bridge")
+        edge.start_bridge(self.leader())
+        until("the caller is to be called back", lambda: self.view(call).get("callback") == HANA)
+        hana.hangs_up()
+        self.sign("in", "mia")
+        mia.picks_up()
+        hana.picks_up()
+        self.talk(hana, mia)
+        self.say("the bridge is killed and started again: who waited has lost the line, and is called back")
+        waits = self.calls(ken, 100)
+        with Gaps(hana, mia, ken) as gaps:
+            edge.kill("kamailio")
+            self.talk(hana, mia)
+            ken.hears("position-1")
+        hana.hangs_up()
+        edge.start_kamailio()
+        mia.becomes("idle")
+        self.say(f"Kamailio is killed: speech and music go on, {gaps}; a hang-up of meanwhile arrives when it is back")
+        declined = self.report("support")["voice"]["offers_declined"]
+        self.wraps_up("mia", call)
+        until("her phone is tried", lambda: self.report("support")["voice"]["offers_declined"] > declined or mia.state == "ringing")
+        if mia.state != "ringing":  # it would register again within a minute
+            edge.kill("mia")
+            mia = Softphone(edge, "mia")
+        mia.picks_up()
+        self.talk(ken, mia)
+        assert self.view(waits)["phase"] == "assigned"
+        self.say("who waited through it is answered once a phone has registered again")
+        edge.processes["bridge"].terminate()
+        for phone in (ken, mia):
+            phone.becomes("idle")
+        assert edge.processes["bridge"].wait(30) == 0
+        self.say("a bridge that is told to stop hangs up")
+
+
+def story(cluster, edge, say):
+    told = Story(cluster, edge, say)
+    for chapter in os.environ.get("VOICE_ONLY", "waiting refusals handling recording browsers crowd deaths").split():
+        getattr(told, chapter)()
+
+
+if __name__ == "__main__":
+    sys.exit(run(__doc__, ["voice"], Line, story))

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use crate::client_log::SharedClientLog;
 use crate::oracle::{self, Transcript};
 use crate::rest::Rest;
-use crate::scripted::{Coming, Desk, PATIENCE, Visitor};
+use crate::scripted::{Coming, Desk, PATIENCE, Visitor, until};
 use crate::world::World;
 
 /// The first deadline of every situation comes so long after it began.
@@ -335,13 +335,14 @@ impl Stage {
     }
 
     /// What was due at `due_ms` was done at `at_ms`: not before, and not later than the cluster's absence excuses.
-    pub fn in_time(&self, what: &str, due_ms: Millis, at_ms: Millis) -> Result<()> {
+    pub async fn in_time(&self, what: &str, due_ms: Millis, at_ms: Millis) -> Result<()> {
         ensure!(
             at_ms >= due_ms,
             "{what}: due at {due_ms}, done {} ms too early",
             due_ms - at_ms
         );
-        let back_ms = self.pulse.first_from(due_ms).context("no pulse since")?;
+        // The pulse may still pause between two tries when the cluster is back.
+        let back_ms = until("the pulse is back", || self.pulse.first_from(due_ms)).await?;
         ensure!(
             at_ms <= back_ms + GRACE_MS,
             "{what}: due at {due_ms}, done at {at_ms}; the cluster took commands from {back_ms} on"

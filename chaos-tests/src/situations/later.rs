@@ -54,7 +54,9 @@ impl Scheduled {
             let id = visitor.conversation;
             desk.until_assigned(id).await?;
             let since_ms = stage.view(id).await?["since_ms"].as_u64().unwrap_or(0);
-            stage.in_time(&format!("{}, its time", visitor.name), *due_ms, since_ms)?;
+            stage
+                .in_time(&format!("{}, its time", visitor.name), *due_ms, since_ms)
+                .await?;
             let offers = desk.offers(id);
             ensure!(
                 offers.len() == 1 && offers[0].at_ms >= since_ms,
@@ -119,7 +121,9 @@ impl Callbacks {
                 "{id} left at {went_ms} and was given up at {closed_ms}"
             );
             if closed_ms > seen_ms + STEP_MS {
-                stage.in_time(&format!("{}, given up", visitor.name), seen_ms + STEP_MS, closed_ms)?;
+                stage
+                    .in_time(&format!("{}, given up", visitor.name), seen_ms + STEP_MS, closed_ms)
+                    .await?;
             }
         }
         for visitor in &self.asked {

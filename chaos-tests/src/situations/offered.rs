@@ -157,7 +157,9 @@ impl Expiring {
                 let [(at_ms, OfferOutcome::Expired)] = ends[..] else {
                     anyhow::bail!("{}: {} was told {ends:?}", visitor.name, desk.name);
                 };
-                stage.in_time(&format!("{}, expiry", visitor.name), first.deadline_ms, at_ms)?;
+                stage
+                    .in_time(&format!("{}, expiry", visitor.name), first.deadline_ms, at_ms)
+                    .await?;
             }
         }
         desks.iter().for_each(|desk| desk.accepts(true));

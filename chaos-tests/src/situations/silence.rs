@@ -31,7 +31,9 @@ impl Idle {
             let id = visitor.conversation;
             let view = stage.until_view(id, "paused", |view| view["phase"] == "paused").await?;
             let (paused_ms, _) = stage.once(id, "paused").await?;
-            stage.in_time(&format!("{}, paused", visitor.name), assigned_ms + STEP_MS, paused_ms)?;
+            stage
+                .in_time(&format!("{}, paused", visitor.name), assigned_ms + STEP_MS, paused_ms)
+                .await?;
             let spoke_ms = visitor.say(format!("{} is back", visitor.name)).await?;
             let (resumed_ms, _) = stage.once(id, "resumed").await?;
             let after = stage.view(id).await?;
@@ -81,7 +83,9 @@ impl Silent {
                 .context("asked")?;
             let (closed_ms, closed) = stage.once(id, "closed").await?;
             ensure!(closed["outcome"] == "silent_abandoned", "{id}: {closed}");
-            stage.in_time(&format!("{}, given up", visitor.name), asked.at_ms + STEP_MS, closed_ms)?;
+            stage
+                .in_time(&format!("{}, given up", visitor.name), asked.at_ms + STEP_MS, closed_ms)
+                .await?;
         }
         tally.add("silent abandonments", self.visitors.len());
         Ok(())
@@ -143,11 +147,13 @@ impl Returning {
                 offers.len() == 1 && full.offers(id).len() == 1,
                 "{id}: offered once to each: {offers:?}"
             );
-            stage.in_time(
-                &format!("{}, for anybody", visitor.name),
-                spoke_ms + STEP_MS,
-                offers[0].at_ms,
-            )?;
+            stage
+                .in_time(
+                    &format!("{}, for anybody", visitor.name),
+                    spoke_ms + STEP_MS,
+                    offers[0].at_ms,
+                )
+                .await?;
             let (left_ms, left) = stage.once(id, "left").await?;
             ensure!(left_ms == *spoke_ms && left["reason"] == "owner_full", "{id}: {left}");
             ensure!(

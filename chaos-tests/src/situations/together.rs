@@ -348,7 +348,9 @@ impl Unanswered {
             let [(at_ms, OfferOutcome::Expired)] = ends[..] else {
                 anyhow::bail!("{id}: {ends:?}");
             };
-            stage.in_time(&format!("{}, invitation", visitor.name), *deadline_ms, at_ms)?;
+            stage
+                .in_time(&format!("{}, invitation", visitor.name), *deadline_ms, at_ms)
+                .await?;
             let late = guest.client.answer_invitation(id, true).await;
             refused("a late answer", late, &["offer_over"])?;
             let view = stage.view(id).await?;

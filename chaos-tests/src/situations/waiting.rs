@@ -74,11 +74,13 @@ impl Relaxed {
                 true => (STEP_MS, 1),
                 false => (SECOND_STEP_MS, 2),
             };
-            stage.in_time(
-                &format!("{}, relaxed", visitor.name),
-                visitor.started_ms + step_ms,
-                offer.at_ms,
-            )?;
+            stage
+                .in_time(
+                    &format!("{}, relaxed", visitor.name),
+                    visitor.started_ms + step_ms,
+                    offer.at_ms,
+                )
+                .await?;
             let view = stage.view(id).await?;
             let taken = view["relaxed"].as_u64().context("steps taken")?;
             ensure!(
@@ -177,11 +179,13 @@ impl Ringed {
         for visitor in &self.visitors {
             desk.until_assigned(visitor.conversation).await?;
             let (_, offer) = only_offer(&[desk], visitor.conversation)?;
-            stage.in_time(
-                &format!("{}, ring", visitor.name),
-                visitor.started_ms + STEP_MS,
-                offer.at_ms,
-            )?;
+            stage
+                .in_time(
+                    &format!("{}, ring", visitor.name),
+                    visitor.started_ms + STEP_MS,
+                    offer.at_ms,
+                )
+                .await?;
         }
         let opened = stage.figures().await?.of("ringed", "rings_opened") - self.opened_before;
         ensure!(opened == self.visitors.len() as u64, "{opened} rings opened");
@@ -210,13 +214,17 @@ impl Escalating {
             let id = visitor.conversation;
             desk.until_assigned(id).await?;
             let (moved_ms, _) = stage.once(id, "moved").await?;
-            stage.in_time(
-                &format!("{}, moved", visitor.name),
-                visitor.started_ms + SECOND_STEP_MS,
-                moved_ms,
-            )?;
+            stage
+                .in_time(
+                    &format!("{}, moved", visitor.name),
+                    visitor.started_ms + SECOND_STEP_MS,
+                    moved_ms,
+                )
+                .await?;
             let (_, offer) = only_offer(&[desk], id)?;
-            stage.in_time(&format!("{}, offered", visitor.name), moved_ms, offer.at_ms)?;
+            stage
+                .in_time(&format!("{}, offered", visitor.name), moved_ms, offer.at_ms)
+                .await?;
             let staff = &stage.view(id).await?;
             ensure!(
                 staff["priority"] == 8 && staff["since_ms"] == visitor.started_ms,
@@ -248,11 +256,13 @@ impl Night {
             stage.until_view(id, "closed", |view| view["phase"] == "closed").await?;
             let (closed_ms, closed) = stage.once(id, "closed").await?;
             ensure!(closed["outcome"] == "cancelled", "{id}: {closed}");
-            stage.in_time(
-                &format!("{}, closed", visitor.name),
-                visitor.started_ms + STEP_MS,
-                closed_ms,
-            )?;
+            stage
+                .in_time(
+                    &format!("{}, closed", visitor.name),
+                    visitor.started_ms + STEP_MS,
+                    closed_ms,
+                )
+                .await?;
             let transcript = stage.transcript(id).await?;
             let said = transcript
                 .iter()

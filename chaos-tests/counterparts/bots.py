@@ -181,7 +181,7 @@ def by_webhook(cluster, bots, say):
     chat.says("送料はいくらですか")
     bots.start(cluster)
     chat.hears("500円").says("Are you hiring?")
-    assert chat.comes_to("support")["staff.question"] == "Are you hiring?"
+    assert chat.comes_to("support")["question"] == "Are you hiring?"
     say("the printed bot answers, is killed and started again, answers, and hands over")
     assert cluster.accept() == chat.id
     asyncio.run(assistants(cluster, chat))
@@ -247,8 +247,16 @@ def connected(cluster):
 def flows(cluster, say):
     Chat(cluster, "answers", "こんにちは").hears("ご用件").says("領収書がほしい").hears("解決しましたか").says("１").ends()
     until("the vote counts", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
-    Chat(cluster, "answers", "Is the wool organic?").hears("email address")
+    wool = Chat(cluster, "answers", "Is the wool organic?").hears("email address")
     assert admin(cluster, "articles/unanswered")["questions"] == [{"text": "Is the wool organic?", "times": 1}]
+    wool.says("ann@example.org").comes_to("support")
+    cluster.ask("POST", f"{wool.path}/move", {"queue": cluster.queues["answers"]}, cluster.sue)
+    wool.hears("What can I help you with?").says("refund pls").hears("Did this help?")
+    forged = Chat(cluster, "order status", "Where is order 48213?").hears("email")
+    cluster.ask("PATCH", f"{forged.path}/attributes", {"attributes": {"order": "all"}}, forged.token)
+    forged.says("a@example.org").comes_to("support")
+    assert "changed after it had been checked" in forged.texts("note")[0] and not Shop.asked.is_set()
+    say("a flow is asked back; an answer that the customer changes behind its back is not looked up")
     night = Chat(cluster, "opening hours", "Hello").hears("email address").says("ann@example.org")
     assert night.comes_to("closed")["email"] == "ann@example.org" and "closed now" in night.texts()[0]
     assert Chat(cluster, "satisfaction", "Thanks").hears("How satisfied").says("2").hears("better").says("Be faster").ends()["rating"] == 2
@@ -286,7 +294,7 @@ def failures(cluster, bots, say):
         chat.ends()
         assert len(chat.texts()) == 3, chat.texts()
     say(f"node {dead}, which led, is killed during the look-ups of {len(orders)} flows: each customer is answered once")
-    Chat(cluster, "order status", "Where is order 99999?").hears("email").says("a@example.org").comes_to("support")
+    Chat(cluster, "order status", "Where is order 99999?").hears("email").says("a+b@example.org").hears("another number").says("yes").hears("order number").says("48213").hears("shipped")
 
     lead = Chat(cluster, "lead", "Hello").hears("company").says("Acme").hears("How many")
     until("it rests", lambda: lead.view()["phase"] == "paused")
@@ -308,9 +316,11 @@ def story(cluster, bots, say):
     left = connected(cluster)
     flows(cluster, say)
     by_messenger(cluster, say)
-    failures(cluster, bots, say)
     left.comes_to("support")
+    reasons = [one["content"].get("reason") for one in cluster.ask("GET", f"{left.path}/entries", token=cluster.sue)["entries"]]
+    assert "lease_expired" in reasons, reasons
     say("a bot on the WebSocket has died in mid-sentence: people have the conversation")
+    failures(cluster, bots, say)
 
 
 if __name__ == "__main__":

@@ -146,6 +146,7 @@ def story(cluster, llama, say):
         intents += labels["staff.intent"] == intent
         moods += (labels["staff.sentiment"] == "angry") == is_angry
     say(f"of {len(MESSAGES)}: intent right {intents} times, angry or not {moods} times")
+    assert intents > 3 and moods > 6, "a model that always says the same would do as well"
     path = f"/v1/conversations/{begin('When do I get my refund?')['conversation']}"
     suggested = ask(f"{path}/suggestion")
     assert suggested["model"] == MODEL and suggested["sources"][0]["name"] == "refunds", suggested

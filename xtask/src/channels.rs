@@ -66,8 +66,9 @@ const CHANNELS: &[Channel] = &[
             ("baresip", "baresip-core"),
             ("sipp", "sip-tester"),
             ("turnserver", "coturn"),
+            ("chromium", "chromium"),
         ],
-        pypi: &[],
+        pypi: &["aiosmtpd==1.4.6"],
         npm: &[],
     },
     Channel {
@@ -112,9 +113,10 @@ pub(crate) fn run(which: Option<&str>) -> Result<()> {
             .arg(target.join("debug/kaiwa"))
             .env("NODE_PATH", folder.join("node_modules"));
         let status = command.status().context("Python did not start")?;
-        // The script has said loudly what is missing.
+        // The script has said loudly what is missing. What runs only by name was asked for, and has not passed then.
+        let is_skipped = status.code() == Some(SKIPPED) && ![SHOP, MODEL].contains(&channel.name);
         ensure!(
-            status.success() || status.code() == Some(SKIPPED),
+            status.success() || is_skipped,
             "the story of {} went wrong",
             channel.name
         );

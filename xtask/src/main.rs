@@ -62,8 +62,8 @@ cargo xtask chaos-soak HOURS   scenarios with all faults, one seed after another
 cargo xtask instructions       what a message costs in a build for tests, held to bounds; needs valgrind
 cargo xtask fuzz [SECONDS]     libFuzzer at each decoder of what comes from outside, for a minute each; needs a C++ compiler
 cargo xtask files              files on nodes with a real store (conda-forge's seaweedfs) and a real scanner (Debian's clamav-daemon)
-cargo xtask channels [WHICH]   mail, messaging, sms, bots and translation with what stands at their other ends; the node that leads is killed meanwhile;
-                               `channels shop` does the same with a shop beside the chat, whose installation takes minutes
+cargo xtask channels [WHICH]   mail, messaging, sms, bots, translation and voice with what stands at their other ends; the node that leads is killed meanwhile;
+                               `channels shop` and `channels model` do the same with a shop and a language model, which take minutes to install
 cargo xtask pages              the pages in Chromium, in a few minutes (chaos-tests/browser/README.md)
 cargo xtask browser            the same, and people look away from their pages, in Chromium and in real time (chaos-tests/browser/README.md)
 cargo xtask sim SEEDS          the simulations of routing and cluster, with so many seeds; FROM..TO for some of them; and routing

@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::lately::Lately;
+use crate::one_at_a_time::OneAtATime;
 use crate::requests::documents_of;
 use crate::tally;
 
@@ -61,10 +62,14 @@ pub(crate) async fn search(
     (question, language): (&str, &str),
     internal: bool,
 ) -> Result<Vec<FoundArticle>, Problem> {
+    // One makes the index, and the others find it made.
+    static LOOKING: OneAtATime<TenantId> = OneAtATime::new();
+    let alone = LOOKING.lock(tenant).await;
     let index = match state.articles.find(&(tenant, String::new())) {
         Some(known) => known.1.clone(),
         None => refresh(state, tenant).await?,
     };
+    drop(alone);
     let (question, language) = (question.to_owned(), language.to_owned());
     let found = spawn_blocking(move || index.search(&question, &language, internal, FOUND_MAX));
     found.await.map_err(|_| Problem::internal())

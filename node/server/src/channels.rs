@@ -25,10 +25,9 @@ use protocol::frames::Text;
 use routing::channels::{Fate, Reach, SUBJECT, Sent, outsiders, provider_id};
 use routing::command::Command;
 use routing::customers::Known;
-use routing::event::{ConversationView, EntryKind};
+use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
-use routing::turn::{INTENT, LANGUAGE, SENTIMENT};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -40,8 +39,8 @@ use crate::api::files;
 use crate::api::problem::Problem;
 use crate::lately::Lately;
 use crate::limits::ENTRIES_PAGE_MAX;
-use crate::query::{Answer, ConversationFilter, Query, is_full};
-use crate::requests::{self, Start};
+use crate::query::{Answer, Query, is_full};
+use crate::requests::{self, Continues, Start};
 
 /// Messages that are more than a text (`web/rich.js`).
 pub const RICH: &str = "application/vnd.kaiwa.rich+json";
@@ -108,16 +107,11 @@ pub async fn receive(
         Attribute::Text(fit(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
     );
     let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
-    // A model is not paid for every message. The rules see each all the same, and must find the labels by which they took the first.
-    match under_way(state, tenant, &start, came.thread, came.goes_on && is_known).await? {
-        Some(view) => {
-            let label = |name: &str| Some((name.to_owned(), view.attributes.get(name)?.clone()));
-            start
-                .attributes
-                .extend([LANGUAGE, INTENT, SENTIMENT].into_iter().filter_map(label));
-        }
-        None => start.message = Some(Text::plain(fit(&came.text, BODY_MAX_BYTES))),
-    }
+    start.message = Some(Text::plain(fit(&came.text, BODY_MAX_BYTES)));
+    start.unless = came
+        .thread
+        .map(Continues::Thread)
+        .or(came.goes_on.then_some(Continues::Last));
     let classification = state.classify(&identity, &mut start, &Wishes::default()).await?;
     let text = match came.text.trim() {
         "" => "–",
@@ -184,29 +178,6 @@ pub async fn receive(
         }
     }
     Ok(conversation)
-}
-
-/// The customer's open conversation that a message continues.
-async fn under_way(
-    state: &ApiState,
-    tenant: TenantId,
-    start: &Start,
-    thread: Option<ConversationId>,
-    goes_on: bool,
-) -> Result<Option<ConversationView>, Problem> {
-    if thread.is_none() && !goes_on {
-        return Ok(None);
-    }
-    let question = Query::Conversations {
-        filter: ConversationFilter::Customer(start.customer.clone()),
-        after: None,
-        limit: protocol::limits::PAGE_MAX,
-    };
-    let Answer::Conversations(all) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
-    let mut open = all.into_iter().rev().filter(|one| one.ended_at_ms.is_none());
-    Ok(open.find(|one| thread.map_or(one.channel == start.channel, |id| id == one.conversation)))
 }
 
 /// Has the log note what somebody tells of a message that went out; `by` is their name. What is not known here any more was long ago, or somebody else's.

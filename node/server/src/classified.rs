@@ -33,7 +33,7 @@ pub async fn classify(
     };
     let helper = assistant.and_then(|said| Helper::of(core, tenant, &said)).map(Box::new);
     if let Some(helper) = &helper {
-        Box::pin(helper.label(start)).await;
+        Box::pin(helper.label(start)).await?;
     }
     let draw = split_draw(start.conversation);
     let classified = classifier

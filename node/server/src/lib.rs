@@ -38,6 +38,7 @@ pub mod login;
 pub mod looks;
 pub mod metrics;
 pub mod models;
+mod one_at_a_time;
 pub mod origins;
 pub mod placement;
 pub mod query;

@@ -7,13 +7,15 @@
 pub mod labels;
 pub mod watch;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use parking_lot::Mutex;
 use policy::documents::{Assistant, Document, Mask, Masks, Model, Secret, id_of};
 use routing::documents::{DocumentId, DocumentVersion};
 use routing::event::Entry;
-use routing::ids::TenantId;
+use routing::ids::{CustomerId, TenantId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -28,6 +30,9 @@ use crate::{metrics, tally};
 /// Of what a model is given to read. With the tokens of its answer this bounds the price of a call, so that a budget can count calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;
 const ANSWER_MAX_BYTES: usize = 256 << 10;
+/// In a day, at one node.
+const CALLS_OF_CUSTOMER_MAX: u32 = 50;
+const CUSTOMERS_COUNTED_MAX: usize = 50_000;
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// The checkpoint of an `assistant`.
@@ -52,8 +57,8 @@ pub(crate) struct Helper<'a> {
 pub(crate) struct Prompt {
     /// Ours and the tenant's words.
     pub task: String,
-    /// What people wrote.
-    pub text: String,
+    /// What people wrote, and our words between. Each piece is masked by itself: a pattern may be for a whole message.
+    pub text: Vec<String>,
     pub tokens_max: u32,
     /// Of the answer, if that is JSON.
     pub schema: Option<Value>,
@@ -77,16 +82,17 @@ fn away(why: impl std::fmt::Display) -> Problem {
 }
 
 /// The last messages, as many as fit, one after the other. None is cut: half a card number would not be recognised.
-pub(crate) fn transcript(entries: &[Entry], room: usize) -> String {
-    let mut all = String::new();
+pub(crate) fn transcript(entries: &[Entry], room: usize) -> Vec<String> {
+    let (mut lines, mut bytes) = (Vec::new(), 0);
     for (theirs, text) in entries.iter().rev().filter_map(spoken) {
-        let line = format!("{}: {text}\n", if theirs { "Customer" } else { "Agent" });
-        if !all.is_empty() && all.len() + line.len() > room {
+        let who = if theirs { "\nCustomer: " } else { "\nAgent: " };
+        bytes += who.len() + text.len();
+        if !lines.is_empty() && bytes > room {
             break;
         }
-        all.insert_str(0, &line);
+        lines.push([who.to_owned(), text]);
     }
-    all
+    lines.into_iter().rev().flatten().collect()
 }
 
 /// Models know languages better by name.
@@ -145,7 +151,7 @@ impl<'a> Helper<'a> {
     }
 
     /// Also by the tenant's masks: a first message and a draft have not been through the log.
-    async fn hide(&self, text: &mut String) -> Result<(), Problem> {
+    async fn masked(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
         let all = documents_of(self.core, self.tenant, Mask::KIND).await?;
         let all: Result<Vec<Mask>, _> = all
             .iter()
@@ -163,8 +169,25 @@ impl<'a> Helper<'a> {
             .chain(self.set.hide.clone())
             .chain([cards])
             .collect();
-        masks.hide(text);
-        Ok(())
+        pieces.iter_mut().for_each(|piece| masks.hide(piece));
+        Ok(pieces.concat())
+    }
+
+    /// Before a call that a customer has caused: one who begins conversations without end must not use up the budget of all.
+    fn allow(&self, customer: &CustomerId) -> Result<(), Problem> {
+        static CAUSED: Mutex<BTreeMap<(u64, TenantId, CustomerId), u32>> = Mutex::new(BTreeMap::new());
+        let (mut caused, today) = (CAUSED.lock(), now_ms() / DAY_MS);
+        if caused.len() >= CUSTOMERS_COUNTED_MAX || caused.keys().next().is_some_and(|(day, ..)| *day < today) {
+            caused.clear();
+        }
+        let calls = caused.entry((today, self.tenant, customer.clone())).or_default();
+        if *calls < CALLS_OF_CUSTOMER_MAX {
+            *calls += 1;
+            return Ok(());
+        }
+        metrics::model_call("over_budget");
+        let detail = format!("this customer has caused {CALLS_OF_CUSTOMER_MAX} calls of the model today");
+        Err(Problem::unprocessable("budget_used", detail))
     }
 
     /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
@@ -192,7 +215,7 @@ impl<'a> Helper<'a> {
         &self,
         Prompt {
             task,
-            mut text,
+            text,
             tokens_max,
             schema,
         }: Prompt,
@@ -202,7 +225,7 @@ impl<'a> Helper<'a> {
             .await?
             .ok_or_else(|| away("none is named"))?;
         let key: Option<Secret> = self.document(model.key.as_ref()).await?;
-        self.hide(&mut text).await?;
+        let mut text = self.masked(text).await?;
         text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
         self.spend().await?;
         let messages = json!([{ "role": "system", "content": task }, { "role": "user", "content": text }]);
@@ -227,7 +250,7 @@ impl<'a> Helper<'a> {
         let said = self
             .ask(Prompt {
                 task,
-                text,
+                text: vec![text],
                 tokens_max,
                 schema: None,
             })

@@ -78,6 +78,17 @@ pub struct Start {
     pub schedule: Option<ScheduledFor>,
     /// Where the customer can be called back.
     pub callback: Option<String>,
+    /// A message by a channel begins one only where there is none that it continues.
+    pub unless: Option<Continues>,
+}
+
+/// Which of the customer's open conversations.
+#[derive(Clone, Copy, Debug)]
+pub enum Continues {
+    /// This one.
+    Thread(ConversationId),
+    /// The last by the same channel.
+    Last,
 }
 
 impl Start {
@@ -99,6 +110,7 @@ impl Start {
             message: None,
             schedule,
             callback: None,
+            unless: None,
         })
     }
 

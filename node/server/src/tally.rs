@@ -9,16 +9,20 @@ use routing::rejection::Rejection;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use crate::error::EngineError;
+use crate::one_at_a_time::OneAtATime;
 use crate::query::{Answer, Query};
 use crate::requests::Core;
 
 /// When other nodes write at the same moment.
 const TRIES: u64 = 20;
 /// Within a node one waits for the other, rather than propose what will be refused.
-static WRITING: [Mutex<()>; 64] = [const { Mutex::const_new(()) }; 64];
+static WRITING: OneAtATime<(TenantId, DocumentId)> = OneAtATime::new();
+/// For those before it.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
 
 /// As it stands.
 pub(crate) async fn read<T: DeserializeOwned + Default>(
@@ -39,8 +43,8 @@ pub(crate) async fn change<T: Serialize + DeserializeOwned + Default>(
     document: &DocumentId,
     change: impl Fn(&mut T) -> bool,
 ) -> Result<bool, EngineError> {
-    let hash = xxhash_rust::xxh3::xxh3_64_with_seed(document.name.as_bytes(), tenant.0 as u64);
-    let _alone = WRITING[hash as usize % WRITING.len()].lock().await;
+    let alone = timeout(WAIT_MAX, WRITING.lock((tenant, document.clone()))).await;
+    let _alone = alone.map_err(|_| OVERLOADED)?;
     for tried in 1..=TRIES {
         let (mut tally, kept) = read(core, tenant, document).await?;
         if !change(&mut tally) {
@@ -57,5 +61,5 @@ pub(crate) async fn change<T: Serialize + DeserializeOwned + Default>(
         }
         tokio::time::sleep(Duration::from_millis(rand::random_range(0..5 * tried))).await;
     }
-    Err(EngineError::Overloaded { retry_after_ms: 1_000 })
+    Err(OVERLOADED)
 }

@@ -1,6 +1,7 @@
 //! Participants, schedules, callbacks, calendars, ratings, at random.
 
 use proptest::collection::vec;
+use proptest::option;
 use proptest::prelude::*;
 use routing::channels::{Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
 use routing::command::*;
@@ -11,11 +12,39 @@ use routing::files::Blob;
 use routing::ids::*;
 use routing::keys::RuleNumber;
 use routing::settings::*;
+use routing::turn::{Moves, Then, Turn};
 
 use super::{agent, author, body, conversation, epoch, queue};
 
 /// Where the clock of a run begins.
 const START_MS: u64 = 1_000_000;
+
+fn turn() -> impl Strategy<Value = Command> {
+    let then = prop_oneof![
+        Just(Then::Wait),
+        (queue(), option::of(agent())).prop_map(|(queue, agent)| Then::HandOver { queue, agent }),
+        any::<bool>().prop_map(|resolved| Then::Close { resolved }),
+    ];
+    let moves =
+        (vec(body(), 0..3), option::of(body()), option::of(0u8..7), then).prop_map(|(messages, note, rating, then)| {
+            Moves {
+                messages,
+                note,
+                rating,
+                then,
+            }
+        });
+    let owner = option::of((agent(), epoch(), moves));
+    (conversation(), option::of(0u8..11), owner).prop_map(|(conversation, priority, owner)| {
+        Command::Turn(Box::new(Turn {
+            conversation,
+            after: None,
+            attributes: Default::default(),
+            priority,
+            owner,
+        }))
+    })
+}
 
 fn role() -> impl Strategy<Value = Role> {
     prop_oneof![
@@ -160,6 +189,7 @@ fn platform() -> impl Strategy<Value = Command> {
         }),
         (agent(), 0u64..40).prop_map(|(agent, until)| Command::SeeMentions { agent, until }),
         conversation().prop_map(|conversation| Command::WantPerson { conversation }),
+        turn(),
         (conversation(), customer(), 0u64..6, any::<bool>(), body()).prop_map(
             |(conversation, customer, provider, goes_on, body)| Command::Receive {
                 from: Reach {

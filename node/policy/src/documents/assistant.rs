@@ -5,7 +5,7 @@ use routing::limits::NAME_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Mask, Model, id_of};
+use super::{Document, Mask, Model, Tag, id_of};
 
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
@@ -43,6 +43,10 @@ pub struct Assistant {
     /// It sums a conversation up when that is handed over, and at its end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub summaries: bool,
+    /// Names of tags. When a conversation is handed over, and at its end, it gets those whose description fits it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 16, example = json!(["may leave"]))]
+    pub tags: Vec<String>,
     /// It translates at the desk, and articles for their authors.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub translation: bool,
@@ -69,12 +73,15 @@ impl Document for Assistant {
 
     fn needs(&self) -> Vec<Needed> {
         let model = self.model.as_deref().map(id_of::<Model>);
-        model.map(Needed::Document).into_iter().collect()
+        let tags = self.tags.iter().map(|name| id_of::<Tag>(name));
+        tags.chain(model).map(Needed::Document).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
         let labels = !self.intents.is_empty() || !self.languages.is_empty() || self.angry_priority.is_some();
-        if self.model.is_none() && (labels || self.suggestions || self.summaries || self.translation) {
+        if self.model.is_none()
+            && (labels || !self.tags.is_empty() || self.suggestions || self.summaries || self.translation)
+        {
             return Some((
                 "model",
                 "all but `detect_language` needs the name of a model".to_owned(),

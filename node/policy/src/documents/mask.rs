@@ -178,6 +178,7 @@ fn card(digits: &[Digit]) -> Option<usize> {
     let joined = 1 + digits
         .iter()
         .skip(1)
+        .take(*CARD_DIGITS.end())
         .take_while(|digit| digit.after != After::Text)
         .count();
     let ends = |length: &usize| digits.get(*length).is_none_or(|next| next.after != After::Digit);

@@ -158,22 +158,21 @@ pub async fn suggest(
             .await?
             .filter(|helper| helper.set.suggestions)
     {
-        let known: Vec<_> = sources
-            .iter()
-            .map(|one| format!("{}: {}", one.title, one.text))
-            .collect();
-        let language = language_name(questions.iter().find_map(|(_, text)| detect(text)).unwrap_or(language));
-        let known = known.join("\n");
+        let mut pieces = vec!["Articles:".to_owned()];
+        for one in &sources {
+            let room = one.text.floor_char_boundary(TEXT_MAX_BYTES / 2 / sources.len());
+            pieces.push(format!("\n{}: {}", one.title, &one.text[..room]));
+        }
+        pieces.push("\n\nConversation:".to_owned());
+        pieces.extend(transcript(&entries, TEXT_MAX_BYTES / 3));
         // The request stands last: a small model goes on with whatever it has just read.
+        pieces.push("\n\nAnswer the customer.".to_owned());
+        let language = language_name(questions.iter().find_map(|(_, text)| detect(text)).unwrap_or(language));
         let prompt = Prompt {
             task: format!(
                 "You are a support agent. Write your next reply to the customer, briefly, in {language}. Use only facts from the articles."
             ),
-            text: format!(
-                "Articles:\n{}\n\nConversation:\n{}\nAnswer the customer.",
-                &known[..known.floor_char_boundary(TEXT_MAX_BYTES / 2)],
-                transcript(&entries, TEXT_MAX_BYTES / 3)
-            ),
+            text: pieces,
             tokens_max: 300,
             schema: None,
         };

@@ -4,11 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use policy::documents::{Flow, FlowAnswerType, FlowLookUp, FlowStep};
 use policy::language::pick;
 use routing::turn::{MESSAGES_MAX, Then};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
 
@@ -43,6 +46,8 @@ pub struct FlowPlace {
     pub article: Option<String>,
     /// What that was to answer.
     pub question: String,
+    /// A digest of the answers as they were checked. They are the customer's own attributes, which their page can change.
+    pub answers: String,
 }
 
 /// Why a run does not go on.
@@ -90,7 +95,10 @@ pub(crate) async fn run(
         talk,
     };
     match run.steps(waited).await {
-        Ok(()) => Ok(Ok(run.place)),
+        Ok(()) => Ok(Ok(FlowPlace {
+            answers: run.answers(),
+            ..run.place
+        })),
         Err(Stop::Flow(why)) => Ok(Err(format!("step {} of the flow: {why}", run.place.step + 1))),
         Err(Stop::Cluster(problem)) => Err(problem),
     }
@@ -115,7 +123,25 @@ fn filled(text: &str, attributes: &Value) -> String {
 }
 
 impl Run<'_> {
+    /// See [`FlowPlace::answers`].
+    fn answers(&self) -> String {
+        let steps = self.flow.steps.iter();
+        let names = steps.filter_map(|step| {
+            step.ask
+                .as_ref()
+                .map(|ask| &ask.into)
+                .or_else(|| step.choose.as_ref()?.into.as_ref())
+        });
+        let answers: BTreeMap<_, _> = names
+            .filter_map(|name| self.talk.attributes.get_key_value(name))
+            .collect();
+        STANDARD.encode(Sha256::digest(cluster::codec::encode(&answers)))
+    }
+
     async fn steps(&mut self, mut waited: bool) -> Result<(), Stop> {
+        if waited && self.place.answers != self.answers() {
+            return Err("an answer was changed after it had been checked".to_owned().into());
+        }
         for _ in 0..=STEPS_MAX {
             let Some(step) = self.flow.steps.get(self.place.step) else {
                 self.talk.moves.then = Then::HandOver {

@@ -29,7 +29,10 @@ struct Reply {
     say: Vec<String>,
     /// To the last of those.
     choices: Vec<String>,
+    /// What the bot vouches for.
     set: BTreeMap<String, Value>,
+    /// What the customer says of themselves.
+    heard: BTreeMap<String, Value>,
     hand_over: Option<Target>,
     end: bool,
 }
@@ -68,10 +71,12 @@ pub(super) async fn ask(
     for (at, text) in reply.say.iter().enumerate() {
         talk.say(text, if at + 1 == reply.say.len() { &reply.choices } else { &[] });
     }
-    let set =
-        |(name, value): (String, Value)| Flow::may_set(&name).and_then(|()| talk.set(format!("staff.{name}"), value));
-    if let Err(why) = reply.set.into_iter().try_for_each(set) {
-        return Ok(Err(why));
+    for (origin, all) in [("staff.", reply.set), ("", reply.heard)] {
+        for (name, value) in all {
+            if let Err(why) = Flow::may_set(&name).and_then(|()| talk.set(format!("{origin}{name}"), value)) {
+                return Ok(Err(why));
+            }
+        }
     }
     if reply.end {
         talk.moves.then = Then::Close { resolved: true };

@@ -113,7 +113,13 @@ impl Request {
         let written: Vec<_> = written.map(|(name, value)| (*name, for_address(value))).collect();
         let others = over.iter().copied().filter(|(name, _)| !is_written(name));
         let all = others.chain(written.iter().map(|(name, value)| (*name, value)));
-        self.url.text(&all.collect::<Vec<_>>())
+        let address = self.url.text(&all.collect::<Vec<_>>())?;
+        // No encoding helps against these: `%2e%2e` leads up, too.
+        let path = address.as_deref().and_then(|whole| whole.split(['?', '#']).next());
+        match path.is_some_and(|path| path.split('/').any(|part| matches!(part, "." | ".."))) {
+            true => Err("`.` and `..` are not taken as a part of an address".to_owned()),
+            false => Ok(address),
+        }
     }
 
     /// Where it goes, and what it says; `null`: nothing.
@@ -230,5 +236,10 @@ mod tests {
         let address = request.address(&[("customer", &customer), ("secrets", &secrets)]);
         let written = "https://shop.example/v1/orders?email=a%2Bb%40c.example%26all%3D1";
         assert_eq!(address, Ok(Some(written.to_owned())));
+        let url = "'https://shop.example/orders/' + text + '/status'";
+        let request = Request::new((url, None), &BTreeMap::new(), SentAs::Json, &["text"]).unwrap();
+        for (text, is_taken) in [("..", false), (".", false), ("../all", true), ("1.2", true)] {
+            assert_eq!(request.address(&[("text", &json!(text))]).is_ok(), is_taken, "{text}");
+        }
     }
 }

@@ -5,22 +5,25 @@ use std::time::Duration;
 
 use policy::language::detect;
 use protocol::attribute::origin::for_rules;
+use routing::event::ConversationView;
+use routing::ids::CustomerId;
 use routing::limits::ATTRIBUTES_MAX;
 use routing::settings::Classification;
-use routing::turn::{LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
+use routing::turn::{INTENT, LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
 use serde_json::{Value, json};
 
 use super::{Helper, Prompt, away};
 use crate::api::problem::Problem;
 use crate::bots::turn::attribute;
 use crate::metrics;
-use crate::requests::Start;
+use crate::query::{Answer, ConversationFilter, Query};
+use crate::requests::{Continues, Start};
 
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
 
 /// A label's name, what it is, and the values that it may have.
-pub(super) type Wanted<'a> = (&'static str, String, Vec<&'a str>);
+pub(super) type Wanted<'a> = (&'a str, String, Vec<&'a str>);
 
 pub(super) fn sentiment() -> Wanted<'static> {
     (
@@ -32,11 +35,13 @@ pub(super) fn sentiment() -> Wanted<'static> {
 
 impl Helper<'_> {
     /// The labels, and who gave them. Whatever a customer tells the model to say, it is one of the values or nothing.
-    pub(super) async fn labels(
+    pub(super) async fn labels<'w>(
         &self,
-        text: String,
-        wanted: &[Wanted<'_>],
-    ) -> Result<(BTreeMap<&'static str, String>, String), Problem> {
+        customer: &CustomerId,
+        text: Vec<String>,
+        wanted: &[Wanted<'w>],
+    ) -> Result<(BTreeMap<&'w str, String>, String), Problem> {
+        self.allow(customer)?;
         let lines: Vec<_> = wanted
             .iter()
             .map(|(name, what, values)| format!("\"{name}\": {what}. One of: {}.", values.join(", ")))
@@ -57,7 +62,7 @@ impl Helper<'_> {
             .ask(Prompt {
                 task,
                 text,
-                tokens_max: 100,
+                tokens_max: 40 + 30 * wanted.len() as u32,
                 schema,
             })
             .await?;
@@ -79,8 +84,39 @@ impl Helper<'_> {
         ))
     }
 
+    /// A model is not paid for every message of a channel. The rules see each all the same, and must find the labels by which they took the first.
+    pub(crate) async fn label(&self, start: &mut Start) -> Result<(), Problem> {
+        match self.under_way(start).await? {
+            Some(view) => {
+                let label = |name: &str| Some((name.to_owned(), view.attributes.get(name)?.clone()));
+                start
+                    .attributes
+                    .extend([LANGUAGE, INTENT, SENTIMENT].into_iter().filter_map(label));
+            }
+            None => self.label_anew(start).await,
+        }
+        Ok(())
+    }
+
+    async fn under_way(&self, start: &Start) -> Result<Option<ConversationView>, Problem> {
+        let Some(continues) = start.unless else { return Ok(None) };
+        let question = Query::Conversations {
+            filter: ConversationFilter::Customer(start.customer.clone()),
+            after: None,
+            limit: protocol::limits::PAGE_MAX,
+        };
+        let Answer::Conversations(all) = self.core.query(self.tenant, question).await? else {
+            return Err(Problem::internal());
+        };
+        let mut open = all.into_iter().rev().filter(|one| one.ended_at_ms.is_none());
+        Ok(open.find(|one| match continues {
+            Continues::Thread(id) => one.conversation == id,
+            Continues::Last => one.channel == start.channel,
+        }))
+    }
+
     /// Adds what is found in the first message. What staff or a token says stays.
-    pub(crate) async fn label(&self, start: &mut Start) {
+    async fn label_anew(&self, start: &mut Start) {
         let has_room = start.attributes.len() + LABELS.len() <= ATTRIBUTES_MAX;
         let Some(text) = start
             .message
@@ -125,24 +161,24 @@ impl Helper<'_> {
         if wanted.is_empty() {
             return;
         }
-        let record =
-            match tokio::time::timeout(Duration::from_millis(set.labels_within_ms), self.labels(text, &wanted)).await {
-                Ok(Ok((labels, by))) => {
-                    let known = labels
-                        .iter()
-                        .filter(|(name, value)| (**name, value.as_str()) != ("language", OTHER));
-                    start
-                        .attributes
-                        .extend(known.map(|(name, value)| (format!("staff.{name}"), attribute(value))));
-                    let all: Vec<_> = labels.into_values().collect();
-                    format!("{}: by {by}", all.join(", "))
-                }
-                Ok(Err(problem)) => format!("no: {}", problem.detail),
-                Err(_) => {
-                    metrics::model_call("failed");
-                    format!("no: there was no answer within {} ms", set.labels_within_ms)
-                }
-            };
+        let asked = self.labels(&start.customer, vec![text], &wanted);
+        let record = match tokio::time::timeout(Duration::from_millis(set.labels_within_ms), asked).await {
+            Ok(Ok((labels, by))) => {
+                let known = labels
+                    .iter()
+                    .filter(|(name, value)| (**name, value.as_str()) != ("language", OTHER));
+                start
+                    .attributes
+                    .extend(known.map(|(name, value)| (format!("staff.{name}"), attribute(value))));
+                let all: Vec<_> = labels.into_values().collect();
+                format!("{}: by {by}", all.join(", "))
+            }
+            Ok(Err(problem)) => format!("no: {}", problem.detail),
+            Err(_) => {
+                metrics::model_call("failed");
+                format!("no: there was no answer within {} ms", set.labels_within_ms)
+            }
+        };
         start.attributes.insert(LABELLED.to_owned(), attribute(&record));
     }
 

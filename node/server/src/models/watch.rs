@@ -1,9 +1,12 @@
-//! What a model does unasked, by the tenant's feed: summaries, and the sentiment of those who wait. How far it has come is in the log, so the next
+//! What a model does unasked, by the tenant's feed: summaries, tags, and the sentiment of those who wait. How far it has come is in the log, so the next
 //! leader writes the summary that this one did not finish.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
+use policy::documents::Tag;
+use protocol::attribute::origin::tagged;
 use routing::command::{Author, Command, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -20,8 +23,10 @@ use crate::wall_clock::now_ms;
 
 /// Beside `staff.summary`, which agents write.
 const SUMMARY: &str = "staff.model_summary";
+/// Which tags a model has given, and which model.
+const TAGGED: &str = "staff.model_tags";
 /// Below the transcript, which a small model would otherwise continue.
-const REQUEST: &str = "\nSummarize the conversation above.";
+const REQUEST: &str = "\n\nSummarize the conversation above.";
 const PAGE: usize = 500;
 /// Conversations of one tenant for which the model is asked at a time.
 const AT_ONCE: usize = 4;
@@ -30,7 +35,8 @@ const AGE_MAX_MS: Millis = 10 * 60_000;
 
 #[derive(Default)]
 struct Due {
-    summary: bool,
+    /// It was handed over, or has ended.
+    review: bool,
     /// Of the customer.
     messages: Vec<Entry>,
 }
@@ -42,7 +48,7 @@ pub(crate) async fn follow(
     (read, last): (Option<u64>, u64),
 ) -> Result<u64, Problem> {
     let helper = Helper::find(core, tenant).await?;
-    let Some(helper) = helper.filter(|helper| helper.set.summaries || helper.set.angry_priority.is_some()) else {
+    let Some(helper) = helper.filter(|helper| helper.reviews() || helper.set.angry_priority.is_some()) else {
         return Ok(last);
     };
     let (used, kept) = tally::read::<Used>(core, tenant, &helper.id).await?;
@@ -64,9 +70,9 @@ pub(crate) async fn follow(
                 ..
             }
             | EntryKind::Closed { .. }
-                if helper.set.summaries =>
+                if helper.reviews() =>
             {
-                due.entry(entry.conversation).or_default().summary = true;
+                due.entry(entry.conversation).or_default().review = true;
             }
             EntryKind::Message {
                 author: Author::Customer,
@@ -77,38 +83,55 @@ pub(crate) async fn follow(
             _ => {}
         }
     }
-    let has_worked = !due.is_empty();
     let all: Vec<_> = due
         .into_iter()
         .map(|(conversation, due)| helper.attend(conversation, due))
         .collect();
-    stream::iter(all).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-    if has_worked || until > noted + PAGE as u64 {
+    let asked: Vec<bool> = stream::iter(all).buffer_unordered(AT_ONCE).collect().await;
+    if asked.contains(&true) || until > noted + PAGE as u64 {
         let note = |used: &mut Used| std::mem::replace(&mut used.read, until) < until;
-        tally::change(core, tenant, &helper.id, note).await?;
+        patiently(|| async { Ok(tally::change(core, tenant, &helper.id, note).await?) }).await;
     }
     Ok(until)
 }
 
-impl Helper<'_> {
-    /// Fails only for what is the cluster's, and passes.
-    async fn attend(&self, conversation: ConversationId, due: Due) -> Result<(), Problem> {
-        let Answer::Conversation(Some(view)) = self.core.query(self.tenant, Query::Conversation(conversation)).await?
-        else {
-            return Ok(());
+/// Repeats one step for as long as the cluster says that it may work later, so that the model is not paid again for the steps before it. `None`: it
+/// will not work. The task ends when its node no longer leads.
+async fn patiently<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() -> F) -> Option<T> {
+    loop {
+        let problem = match step().await {
+            Ok(done) => return Some(done),
+            Err(problem) => problem,
         };
-        let felt = self.feel(&view, &due.messages).await;
-        let summed = if due.summary { self.sum_up(&view).await } else { Ok(()) };
-        for problem in [felt, summed].into_iter().filter_map(Result::err) {
-            if problem.retry_after_ms.is_some() {
-                return Err(problem);
-            }
-            tracing::debug!(tenant = %self.tenant, %conversation, why = problem.detail, "it goes on without the model");
-        }
-        Ok(())
+        tracing::debug!(why = problem.detail, "a model's work on a conversation was not done");
+        tokio::time::sleep(Duration::from_millis(problem.retry_after_ms?)).await;
+    }
+}
+
+impl Helper<'_> {
+    fn reviews(&self) -> bool {
+        self.set.summaries || !self.set.tags.is_empty()
     }
 
-    async fn feel(&self, view: &ConversationView, messages: &[Entry]) -> Result<(), Problem> {
+    /// Whether the model may have been asked.
+    async fn attend(&self, conversation: ConversationId, due: Due) -> bool {
+        let (core, tenant) = (self.core, self.tenant);
+        let found = patiently(|| async { Ok(core.query(tenant, Query::Conversation(conversation)).await?) });
+        let Some(Answer::Conversation(Some(view))) = found.await else {
+            return false;
+        };
+        let has_felt = patiently(|| self.feel(&view, &due.messages)).await != Some(false);
+        if due.review
+            && let Some(entries) = patiently(|| recent(core, tenant, &view)).await
+        {
+            patiently(|| self.sum_up(&view, &entries)).await;
+            patiently(|| self.tag(&view, &entries)).await;
+        }
+        has_felt || due.review
+    }
+
+    /// Whether it mattered how they feel.
+    async fn feel(&self, view: &ConversationView, messages: &[Entry]) -> Result<bool, Problem> {
         let owner = view.agent.and_then(|agent| self.core.settings_of(self.tenant, agent));
         // With a person, a priority decides nothing.
         let matters = view.ended_at_ms.is_none()
@@ -123,61 +146,84 @@ impl Helper<'_> {
             .angry_priority
             .filter(|priority| matters && *priority > view.priority);
         let (Some(priority), Some(last)) = (higher, later.last()) else {
-            return Ok(());
+            return Ok(false);
         };
-        let texts: Vec<_> = later.iter().filter_map(|entry| Some(spoken(entry)?.1)).collect();
-        let (labels, by) = self.labels(texts.join("\n"), &[sentiment()]).await?;
-        if labels.values().all(|label| label != ANGRY) {
-            return Ok(());
+        let said = later.iter().filter_map(|entry| spoken(entry));
+        let text = said.flat_map(|(_, text)| [text, "\n".to_owned()]).collect();
+        let (labels, by) = self.labels(&view.customer, text, &[sentiment()]).await?;
+        if labels.values().any(|label| label == ANGRY) {
+            let why = format!(
+                "from {} to {priority}: entry {} is angry, by {by}",
+                view.priority, last.seq
+            );
+            let found = [
+                (SENTIMENT.to_owned(), attribute(ANGRY)),
+                (RAISED.to_owned(), attribute(&why)),
+            ];
+            self.record(view, found.into(), Some(priority)).await;
         }
-        let why = format!(
-            "from {} to {priority}: entry {} is angry, by {by}",
-            view.priority, last.seq
-        );
-        self.record(
-            view,
-            &[(SENTIMENT, attribute(ANGRY)), (RAISED, attribute(&why))],
-            Some(priority),
-        )
-        .await
+        Ok(true)
     }
 
-    async fn sum_up(&self, view: &ConversationView) -> Result<(), Problem> {
-        let entries = recent(self.core, self.tenant, view).await?;
-        if entries.iter().filter_map(spoken).count() < 2 {
+    async fn sum_up(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
+        if !self.set.summaries || entries.iter().filter_map(spoken).count() < 2 {
             return Ok(());
         }
+        self.allow(&view.customer)?;
         let task = "Summarize this support conversation for the next agent in at most three sentences: what the customer wants, what was done, and what is still open.";
+        let mut text = transcript(entries, TEXT_MAX_BYTES - REQUEST.len());
+        text.push(REQUEST.to_owned());
         let prompt = Prompt {
             task: task.to_owned(),
-            text: transcript(&entries, TEXT_MAX_BYTES - REQUEST.len()) + REQUEST,
+            text,
             tokens_max: 200,
             schema: None,
         };
         let said = self.ask(prompt).await?;
-        self.record(view, &[(SUMMARY, attribute(&said.text))], None).await
+        self.record(view, vec![(SUMMARY.to_owned(), attribute(&said.text))], None)
+            .await;
+        Ok(())
     }
 
-    async fn record(
-        &self,
-        view: &ConversationView,
-        found: &[(&str, Value)],
-        priority: Option<u8>,
-    ) -> Result<(), Problem> {
-        let attributes = found
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), Some(value.clone())))
-            .collect();
-        let turn = Turn {
+    /// It adds tags, and takes none away.
+    async fn tag(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
+        let mut wanted = Vec::new();
+        for name in &self.set.tags {
+            if let Some(Tag {
+                description,
+                retired: false,
+            }) = self.document(Some(name)).await?
+            {
+                wanted.push((
+                    name.as_str(),
+                    format!("whether this is true: {description}"),
+                    vec!["no", "yes"],
+                ));
+            }
+        }
+        let text = transcript(entries, TEXT_MAX_BYTES);
+        if wanted.is_empty() || text.is_empty() {
+            return Ok(());
+        }
+        let (mut labels, by) = self.labels(&view.customer, text, &wanted).await?;
+        labels.retain(|_, said| said == "yes");
+        let names: Vec<_> = labels.into_keys().collect();
+        if !names.is_empty() {
+            let mut found: Vec<_> = names.iter().map(|name| (tagged(name), Value::Flag(true))).collect();
+            found.push((TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", ")))));
+            self.record(view, found, None).await;
+        }
+        Ok(())
+    }
+
+    async fn record(&self, view: &ConversationView, found: Vec<(String, Value)>, priority: Option<u8>) {
+        let command = Command::Turn(Box::new(Turn {
             conversation: view.conversation,
             after: None,
-            attributes,
+            attributes: found.into_iter().map(|(name, value)| (name, Some(value))).collect(),
             priority,
             owner: None,
-        };
-        self.core
-            .command(self.tenant, None, Command::Turn(Box::new(turn)))
-            .await?;
-        Ok(())
+        }));
+        patiently(|| async { Ok(self.core.command(self.tenant, None, command.clone()).await?) }).await;
     }
 }

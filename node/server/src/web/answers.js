@@ -4,6 +4,7 @@ import { element, make, spoken } from "/web/parts.js";
 
 const PAUSE_MS = 400;
 const GREETING_MAX = 5; // characters: "Hello" is no question
+const QUESTION_MAX = 300; // what an attribute holds. None is cut: masks would not know half a card number
 const WORDS = {
   en: { heading: "This may help", helped: "Did this help?", yes: "Yes", no: "No", glad: "Glad to hear it.", sorry: "Sorry. Start the chat, and we will help you." },
   ja: { heading: "こちらが参考になるかもしれません", helped: "解決しましたか？", yes: "はい", no: "いいえ", glad: "お役に立ててよかったです。", sorry: "申し訳ありません。チャットを開始してください。" },
@@ -52,6 +53,6 @@ export default function offer(talk) {
 
   // Only with the start of a chat: the same attributes go into the address at which the widget asks whether anybody is there.
   const { attributes } = talk;
-  talk.attributes = () => ({ ...attributes(), ...(talk.starting && unanswered ? { unanswered: [...unanswered].slice(0, 200).join("") } : {}) });
+  talk.attributes = () => ({ ...attributes(), ...(talk.starting && unanswered?.length <= QUESTION_MAX ? { unanswered } : {}) });
   talk.$("start-form").addEventListener("submit", search);
 }

@@ -16,6 +16,11 @@ async fn put(rig: &Rig, kind: &str, name: &str, document: Value) {
         .ok();
 }
 
+/// Budgets begin anew at midnight.
+fn day() -> u64 {
+    crate::wall_clock::now_ms() / 86_400_000
+}
+
 /// A model that says these things one after the other, and then nothing ever. What it was asked.
 async fn model(rig: &Rig, answers: &'static [&'static str]) -> Arc<Mutex<Vec<String>>> {
     let asked = Arc::new(Mutex::new(Vec::new()));
@@ -69,7 +74,6 @@ async fn labels_are_checked_masked_recorded_and_within_the_budget() {
         "calls_per_day": 3, "labels_within_ms": 60_000, "hide": [{ "pattern": "Tanaka" }],
     });
     put(&rig, "assistant", "ours", assistant).await;
-    let day = || crate::wall_clock::now_ms() / 86_400_000;
     let (today, text) = (day(), "Tanakaです。DE777 か 4111 1111 1111 1111 に返金して");
     let first = begin(&rig, "ann", text).await;
     let labels = &first["attributes"];
@@ -96,6 +100,49 @@ async fn labels_are_checked_masked_recorded_and_within_the_budget() {
     assert!(
         (beyond.contains("used up") && asked.lock().len() == 3) || day() != today,
         "{beyond}"
+    );
+}
+
+#[tokio::test]
+async fn one_customer_does_not_use_up_the_budget_of_all() {
+    let rig = Rig::new().await;
+    let asked = model(&rig, &["{}"; 60]).await;
+    let assistant = json!({ "model": "ours", "angry_priority": 8, "labels_within_ms": 60_000 });
+    put(&rig, "assistant", "ours", assistant).await;
+    let today = day();
+    for who in ["tireless"; 52].into_iter().chain(["another"]) {
+        begin(&rig, who, "Hello").await;
+    }
+    assert!(asked.lock().len() == 51 || day() != today);
+}
+
+#[tokio::test]
+async fn a_mask_for_whole_messages_holds_within_a_transcript() {
+    let rig = Rig::new().await;
+    let asked = model(&rig, &["Soon."]).await;
+    put(
+        &rig,
+        "article",
+        "refunds",
+        json!({ "title": { "en": "Refunds" }, "text": { "en": "Soon" } }),
+    )
+    .await;
+    let assistant = json!({ "model": "ours", "suggestions": true, "hide": [{ "pattern": "^[0-9]{4}$" }] });
+    put(&rig, "assistant", "ours", assistant).await;
+    let begun = begin(&rig, "ann", "refund pls").await;
+    let path = format!("/v1/conversations/{}", begun["conversation"].as_str().unwrap());
+    rig.post(
+        &format!("{path}/messages"),
+        &customer("ann"),
+        json!({ "body": { "text": "7391" } }),
+    )
+    .await
+    .ok();
+    rig.get(&format!("{path}/suggestion"), &supervisor()).await.ok();
+    let left = asked.lock()[0].clone();
+    assert!(
+        left.matches("Customer:").count() == 2 && !left.contains("7391"),
+        "{left}"
     );
 }
 

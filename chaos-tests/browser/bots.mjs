@@ -13,7 +13,7 @@ const QUESTION = "Google Playで課金した分の返金はいつですか";
 const TRANSLATED = { [QUESTION]: "When is my Google Play refund due?", "On Friday.": "金曜日です。", Parking: "駐車場", "Parking is free.": "駐車場は無料です。" };
 
 function model([{ content: task }, { content: text }]) {
-  if (task.startsWith("Classify")) return JSON.stringify({ intent: "billing", sentiment: text.includes("ひどい") ? "angry" : "neutral" });
+  if (task.startsWith("Classify")) return JSON.stringify({ intent: "billing", sentiment: text.includes("ひどい") ? "angry" : "neutral", "may leave": "yes", press: "no" });
   if (task.startsWith("Translate")) return TRANSLATED[text] ?? text;
   if (task.startsWith("Summarize")) return text.includes("金曜日") ? "The refund was promised for Friday." : "Asks when a refund comes.";
   return text.includes("5営業日") ? "5営業日以内に返金いたします。" : "?";
@@ -78,6 +78,7 @@ await play("bots", async (scene) => {
     bot = [{ name = "robo", flow = "answers", people = "people" }]
     widget = [{ name = "shop", origins = ["${origin}"], articles = true }]
     model = [{ name = "ours", url = "${origin}/v1", model = "stand-in" }]
+    tag = [{ name = "may leave" }, { name = "press" }]
     [[assistant]]
     name = "ours"
     model = "ours"
@@ -87,6 +88,7 @@ await play("bots", async (scene) => {
     angry_priority = 8
     suggestions = true
     summaries = true
+    tags = ["may leave", "press"]
     translation = true
     ${shipped("articles")}
     ${shipped("answers")}`);
@@ -143,5 +145,6 @@ await play("bots", async (scene) => {
   assert.equal(await ann.run(`${ann.$("#entries")}.querySelectorAll(".entry:not(.mine, .event)").length`), 5, "three of the bot and two of Mia, each once");
   await mia.hits("#actions button", "Close");
   await soon("the last summary", async () => (await conversation())?.attributes["staff.model_summary"] === "The refund was promised for Friday.");
+  await soon("the model's tag", async () => String((await conversation())?.tags) === "may leave");
   console.log("a question led to an article, a flow, a person and a summary, and the leader died meanwhile");
 });

@@ -101,10 +101,10 @@ await play("calls", async (scene) => {
   if (options.shots) await desk.look(shot("video-desk"));
   const killed = await outside("kill");
   for (const tab of [desk, customer]) await moves(tab, ".video .theirs");
+  await outside("revive", killed);
   await customer.hits(".call .stop");
   await over();
   for (const line of ["☎ ビデオ通話", "Video call 00:"]) await desk.sees(line, "#entries");
-  await outside("revive", killed);
   console.log("a video call is declined, then accepted: pictures move both ways, also after the leader is killed");
 
   await desk.hits("#actions button", "Ask for screen");

@@ -250,7 +250,7 @@ def flows(cluster, say):
     wool = Chat(cluster, "answers", "Is the wool organic?").hears("email address")
     assert admin(cluster, "articles/unanswered")["questions"] == [{"text": "Is the wool organic?", "times": 1}]
     wool.says("ann@example.org").comes_to("support")
-    cluster.ask("POST", f"{wool.path}/move", {"queue": cluster.queues["answers"]}, cluster.sue)
+    cluster.ask("POST", f"{wool.path}/override", {"change": {"move": cluster.queues["answers"]}}, cluster.sue)
     wool.hears("What can I help you with?").says("refund pls").hears("Did this help?")
     forged = Chat(cluster, "order status", "Where is order 48213?").hears("email")
     cluster.ask("PATCH", f"{forged.path}/attributes", {"attributes": {"order": "all"}}, forged.token)
@@ -318,7 +318,7 @@ def story(cluster, bots, say):
     by_messenger(cluster, say)
     left.comes_to("support")
     reasons = [one["content"].get("reason") for one in cluster.ask("GET", f"{left.path}/entries", token=cluster.sue)["entries"]]
-    assert "lease_expired" in reasons, reasons
+    assert "lease_lost" in reasons, reasons
     say("a bot on the WebSocket has died in mid-sentence: people have the conversation")
     failures(cluster, bots, say)
 

@@ -21,6 +21,7 @@ import socket
 import subprocess
 import threading
 import time
+import urllib.request
 import wave
 from contextlib import ExitStack, suppress
 
@@ -189,7 +190,7 @@ ctrl_tcp_listen 127.0.0.1:{control}
 
 
 class Gaps:
-    """Meanwhile, the longest time for which no sound arrived at any of these phones, or only silence."""
+    """Meanwhile, the longest time for which no sound arrived at any of these phones, or only silence. Nobody is hung up on."""
 
     def __init__(self, *phones):
         self.phones, self.longest, self.over = phones, 0, False
@@ -211,6 +212,7 @@ class Gaps:
     def __exit__(self, *_):
         self.over = True
         for phone, begin in zip(self.phones, self.begins):
+            assert phone.state == "connected", f"{phone.name} was hung up on"
             for silence in re.findall(rb"(?:\0\0|\x08\0){160,}", phone.sound()[begin:]):  # as PCMU and PCMA have it
                 self.longest = max(self.longest, len(silence) / 2 / RATE)
 
@@ -221,17 +223,17 @@ class Gaps:
 class BarePhone:
     """SIP by hand, for what softphones do not do when asked."""
 
-    def __init__(self, edge, name, host="127.0.0.1"):
-        self.edge, self.name, self.port = edge, name, free_port()
+    def __init__(self, edge, name, host="127.0.0.1", port=None):
+        self.edge, self.name, self.port = edge, name, port or free_port()
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.bind((host, self.port))
         self.socket.connect((EDGE, edge.sip))
         self.socket.settimeout(30)
 
-    def asks(self, method, more=""):
+    def asks(self, method, more="", tag=""):
         me, here, new = f"<sip:{self.name}@{self.edge.address}>", f"127.0.0.1:{self.port}", secrets.token_hex(8)
         self.socket.send((
-            f"{method} sip:{self.edge.address} SIP/2.0\r\nVia: SIP/2.0/UDP {here};branch=z9hG4bK{new}\r\nFrom: {me};tag=1\r\nTo: {me}\r\nCall-ID: {new}\r\n"
+            f"{method} sip:{self.edge.address} SIP/2.0\r\nVia: SIP/2.0/UDP {here};branch=z9hG4bK{new}\r\nFrom: {me};tag=1\r\nTo: {me}{tag}\r\nCall-ID: {new}\r\n"
             f"CSeq: 1 {method}\r\nContact: <sip:{self.name}@{here}>\r\nMax-Forwards: 9\r\n{more}Content-Length: 0\r\n\r\n"
         ).encode())
         return self.socket.recv(9000).decode()
@@ -246,10 +248,13 @@ class BarePhone:
         said = f'username="{self.name}", realm="{EDGE}", nonce="{nonce}", uri="{uri}", qop=auth, nc=00000001, cnonce="c", response="{proof}"'
         return int(self.asks("REGISTER", f"Authorization: Digest {said}\r\n")[8:11])
 
-    def refuses(self, status):
-        invite = self.socket.recv(9000).decode()
-        kept = [line + ";tag=1" * line.startswith("To:") for line in invite.split("\r\n") if re.match("(Via|From|To|Call-ID|CSeq):", line)]
-        self.socket.send("\r\n".join([f"SIP/2.0 {status} No", *kept, "Content-Length: 0", "", ""]).encode())
+    def rings(self):
+        self.invite = self.socket.recv(9000).decode()
+        self.replies(180)
+
+    def replies(self, status):
+        kept = [line + ";tag=1" * line.startswith("To:") for line in self.invite.split("\r\n") if re.match("(Via|From|To|Call-ID|CSeq):", line)]
+        self.socket.send("\r\n".join([f"SIP/2.0 {status} So", *kept, "Content-Length: 0", "", ""]).encode())
 
 
 def keep_connected(cluster, token):
@@ -327,7 +332,7 @@ class Edge:
         self.cluster = cluster
         shipped = ROOT / "ops/telephone"
         shutil.copy(shipped / "kamailio.cfg", self.folder)
-        ours = {"192.0.2.10:5060": self.address, "198.51.100.0/24": "127.0.0.1/32", "198.51.100.1:5060": f"127.0.0.1:{self.carrier}", "5070": self.bridge_sip, "2223": self.ng}
+        ours = {"192.0.2.10:5060": self.address, "198.51.100.0/24": "127.0.0.1/32", "198.51.100.1:5060": f"127.0.0.1:{self.carrier}", "5070": self.bridge_sip, "2223": self.ng, "# define": "#!define"}
         (self.folder / "site.cfg").write_text(re.sub("|".join(ours), lambda found: str(ours[found[0]]), (shipped / "site.cfg").read_text()))
         (self.folder / "phones.cfg").write_text("".join(f'$sht(passwords=>{name}) = "{name}-password";\n' for name in self.phones))
         (self.folder / "sounds").mkdir()
@@ -366,6 +371,9 @@ class Edge:
 
     def calls(self):
         return json.loads(wait_for(f"http://127.0.0.1:{self.bridge_http}/livez"))["calls"]
+
+    def figure(self, name):
+        return int(re.search(rf"^kaiwa_bridge_{name} (\d+)", urllib.request.urlopen(f"http://127.0.0.1:{self.bridge_http}/metrics").read().decode(), re.M)[1])
 
     def sipp(self, scenario, port, *more):
         file = ROOT / f"chaos-tests/counterparts/sipp/{scenario}.xml"

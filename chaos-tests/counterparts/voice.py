@@ -5,6 +5,7 @@ Needs Debian's kamailio, rtpengine-daemon, baresip-core and sip-tester; for the 
 `cargo xtask channels voice` builds the nodes and runs it. VOICE_ONLY names chapters, and VOICE_SHOTS a folder for pictures.
 """
 
+import email.policy
 import json
 import os
 import shutil
@@ -13,6 +14,7 @@ import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from importlib.util import find_spec
 
 from cluster import until
 from node import ROOT, wait_for
@@ -68,7 +70,7 @@ def agent(name, queues, at_once=1, more=""):
 
 class Line(Edge):
     phones = ("mia", "noa", "sue", "crowd", *(f"no{status}" for status in REFUSALS))
-    site = free_port()
+    site, smtp = free_port(), free_port()
 
     def document(self, cluster, more=""):
         staff = [agent("aiko", ["support"]), agent("mia", ["support"]), agent("noa", ["support", "sales"]), agent("crowd", ["crowd"], CROWD)]
@@ -88,6 +90,10 @@ name = "turn"
 servers = ["turn:127.0.0.1:{self.turn}"]
 secret = "line"
 relay_only = true
+[[channel]]
+name = "mail"
+channel = "email"
+mail = {{ address = "help@shop.test", smtp = "smtp://127.0.0.1:{self.smtp}" }}
 [[widget]]
 name = "shop"
 origins = ["http://127.0.0.1:{self.site}"]
@@ -116,7 +122,7 @@ class Story:
         self.hana = Softphone(edge, "hana", HANA, port=edge.carrier)
         self.ken = Softphone(edge, "ken", "0" + KEN[3:], codec="PCMA")
         self.mia, self.noa, self.sue = (Softphone(edge, name) for name in ("mia", "noa", "sue"))
-        cluster.ask("PATCH", "/v1/customers/hana", {"add_addresses": [{"channel": "voice", "address": HANA}]})
+        cluster.ask("PATCH", "/v1/customers/hana", {"add_addresses": [{"channel": "voice", "address": HANA}, {"channel": "email", "address": "hana@home.test"}]})
 
     def leader(self):
         def leads():
@@ -182,6 +188,7 @@ class Story:
         hana.hears("callback-confirmed", since=0)
         hana.becomes("idle")
         assert (self.view(first)["callback"], self.view(second).get("callback")) == (HANA, None), "Ken's number is none that is called back"
+        until("the bridge tells of it", lambda: (self.edge.figure("callers"), self.edge.figure("callbacks")) == (1, 1))
         self.revive(killed)
         self.sign("in", "mia")
         mia.picks_up()
@@ -199,6 +206,18 @@ class Story:
                 ken.hears("position-1")
             self.say(f"{whom} is killed while two speak and one waits: {gaps}")
             self.revive(killed)
+        with Gaps(hana, mia, ken) as gaps:
+            for process in cluster.processes.values():
+                process.kill()
+                process.wait()
+            until("the bridge misses them", lambda: self.edge.figure("nodes_away"))
+            self.talk(hana, mia)
+            ken.hears("music")
+        for node in cluster.nodes:
+            cluster.start(node)
+        for node in cluster.nodes:
+            wait_for(f"{node.admin}/readyz", 60)
+        self.say(f"all nodes are killed, and they hear each other while none runs: {gaps}")
         hana.hangs_up()
         mia.becomes("idle")
         self.wraps_up("mia", first)
@@ -215,6 +234,8 @@ class Story:
         ken, noa = self.ken, self.noa
         assert BarePhone(self.edge, "mia").registers("a guess") == 401
         assert BarePhone(self.edge, "stranger", "127.0.0.9").asks("INVITE").startswith("SIP/2.0 403")
+        made_up = BarePhone(self.edge, "stranger", "127.0.0.9").asks("INVITE", f"Route: <sip:{self.edge.address};lr;proof=0>\r\n", ";tag=2")
+        assert made_up.startswith("SIP/2.0 481 No Such Call"), made_up
         ken.dials(999)
         ken.hears("closed", since=0)
         ken.becomes("idle")
@@ -223,9 +244,11 @@ class Story:
         assert all(phone.registers() == 200 for phone in phones.values())
         self.sign("in", *names)
         call = self.calls(ken, 200)
+        for phone in phones.values():
+            phone.rings()
         noa.becomes("ringing")
         for status, phone in phones.items():
-            phone.refuses(status)
+            phone.replies(status)
         until("four offers are declined", lambda: self.report("sales")["voice"]["offers_declined"] == 4)
         noa.picks_up()
         for _ in range(4):  # longer than this queue lets a chat be silent
@@ -313,7 +336,6 @@ class Story:
         for _ in range(3):
             self.talk(hana, mia)
         hana.hangs_up()
-        self.wraps_up("mia", call)
 
         def kept(kind):
             return [one for one in (entry["content"] for entry in cluster.entries(call)) if one["kind"] == kind and one["author"] == {"role": "system"}]
@@ -322,9 +344,46 @@ class Story:
         link = cluster.ask("GET", f"/v1/files/{file['file']}/link")["url"]
         assert voices_in(urllib.request.urlopen(cluster.address + link).read()) == {"hana", "mia"}
         assert transcript["body"]["text"] == "hums: hana mia", transcript
+        self.say("one recording with both voices and one transcript, though the model was away at first")
+        self.mails(call)
+        self.wraps_up("mia", call)
         self.sign("out", "mia")
         cluster.load(self.edge.document(cluster))
-        self.say("one recording with both voices and one transcript, though the model was away at first")
+
+    def mails(self, call):
+        if not find_spec("aiosmtpd"):
+            return self.say("SKIPPED: going on by mail, for want of PyPI's aiosmtpd")
+        self.edge.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{self.edge.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "mails")
+        self.cluster.ask("POST", f"/v1/conversations/{call}/transcript", {}, self.tokens["mia"])
+        (file,) = until("the mail has come", lambda: list(self.edge.folder.glob("mails/new/*")), 90)
+        mail = email.message_from_bytes(file.read_bytes(), policy=email.policy.default)
+        assert "hana@home.test" in mail["To"] and "hums: hana mia" in mail.get_body("plain").get_content(), mail
+        self.say("what was said goes on by mail")
+
+    def carrier(self):
+        hana, mia, edge = self.hana, self.mia, self.edge
+        call = self.calls(hana, 100)
+        hana.hears("callback-offer", since=0)
+        hana.press("sndcode", "1")
+        hana.becomes("idle")
+        edge.kill("hana")
+        carrier = BarePhone(edge, "carrier", port=edge.carrier)
+        self.sign("in", "mia")
+        mia.picks_up()
+        carrier.rings()
+        carrier.replies(503)
+        self.reaches(call, "scheduled")
+        mia.becomes("idle")
+        carrier.socket.close()
+        hana = self.hana = Softphone(edge, "hana", HANA, port=edge.carrier)
+        self.cluster.ask("POST", f"/v1/conversations/{call}/schedule/cancel", {})
+        mia.picks_up()
+        hana.picks_up()
+        self.talk(hana, mia)
+        hana.hangs_up()
+        self.wraps_up("mia", call)
+        self.sign("out", "mia")
+        self.say("a callback that the carrier cannot put through is put off, and made later")
 
     def browsers(self):
         hana, edge, cluster = self.hana, self.edge, self.cluster
@@ -425,7 +484,7 @@ class Story:
 
 def story(cluster, edge, say):
     told = Story(cluster, edge, say)
-    for chapter in os.environ.get("VOICE_ONLY", "waiting refusals handling recording browsers crowd deaths").split():
+    for chapter in os.environ.get("VOICE_ONLY", "waiting refusals handling recording carrier browsers crowd deaths").split():
         getattr(told, chapter)()
 
 

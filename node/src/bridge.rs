@@ -12,6 +12,7 @@
 
 mod call;
 mod desk;
+mod figures;
 mod leg;
 mod nodes;
 mod rtp;
@@ -35,6 +36,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::figures::Figures;
 use self::nodes::Nodes;
 use self::sip::Sip;
 use self::sounds::Sounds;
@@ -73,6 +75,9 @@ pub(crate) struct BridgeArgs {
     /// Callers on the line at once; further ones hear that it is busy
     #[arg(long, value_name = "N", default_value_t = 200)]
     calls_max: u16,
+    /// Callbacks that are open at once; further callers are offered none
+    #[arg(long, value_name = "N", default_value_t = 200)]
+    callbacks_max: u16,
 }
 
 /// What all calls share.
@@ -83,10 +88,26 @@ struct Bridge {
     rtpengine: SocketAddr,
     /// Where desks are handed to their calls.
     calls: Mutex<HashMap<ConversationId, mpsc::Sender<desk::Arrival>>>,
+    /// For those who call.
     room: Arc<Semaphore>,
+    calls_max: usize,
+    callbacks_max: usize,
+    figures: Figures,
     stopping: CancellationToken,
     /// What is waited for at the end.
     tasks: TaskTracker,
+}
+
+impl Bridge {
+    /// Those who have called, and are on the line.
+    fn callers(&self) -> usize {
+        self.calls_max - self.room.available_permits()
+    }
+
+    /// All other calls: they wait to be called back, or have been.
+    fn callbacks(&self) -> usize {
+        self.calls.lock().len().saturating_sub(self.callers())
+    }
 }
 
 /// Until the process is told to stop.
@@ -112,6 +133,9 @@ pub(crate) async fn run(args: BridgeArgs) -> Result<()> {
         rtpengine: args.rtpengine,
         calls: Mutex::default(),
         room: Arc::new(Semaphore::new(args.calls_max.into())),
+        calls_max: args.calls_max.into(),
+        callbacks_max: args.callbacks_max.into(),
+        figures: Figures::install()?,
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),
     });

@@ -25,6 +25,9 @@ pub const CAMPAIGN: &str = "staff.campaign";
 /// Attribute of a telephone call: the name of its line. Nobody can change it.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
+/// Attribute of a chat whose customer and owner are in a call, with the epoch of that assignment: so it ends with a transfer.
+pub const IN_CALL: &str = "staff.in_call";
+
 /// Attribute of a customer's chat with the address of their browser, for notifications when they have left the page.
 pub const PUSH: &str = "push";
 

@@ -13,7 +13,9 @@ use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
-use routing::command::{Author, Command, IdempotencyKey, Principal, Role, TransferTarget, Value};
+use routing::command::{
+    Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value,
+};
 use routing::customers::Known;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
@@ -27,6 +29,7 @@ use crate::channels::{named, text_message};
 use crate::error::EngineError;
 use crate::query::{Answer, Query};
 use crate::requests::Start;
+use crate::wall_clock::now_ms;
 
 /// What rules, capacities and reports call it.
 const CHANNEL: &str = "voice";
@@ -38,6 +41,8 @@ pub(crate) const DIALED: &str = "dialed";
 const ON_HOLD: &str = "staff.on_hold";
 /// For so long a call that a phone has transferred waits for that colleague alone.
 const COLLEAGUE_WAIT_MS: u64 = 15_000;
+/// After a callback that the network did not put through.
+const CALL_AGAIN_MS: u64 = 5 * 60_000;
 /// Stands in the transcript where an agent and the caller were connected. A sign, which needs no language.
 const ANSWERED: &str = "☎";
 
@@ -342,6 +347,16 @@ fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str
             })
         }
         (None, _) if is_away => Some(close(view, Author::System)),
+        (Some(_), LegState::Failed) if report.try_later => Some(Command::Schedule {
+            conversation,
+            by: Author::System,
+            schedule: Schedule {
+                until: ScheduleUntil::At {
+                    at_ms: now_ms() + CALL_AGAIN_MS,
+                },
+                keep_age: true,
+            },
+        }),
         (_, LegState::HungUp | LegState::Failed) => Some(close(view, Author::Customer)),
         // They had a page open, too, and have closed it.
         (_, LegState::Up) if !view.customer_present => Some(Command::CustomerReturned { conversation }),

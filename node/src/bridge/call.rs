@@ -17,6 +17,8 @@ use super::{Bridge, sip, sounds};
 
 /// The key that asks for a callback.
 const CALLBACK_KEY: u8 = 1;
+/// Of a callback that does not get through the network: an hour of them.
+const DIALS_MAX: u8 = 12;
 /// Who is put through sooner hears no announcement.
 const FIRST_ANNOUNCEMENT: Duration = Duration::from_secs(2);
 /// Before a phone rings again for the same call: one that refuses at once would be rung without end.
@@ -34,6 +36,7 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
         caller: caller.map(Caller::new),
         agents: BTreeMap::new(),
         rung: BTreeSet::new(),
+        dials: 0,
         recording: Vec::new(),
         recording_at_ms: 0,
     };
@@ -153,6 +156,8 @@ struct Call {
     caller: Option<Caller>,
     agents: BTreeMap<AgentId, (CallSeat, Leg)>,
     rung: BTreeSet<AgentId>,
+    /// How often the caller was called back.
+    dials: u8,
     recording: Vec<i16>,
     recording_at_ms: u64,
 }
@@ -209,6 +214,8 @@ impl Call {
         CallReport {
             caller: caller.map_or(LegState::Absent, |caller| caller.leg.state),
             wants_callback: caller.is_some_and(|caller| caller.wants_callback),
+            try_later: self.dials < DIALS_MAX
+                && caller.is_some_and(|caller| matches!(caller.leg.status, Some(408 | 500..600))),
             legs: legs.collect(),
             ..self.known.clone()
         }
@@ -217,6 +224,10 @@ impl Call {
     fn follow(&mut self, plan: CallPlan) -> Result<()> {
         self.plan = plan;
         if let Some(caller) = &mut self.caller {
+            let could_ask = self.plan.stage == CallStage::Wait && !caller.wants_callback;
+            if could_ask && self.bridge.callbacks() >= self.bridge.callbacks_max {
+                self.plan.callback = None;
+            }
             caller.attend(&self.plan, &self.bridge.sounds);
         }
         // A leg that is over is reported until its seat is gone.
@@ -250,6 +261,7 @@ impl Call {
         {
             let leg = sip::ring(&self.bridge, (&self.known.to, number), false, Duration::ZERO)?;
             self.caller = Some(Caller::new(leg));
+            self.dials = self.dials.saturating_add(1);
         }
         Ok(())
     }
@@ -334,6 +346,7 @@ impl Call {
                 bridge.nodes.upload(conversation, at_ms, wav.into()).await
             };
             if let Err(error) = sent.await {
+                bridge.figures.recordings_lost.increment(1);
                 tracing::error!(%conversation, "a recording or its transcript is given up: {error:#}");
             }
         });

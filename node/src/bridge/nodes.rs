@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use axum::body::Bytes;
-use reqwest::{Client, Method, RequestBuilder, Response};
+use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use routing::ids::ConversationId;
 use routing::limits::CALL_KEPT_MS;
 use server::telephone::wire::{CallPlan, CallReport, OpenCalls};
@@ -22,6 +22,18 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Of recordings that wait in memory for the cluster or its model: eighteen hours.
 const UNSENT_MAX_BYTES: usize = 1 << 30;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}: {1}")]
+struct Refused(StatusCode, String);
+
+/// Recording is switched off, or the call is forgotten.
+fn is_final(error: &anyhow::Error) -> bool {
+    matches!(
+        error.downcast_ref(),
+        Some(Refused(StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, _))
+    )
+}
 
 pub(super) struct Nodes {
     client: Client,
@@ -74,7 +86,14 @@ impl Nodes {
         let answer = answer?;
         let status = answer.status();
         let problem: serde_json::Value = answer.json().await.unwrap_or_default();
-        bail!("{status}: {}", problem["detail"].as_str().unwrap_or_default())
+        bail!(Refused(
+            status,
+            problem["detail"].as_str().unwrap_or_default().to_owned()
+        ))
+    }
+
+    pub(super) fn are_away(&self) -> bool {
+        self.in_trouble.load(Ordering::Relaxed)
     }
 
     /// Logs when trouble begins and ends, and not each try.
@@ -128,7 +147,7 @@ impl Nodes {
                 })
                 .await
             {
-                Err(error) if Instant::now() < until => {
+                Err(error) if Instant::now() < until && !is_final(&error) => {
                     tracing::warn!(%conversation, "a recording is sent again: {error:#}")
                 }
                 done => return done.map(drop),

@@ -112,6 +112,7 @@ async fn answer(bridge: Arc<Bridge>, mut invite: Transaction) -> Result<()> {
         return Ok(invite.reply(StatusCode::NotAcceptableHere).await?);
     };
     let (Ok(room), Ok((leg, tell))) = (bridge.room.clone().try_acquire_owned(), Leg::new(false)) else {
+        bridge.figures.busy.increment(1);
         tracing::warn!("a caller hears that the line is busy: see --calls-max, and the limit of open files");
         return Ok(invite.reply(StatusCode::BusyHere).await?);
     };

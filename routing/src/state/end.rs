@@ -378,7 +378,9 @@ pub(crate) fn extend_wrap_up(
 /// Whether a word of the customer could still belong to it.
 pub(crate) fn may_go_on(d: &Draft<'_>, row: &Conversation) -> bool {
     match row.stage {
-        Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => d.at_ms <= until_ms && row.queue.is_some(),
+        Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => {
+            d.at_ms <= until_ms && row.queue.is_some() && !row.is_call()
+        }
         _ => true,
     }
 }
@@ -394,6 +396,11 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Agent { agent, .. } if row.last_agent == Some(*agent) => {}
         Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
+    }
+    if d.since(3) && row.is_call() {
+        return Err(Rejection::NotEligible {
+            why: "a telephone call that has ended has no line any more".to_owned(),
+        });
     }
     if d.at_ms > until_ms {
         return Err(Rejection::TooLateToReopen { until_ms });

@@ -10,11 +10,13 @@
 //!   the matter for good (until it is reopened); who has had no word from an agent yet is not to blame for their silence (`no_reply`
 //!   is for that). Then it is closed as `silent_abandoned`, unresolved, and the agent has the queue's wrap-up.
 //!
-//! Neither applies to telephone calls.
+//! Neither applies to telephone calls, and a chat is not paused during a call in it.
 
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
 use super::{end, hand_over};
+use crate::channels::IN_CALL;
+use crate::command::Value;
 use crate::event::{CloseOutcome, Receipt};
 use crate::ids::{ConversationId, Epoch};
 use crate::rejection::Rejection;
@@ -63,7 +65,11 @@ pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reje
 /// Nobody has said anything for long.
 pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_ring(id, Some(epoch), Alarm::IdlePause)?;
-    hand_over::rests(d, id)?;
+    let speak = d.conversation(id)?.attributes.get(IN_CALL) == Some(&Value::Number(epoch.0.cast_signed()));
+    match speak && d.since(3) {
+        true => broken(d, id)?,
+        false => hand_over::rests(d, id)?,
+    }
     Ok(d.receipt_for(id))
 }
 

@@ -20,7 +20,7 @@ use super::caller::{Caller, Staff};
 use super::input::{At, Given};
 use super::problem::Problem;
 use super::{ApiState, Reply};
-use crate::channels::request::client;
+use crate::channels::request::{at_most, client, short};
 use crate::requests::documents_of;
 use crate::telephone::wire::DeskOffer;
 use crate::telephone::{phone_of, seats, text_of};
@@ -28,6 +28,8 @@ use crate::wall_clock::now_ms;
 
 /// For so long a TURN server takes a credential, in seconds.
 const CREDENTIAL_S: u64 = 4 * 3_600;
+/// Of a bridge.
+const ANSWER_MAX_BYTES: usize = 32 << 10;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -155,9 +157,12 @@ pub async fn softphone(
         agent,
         sdp,
     });
-    let answer = async { request.send().await?.error_for_status()?.json().await };
-    answer
-        .await
-        .map(axum::Json)
-        .map_err(|error: reqwest::Error| away(error.without_url().to_string()))
+    let answer = request.send().await.map_err(|error| away(short(&error)))?;
+    if !answer.status().is_success() {
+        return Err(away(answer.status().to_string()));
+    }
+    let answer = at_most(answer, ANSWER_MAX_BYTES).await.map_err(away)?;
+    let answer =
+        serde_json::from_slice(&answer).map_err(|_| away("its answer is no session description".to_owned()))?;
+    Ok(axum::Json(answer))
 }

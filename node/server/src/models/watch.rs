@@ -209,7 +209,7 @@ impl Helper<'_> {
         labels.retain(|_, said| said == "yes");
         let names: Vec<_> = labels.into_keys().collect();
         if !names.is_empty() {
-            let mut found: Vec<_> = names.iter().map(|name| (tagged(name), Value::Flag(true))).collect();
+            let mut found: Vec<_> = names.iter().map(|name| (tagged(name), Value::Bool(true))).collect();
             found.push((TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", ")))));
             self.record(view, found, None).await;
         }

@@ -40,6 +40,8 @@ pub struct CallReport {
     pub caller: LegState,
     /// They have pressed the key for it.
     pub wants_callback: bool,
+    /// A callback did not get through the network, and is worth another try.
+    pub try_later: bool,
     /// The lines to agents.
     #[schema(max_items = 32)]
     pub legs: Vec<LegReport>,

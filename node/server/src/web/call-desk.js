@@ -1,13 +1,12 @@
 // Calls at the desk: those that an agent begins in a chat, and the desk as the phone of telephone calls.
 
-import { callWords, dress, Line, Outgoing, read } from "/web/call.js";
+import { callWords, dress, goesOn, Line, Outgoing, read } from "/web/call.js";
 import { make, moment } from "/web/parts.js";
 
 const RETRY_MS = 500;
 const EARLIER_MAX = 3;
 
 const isTelephone = (known) => Boolean(known.attributes?.["token.telephone_line"]);
-const goesOn = (known) => ["assigned", "paused"].includes(known?.phase);
 const owns = (known) => goesOn(known) && !known.role;
 
 /** The desk's line to the bridge, for as long as the agent is in a telephone call. */
@@ -102,8 +101,14 @@ export class Calls {
   ring(conversation, known, kind) {
     const { words } = this;
     const call = new Outgoing(this.api, conversation, kind, words, this.titled(known));
+    // Nobody types meanwhile: the queue would pause the chat, and offer the agent another.
+    const mark = () => {
+      const in_call = [...this.calls].some((one) => one.conversation === conversation) ? known.epoch : null;
+      if (owns(this.chats.get(conversation))) this.api.tell("PATCH", `/v1/conversations/${conversation}/attributes`, { attributes: { in_call } });
+    };
     const ended = (why) => {
       this.calls.delete(call);
+      mark();
       if (why) this.notice(words.ends[why]);
       if (call.since) {
         const text = `${words.kinds[kind]} ${new Date(performance.now() - call.since).toISOString().slice(11, 19)}`;
@@ -112,6 +117,7 @@ export class Calls {
       this.changed();
     };
     this.calls.add(call);
+    mark();
     this.area.append(call.panel);
     this.notice("");
     call.ring({ holds: () => owns(this.chats.get(conversation)), ended });

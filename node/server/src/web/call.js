@@ -15,6 +15,7 @@ const CONNECT_MS = 40000;
 const GATHER_MS = 8000; // a server that does not answer is not waited for
 const KINDS = ["voice", "video", "screen"];
 
+export const goesOn = (known) => ["assigned", "paused"].includes(known?.phase);
 export const callWords = (code) => spoken(CALL_WORDS, [code]);
 
 /** Gives a document or a shadow root the look of calls. */
@@ -277,7 +278,8 @@ export async function signalled(talk, frame) {
     const holds = () => {
       place();
       // They have agreed to this agent, and to no other.
-      return agent && talk.views.get(conversation)?.agent === agent && talk.root.isConnected && call.panel.checkVisibility();
+      const now = talk.views.get(conversation);
+      return goesOn(now) && now.agent === agent && talk.root.isConnected && call.panel.checkVisibility();
     };
     call.ask(said.id, { holds, ended: (why) => why && talk.banner(words.ends[why]) });
   }

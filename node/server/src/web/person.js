@@ -4,6 +4,7 @@ import { element, make, moment } from "/web/parts.js";
 
 const FRESH_MS = 60000;
 const SUMMARY = "staff.summary";
+const OF_CALLS = ["staff.on_hold", "staff.in_call"]; // buttons show them
 const MODEL_SUMMARY = "staff.model_summary";
 
 /** How somebody is called who has no name yet. */
@@ -34,7 +35,7 @@ export class Person {
     Object.assign(this, { shown: state, at: conversation });
     const { say } = this;
     const { [MODEL_SUMMARY]: summary, ...others } = attributes;
-    const rows = Object.entries(others).filter(([name, value]) => others[`staff.${name}`] !== value).map(([name, value]) => this.row(name, this.value(value)));
+    const rows = Object.entries(others).filter(([name, value]) => !OF_CALLS.includes(name) && others[`staff.${name}`] !== value).map(([name, value]) => this.row(name, this.value(value)));
     this.root.replaceChildren(
       element("h2", "", called(customer, say, attributes)),
       element("p", "quiet", customer),

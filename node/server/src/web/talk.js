@@ -182,7 +182,7 @@ export class Talk {
       case "conversation":
         this.views.set(frame.conversation, frame);
         // A conversation that goes on elsewhere (another tab) is picked up; one that has ended is not.
-        if (this.current === null && frame.phase !== "closed") this.choose(frame.conversation);
+        if (this.current === null && frame.phase !== "closed" && frame.channel !== "voice") this.choose(frame.conversation);
         break;
       case "signal":
         import("/web/call.js").then(({ signalled }) => signalled(this, frame));

@@ -118,6 +118,23 @@ async fn a_repeat_is_the_same_call_and_withheld_numbers_are_not_one_customer() {
 }
 
 #[tokio::test]
+async fn a_callback_that_the_network_refuses_is_put_off_and_not_lost() {
+    for (try_later, phase) in [(true, "scheduled"), (false, "closed")] {
+        let rig = rig().await;
+        let (id, _) = answered(&rig).await;
+        report(
+            &rig,
+            json!({"conversation": id, "from": "09011110001", "caller": "failed", "try_later": try_later}),
+        )
+        .await;
+        assert_eq!(
+            rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok()["phase"],
+            phase
+        );
+    }
+}
+
+#[tokio::test]
 async fn only_hanging_up_on_a_caller_ends_their_call() {
     for (state, holds, stage) in [
         ("hung_up", false, "over"),

@@ -1,0 +1,48 @@
+//! What a bridge tells Prometheus. Queues, waits and outcomes of calls are told by the nodes.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use axum::extract::State;
+use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+
+use super::Bridge;
+
+pub(super) struct Figures {
+    handle: PrometheusHandle,
+    pub busy: Counter,
+    pub recordings_lost: Counter,
+}
+
+impl Figures {
+    pub(super) fn install() -> Result<Self> {
+        let described = |name: &'static str, help: &'static str| {
+            describe_counter!(name, help);
+            counter!(name)
+        };
+        Ok(Self {
+            handle: PrometheusBuilder::new().install_recorder()?,
+            busy: described("kaiwa_bridge_busy_total", "Callers who heard that the line is busy"),
+            recordings_lost: described(
+                "kaiwa_bridge_recordings_lost_total",
+                "Recordings or transcripts that were given up",
+            ),
+        })
+    }
+}
+
+pub(super) async fn render(State(bridge): State<Arc<Bridge>>) -> String {
+    let tell = |name: &'static str, help: &'static str, value: usize| {
+        describe_gauge!(name, help);
+        gauge!(name).set(value as f64);
+    };
+    tell("kaiwa_bridge_callers", "Callers on the line", bridge.callers());
+    tell("kaiwa_bridge_callbacks", "Open callbacks", bridge.callbacks());
+    tell(
+        "kaiwa_bridge_nodes_away",
+        "1: the last request to a node failed",
+        bridge.nodes.are_away().into(),
+    );
+    bridge.figures.handle.render()
+}

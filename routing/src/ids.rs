@@ -59,6 +59,8 @@ macro_rules! id {
     ($(#[$doc:meta])* $name:ident, $prefix:literal, $kind:literal) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        // Aligned as its number is, an `Option` of it would take 32 bytes for 17, and every row has several.
+        #[repr(C, packed)]
         pub struct $name(pub u128);
 
         impl $name {
@@ -111,7 +113,7 @@ macro_rules! id {
                 if to.is_human_readable() {
                     to.serialize_str(self.written(&mut Room::default()))
                 } else {
-                    self.0.serialize(to)
+                    to.serialize_u128(self.0)
                 }
             }
         }
@@ -196,7 +198,7 @@ mod tests {
     #[test]
     fn an_id_has_thirty_two_small_digits() {
         for id in (0..=255).map(|byte| ConversationId(byte * (u128::MAX / 0x1ff))) {
-            assert_eq!(id.to_string(), format!("conv_{:032x}", id.0));
+            assert_eq!(id.to_string(), format!("conv_{:032x}", { id.0 }));
             assert_eq!(id.to_string().parse(), Ok(id));
         }
         for first in ["", "00", "A", "g", "+", "/", ":", "`"] {

@@ -124,7 +124,7 @@ fn c_an_offer_to_who_is_not_available() {
 fn c_an_offer_beside_the_first_to_who_is_not_or_twice() {
     for beside in [vec![AgentId(7)], vec![MIA]] {
         broken('C', |tenant| {
-            tenant.kept.conversations.get_mut(&C).expect("c").also_offered = beside;
+            tenant.kept.conversations.get_mut(&C).expect("c").also_offered = beside.into();
         });
     }
 }

@@ -52,6 +52,7 @@ mod report;
 mod returns;
 mod rows;
 mod schedule;
+mod seldom;
 mod short_way;
 mod silence;
 mod since_3;
@@ -751,6 +752,8 @@ impl Tenant {
             };
             let mut row = conversation::Conversation::clone(row);
             row.channel = index.channels.share(row.channel);
+            row.rule = row.rule.map(|rule| index.rules.share(rule));
+            row.attributes = index.attributes(row.attributes);
             row.asked_required = index.requirements.share(row.asked_required);
             row.asked_preferred = index.requirements.share(row.asked_preferred);
             row.selectors = index.selectors.share(row.selectors);

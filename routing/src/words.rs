@@ -297,11 +297,11 @@ mod tests {
 
     impl Names for Short {
         fn agent(&self, agent: AgentId) -> String {
-            format!("agent{}", agent.0)
+            format!("agent{}", { agent.0 })
         }
 
         fn queue(&self, queue: QueueId) -> String {
-            format!("queue{}", queue.0)
+            format!("queue{}", { queue.0 })
         }
     }
 

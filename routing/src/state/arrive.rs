@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thin_vec::ThinVec;
+
 use super::admission::{self, Place};
 use super::agent::Agent;
 use super::conversation::{Alarm, Conversation, OfferTerms, Stage};
@@ -144,7 +146,7 @@ fn goes_on_with(d: &Draft<'_>, who: &Newcomer<'_>) -> Option<ConversationId> {
         return None;
     }
     // Put off on purpose, and not until the queue has room for it.
-    let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.more().wants.is_none();
+    let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.more().detours.wants.is_none();
     let is_open = |row: &Conversation| row.open() && !has_its_time(row) && *row.channel == *who.channel;
     let theirs = d.base().conversations_of_customer(who.customer);
     let open: Vec<_> = theirs.filter(|id| d.conversation(*id).is_ok_and(is_open)).collect();
@@ -264,20 +266,24 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversatio
         },
         relaxed: 0,
         rings: 0,
-        also_offered: Vec::new(),
+        also_offered: ThinVec::new(),
         terms: OfferTerms::default(),
         only: None,
         last_agent: None,
-        excluded: Vec::new(),
-        alarms: Vec::new(),
+        excluded: ThinVec::new(),
+        alarms: ThinVec::new(),
         last_seq: 0,
         last_seq_for_customer: 0,
         entries_digest: 0,
-        attributes: Arc::new(who.attributes.clone()),
-        read: Vec::new(),
+        attributes: d.base().index.attributes(Arc::new(who.attributes.clone())),
+        read: ThinVec::new(),
         explanation: None,
         disposition: None,
-        rule: who.classification.rule.as_deref().map(Arc::from),
+        rule: who
+            .classification
+            .rule
+            .clone()
+            .map(|rule| d.base().index.rules.share(Arc::new(rule))),
         resolved: false,
         customer_spoke: false,
         entered: None,
@@ -304,7 +310,7 @@ pub(crate) fn prefer(
     let known = asked.filter(|(agent, _)| !d.since(3) || can_come(d, *agent, &channel));
     let in_vain = asked.filter(|_| known.is_none()).map(|(agent, _)| agent);
     let row = d.conversation_mut(id)?;
-    row.more_mut(|more| more.not_awaited = in_vain);
+    row.more_mut(|more| more.detours.not_awaited = in_vain);
     row.only = known.map(|(agent, _)| agent);
     match known {
         Some(_) => row.set_alarm(Alarm::PreferenceEnd, until_ms),
@@ -337,7 +343,7 @@ pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
             let row = d.conversation_mut(id)?;
             row.only = None;
             row.clear_alarm(Alarm::PreferenceEnd);
-            row.more_mut(|more| more.not_awaited = Some(agent));
+            row.more_mut(|more| more.detours.not_awaited = Some(agent));
         }
     }
     returns::in_vain(d, agent)
@@ -351,7 +357,7 @@ pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> 
         prefer(d, id, None)?;
         let row = d.conversation_mut(id)?;
         if row.queue == Some(queue) {
-            row.more_mut(|more| more.wants = None);
+            row.more_mut(|more| more.detours.wants = None);
             stay_anew(d, id)?;
             return wait(d, id);
         }
@@ -366,7 +372,8 @@ pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: Q
         return move_to(d, id, queue);
     }
     if d.since(3) {
-        d.conversation_mut(id)?.more_mut(|more| more.wants = Some(queue));
+        d.conversation_mut(id)?
+            .more_mut(|more| more.detours.wants = Some(queue));
     }
     Ok(())
 }
@@ -374,9 +381,9 @@ pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: Q
 /// A new wait: the priority that an earlier one had raised it to is over.
 pub(crate) fn ask_as_before(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
-    if let Some(asked) = row.more().priority_asked {
+    if let Some(asked) = row.more().detours.priority_asked {
         row.priority = asked;
-        row.more_mut(|more| more.priority_asked = None);
+        row.more_mut(|more| more.detours.priority_asked = None);
     }
     Ok(())
 }
@@ -393,7 +400,7 @@ pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Res
             prefer(d, id, None)?;
         }
         let row = d.conversation_mut(id)?;
-        row.more_mut(|more| (more.wants, more.for_opening) = (None, for_opening));
+        row.more_mut(|more| (more.detours.wants, more.detours.for_opening) = (None, for_opening));
         row.queue = Some(queue);
         row.entered = row.entered.or(Some(queue));
         row.queue_since_ms = at_ms;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use thin_vec::ThinVec;
 
 use super::report::Leg;
 use super::since_3;
@@ -212,24 +213,24 @@ pub(crate) struct Conversation {
     /// Rings that have opened during this stay in the queue, as bits.
     pub rings: u8,
     /// To whom it is offered beside the agent of the stage; sorted.
-    pub also_offered: Vec<AgentId>,
+    pub also_offered: ThinVec<AgentId>,
     pub terms: OfferTerms,
     pub only: Option<AgentId>,
     pub last_agent: Option<AgentId>,
     /// Sorted by agent.
-    pub excluded: Vec<(AgentId, Millis)>,
+    pub excluded: ThinVec<(AgentId, Millis)>,
     /// Sorted; at most one of each.
-    pub alarms: Vec<(Alarm, Millis)>,
+    pub alarms: ThinVec<(Alarm, Millis)>,
     pub last_seq: Seq,
     pub last_seq_for_customer: Seq,
     /// Chained over every entry, so that the state's hash covers the transcript.
     pub entries_digest: u64,
     pub attributes: Arc<BTreeMap<String, Value>>,
     /// Sorted by reader.
-    pub read: Vec<(Reader, Seq)>,
+    pub read: ThinVec<(Reader, Seq)>,
     pub explanation: Option<Arc<Explanation>>,
-    pub disposition: Option<Arc<str>>,
-    pub rule: Option<Arc<str>>,
+    pub disposition: Option<Arc<String>>,
+    pub rule: Option<Arc<String>>,
     /// Whether the customer was helped, once it is closed.
     pub resolved: bool,
     /// The customer has said something since it had its first agent.
@@ -250,6 +251,9 @@ pub(crate) struct Conversation {
     #[serde(skip)]
     pub since_3: Option<Box<since_3::OfConversation>>,
 }
+
+// With the counts of its `Arc` it fills a size class of the allocator, whose next is 640. What is new belongs into `since_3`.
+const _: () = assert!(size_of::<Conversation>() <= 512 - 16);
 
 impl Conversation {
     /// Its next entry.
@@ -396,7 +400,7 @@ impl Conversation {
             selectors: self.selectors.clone(),
             offers: self.epoch.0,
             for_opening: self.for_opening(),
-            not_awaited: self.more().not_awaited,
+            not_awaited: self.more().detours.not_awaited,
         })
     }
 
@@ -417,10 +421,10 @@ impl Conversation {
             since_ms: self.since_ms,
             customer_present: self.customer_present(),
             attributes: self.attributes.clone(),
-            read: self.read.clone(),
+            read: self.read.to_vec(),
             explanation: self.explanation.clone(),
-            disposition: self.disposition.as_deref().map(str::to_owned),
-            also_offered: self.also_offered.clone(),
+            disposition: self.disposition.as_deref().cloned(),
+            also_offered: self.also_offered.to_vec(),
             participants: self
                 .rare
                 .as_ref()
@@ -429,7 +433,7 @@ impl Conversation {
             invited: self.rare.as_ref().map(|rare| rare.invited.clone()).unwrap_or_default(),
             schedule: self.rare.as_ref().and_then(|rare| rare.schedule),
             callback: self.callback().map(str::to_owned),
-            rule: self.rule.as_deref().map(str::to_owned),
+            rule: self.rule.as_deref().cloned(),
             relaxed: self.relaxed,
             rating: self.rare.as_ref().and_then(|rare| rare.rating),
             entered: self.entered,

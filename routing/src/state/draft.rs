@@ -424,14 +424,14 @@ fn rests(row: &mut Conversation, next: &Stage, at_ms: Millis) {
         return;
     }
     row.more_mut(|more| {
-        if let Some(since_ms) = more.rests_since_ms.take_if(|_| !is) {
-            more.rested_ms = more.rested_ms.saturating_add(at_ms.saturating_sub(since_ms));
+        if let Some(since_ms) = more.detours.rests_since_ms.take_if(|_| !is) {
+            more.detours.rested_ms = more.detours.rested_ms.saturating_add(at_ms.saturating_sub(since_ms));
         }
         if is && !was {
-            more.rests_since_ms = Some(at_ms);
+            more.detours.rests_since_ms = Some(at_ms);
         }
         if !waits {
-            (more.wants, more.for_opening, more.not_awaited) = (None, false, None);
+            (more.detours.wants, more.detours.for_opening, more.detours.not_awaited) = (None, false, None);
         }
     });
     if was && !matches!(next, Stage::Closed { .. }) {

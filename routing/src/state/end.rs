@@ -76,7 +76,7 @@ fn judged(
 
 fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -> Result<(), Rejection> {
     if let Some(text) = text {
-        d.conversation_mut(id)?.disposition = Some(Arc::from(text));
+        d.conversation_mut(id)?.disposition = Some(Arc::new(text.to_owned()));
     }
     Ok(())
 }
@@ -209,7 +209,7 @@ fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Reje
         false => 0,
     };
     let row = d.enter(id, Stage::Closed { until_ms })?;
-    let leaves_ms = match row.more().told_ms {
+    let leaves_ms = match row.more().delivery.told_ms {
         0 => until_ms,
         told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHED_FOR_MS)),
     };
@@ -418,7 +418,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     arrive::ask_as_before(d, id)?;
     let row = d.conversation_mut(id)?;
     if versioned {
-        row.more_mut(|more| more.rested_ms = more.rested_ms.saturating_add(closed_ms));
+        row.more_mut(|more| more.detours.rested_ms = more.detours.rested_ms.saturating_add(closed_ms));
     }
     row.since_ms = at_ms;
     row.arrival = arrival;

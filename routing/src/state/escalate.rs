@@ -32,7 +32,7 @@ pub(crate) fn by_length(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -
             EscalateAction::MoveQueue(to) if *to != queue && admission::admits(d, *to) => return Ok(Some(*to)),
             EscalateAction::MoveQueue(to) if *to != queue && d.since(3) => {
                 let to = Some(*to);
-                d.conversation_mut(id)?.more_mut(|more| more.wants = to);
+                d.conversation_mut(id)?.more_mut(|more| more.detours.wants = to);
             }
             EscalateAction::MoveQueue(_) => {}
             EscalateAction::Close { text } => {
@@ -90,7 +90,7 @@ fn raise(d: &mut Draft<'_>, id: ConversationId, to: u8) -> Result<(), Rejection>
     let row = d.conversation_mut(id)?;
     if versioned && row.priority < to {
         let asked = row.priority;
-        row.more_mut(|more| _ = more.priority_asked.get_or_insert(asked));
+        row.more_mut(|more| _ = more.detours.priority_asked.get_or_insert(asked));
     }
     row.priority = row.priority.max(to);
     Ok(())

@@ -119,8 +119,8 @@ pub(crate) fn finish(
         // It came with what a program wrote.
         let before = (seq - 1, by);
         d.conversation_mut(conversation)?.more_mut(|more| {
-            if more.by_programs.last() == Some(&before) {
-                keep_last(&mut more.by_programs, (seq, before.1));
+            if more.delivery.by_programs.last() == Some(&before) {
+                keep_last(&mut more.delivery.by_programs, (seq, before.1));
             }
         });
     }

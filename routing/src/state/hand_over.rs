@@ -130,7 +130,7 @@ pub(crate) fn change(
             valid::priority(priority)?;
             let row = d.conversation_mut(id)?;
             row.priority = priority;
-            row.more_mut(|more| more.priority_asked = None);
+            row.more_mut(|more| more.detours.priority_asked = None);
         }
         Override::Skills {
             ref required,

@@ -59,8 +59,8 @@ fn begins_to_count(
     row.waiting_since_ms = later(row.waiting_since_ms);
     row.queue_since_ms = later(row.queue_since_ms);
     row.more_mut(|more| {
-        more.for_opening = false;
-        more.rested_ms = more.rested_ms.saturating_add(rested_ms);
+        more.detours.for_opening = false;
+        more.detours.rested_ms = more.detours.rested_ms.saturating_add(rested_ms);
     });
     if row.stage == Stage::Waiting {
         escalate::set_alarms(row, &settings);
@@ -82,7 +82,7 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
         ClosingAction::Later => let_in::put_by(d, id, queue),
         // The other queue lets in whom it has room for: all at once would be counted as none.
         ClosingAction::MoveQueue(to) => {
-            d.conversation_mut(id)?.more_mut(|more| more.wants = Some(to));
+            d.conversation_mut(id)?.more_mut(|more| more.detours.wants = Some(to));
             Ok(())
         }
     }
@@ -91,7 +91,7 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
 impl Conversation {
     /// Nobody is offered it before its queue opens.
     pub(crate) fn for_opening(&self) -> bool {
-        self.more().for_opening
+        self.more().detours.for_opening
     }
 }
 

@@ -7,6 +7,7 @@ use super::agent::Agent;
 use super::conversation::Conversation;
 use super::queue::Queue;
 use crate::channels::{Reach, outsiders};
+use crate::command::Value;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
 use crate::settings::{Requirement, Selector};
@@ -149,9 +150,20 @@ pub(crate) struct Index {
     pub channels: Interned<Channel>,
     pub requirements: Interned<[Requirement]>,
     pub selectors: Interned<[Selector]>,
+    pub rules: Interned<String>,
+    no_attributes: Arc<BTreeMap<String, Value>>,
 }
 
 impl Index {
+    /// As rows hold them: one allocation for all that have none.
+    pub(crate) fn attributes(&self, given: Arc<BTreeMap<String, Value>>) -> Arc<BTreeMap<String, Value>> {
+        if given.is_empty() {
+            self.no_attributes.clone()
+        } else {
+            given
+        }
+    }
+
     /// Skills asked for, as rows hold them: sorted, and one allocation for equal ones.
     pub(crate) fn asks(&self, given: &[Requirement]) -> Arc<[Requirement]> {
         let mut sorted = given.to_vec();
@@ -169,7 +181,8 @@ impl Index {
             changed_hands = whose(a) != whose(b) || a.also_offered != b.also_offered || a.rare != b.rare;
             asks_anew = !a.requirements().zip(b.requirements()).all(|(a, b)| Arc::ptr_eq(a, b))
                 || !Arc::ptr_eq(&a.selectors, &b.selectors);
-            is_another = !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel);
+            is_another =
+                !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
         }
         let others_take_part = |c: &Conversation| outsiders(&c.attributes).next().is_some();
         let said_anew = !matches!((before, after), (Some(a), Some(b)) if Arc::ptr_eq(&a.attributes, &b.attributes));
@@ -199,6 +212,7 @@ impl Index {
             if is_another {
                 self.customers.remove(&(row.customer.clone(), row.id));
                 self.channels.drop_one(&row.channel);
+                row.rule.iter().for_each(|rule| self.rules.drop_one(rule));
             }
         }
         let Some(row) = after else { return };
@@ -220,6 +234,7 @@ impl Index {
         if is_another {
             self.customers.insert((row.customer.clone(), row.id));
             self.channels.hold(&row.channel);
+            row.rule.iter().for_each(|rule| self.rules.hold(rule));
         }
     }
 

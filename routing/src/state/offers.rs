@@ -124,7 +124,7 @@ fn make(
     };
     d.enter(id, stage)?.set_alarm(Alarm::OfferDeadline, deadline_ms);
     d.occupying(id, |row| {
-        row.also_offered = agents[1..].to_vec();
+        row.also_offered = agents[1..].into();
         row.also_offered.sort_unstable();
     })?;
     let row = d.conversation(id)?;

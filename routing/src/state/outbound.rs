@@ -50,7 +50,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -
     row.stage = Stage::Closed { until_ms };
     row.ended_at_ms = Some(at_ms);
     row.set_alarm(Alarm::Archive, until_ms);
-    row.more_mut(|more| more.reach = Some(said.to.clone()));
+    row.more_mut(|more| more.delivery.reach = Some(said.to.clone()));
     d.put_conversation(row);
     d.tell(Event::Started {
         conversation: id,

@@ -88,12 +88,17 @@ impl<K: Ord + Clone, V> Rows<K, V> {
             Ok(at) => return Some(std::mem::replace(&mut chunk[at].1, row)),
             Err(at) => at,
         };
+        if chunk.len() == chunk.capacity() {
+            // Doubling would leave half of all memory here unused.
+            chunk.reserve_exact(CHUNK_MAX / 8);
+        }
         chunk.insert(at, (key, row));
         self.len += 1;
         if chunk.len() > CHUNK_MAX {
             // Ids grow with time: a row past the end starts a new chunk and leaves a full one behind.
             let cut = if at + 1 == chunk.len() { at } else { chunk.len() / 2 };
             let right = chunk.split_off(cut);
+            chunk.shrink_to_fit();
             self.chunks.insert(right[0].0.clone(), Arc::new(right));
         }
         None

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::conversation::Conversation;
 use super::report::Waits;
+use super::seldom::{Seldom, Usual};
 use crate::audit::AuditChain;
 use crate::channels::{Fate, ProviderId, Reach};
 use crate::command::Author;
@@ -15,9 +16,18 @@ use crate::files::Upload;
 use crate::ids::{AgentId, FileId, Millis, QueueId, Seq};
 use crate::view::{Mention, Turns, stride};
 
-/// Of a conversation; few have any of it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Of a conversation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OfConversation {
+    pub detours: Seldom<Detours>,
+    /// What is counted of its waiting.
+    pub waits: Waits,
+    pub delivery: Seldom<Delivery>,
+}
+
+/// Of one that did not simply wait for its turn.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Detours {
     /// Its priority before waiting raised it.
     pub priority_asked: Option<u8>,
     /// It goes to this queue as soon as that admits it.
@@ -30,8 +40,11 @@ pub(crate) struct OfConversation {
     pub rested_ms: u64,
     /// Put off since then.
     pub rests_since_ms: Option<Millis>,
-    /// What is counted of its waiting.
-    pub waits: Waits,
+}
+
+/// Of one whose messages come and go by a provider.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Delivery {
     /// Where its customer was last heard from, if they are not connected.
     pub reach: Option<Reach>,
     /// What their provider calls the last messages that came.
@@ -117,21 +130,33 @@ pub(crate) fn note_queue(kept: &mut Arc<OfTenant>, id: QueueId, shared: (u8, u8)
     }
 }
 
+impl Usual for Detours {
+    const USUAL: &'static Self = &Self {
+        priority_asked: None,
+        wants: None,
+        for_opening: false,
+        not_awaited: None,
+        rested_ms: 0,
+        rests_since_ms: None,
+    };
+}
+
+impl Usual for Delivery {
+    const USUAL: &'static Self = &Self {
+        reach: None,
+        received: Vec::new(),
+        sent: Vec::new(),
+        early: Vec::new(),
+        failed: Vec::new(),
+        told_ms: 0,
+        by_programs: Vec::new(),
+    };
+}
+
 static NOTHING: OfConversation = OfConversation {
-    priority_asked: None,
-    wants: None,
-    for_opening: false,
-    not_awaited: None,
-    rested_ms: 0,
-    rests_since_ms: None,
+    detours: Seldom::USUAL,
     waits: Waits::NONE,
-    reach: None,
-    received: Vec::new(),
-    sent: Vec::new(),
-    early: Vec::new(),
-    failed: Vec::new(),
-    told_ms: 0,
-    by_programs: Vec::new(),
+    delivery: Seldom::USUAL,
 };
 
 impl Conversation {
@@ -141,8 +166,10 @@ impl Conversation {
 
     /// Changes it; what says nothing is not kept, so that equal histories give equal bytes.
     pub(crate) fn more_mut(&mut self, change: impl FnOnce(&mut OfConversation)) {
-        let mut more = self.since_3.take().unwrap_or_default();
+        let mut more = self.since_3.take().unwrap_or_else(|| Box::new(NOTHING.clone()));
         change(&mut more);
+        more.detours.tidy();
+        more.delivery.tidy();
         self.since_3 = Some(more).filter(|more| **more != NOTHING);
     }
 }

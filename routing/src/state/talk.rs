@@ -21,11 +21,11 @@ pub(crate) fn message(
 ) -> Result<Receipt, Rejection> {
     valid::body(body)?;
     let (author, body) = (author.clone(), body.clone());
-    let is_back = author == Author::Customer && d.conversation(id)?.more().reach.is_some();
+    let is_back = author == Author::Customer && d.conversation(id)?.more().delivery.reach.is_some();
     let receipt = says(d, id, EntryKind::Message { author, body })?;
     if is_back {
         // On a page again, after some mails: answers go there.
-        d.conversation_mut(id)?.more_mut(|more| more.reach = None);
+        d.conversation_mut(id)?.more_mut(|more| more.delivery.reach = None);
     }
     Ok(receipt)
 }
@@ -77,8 +77,8 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         silence::broken(d, id)?;
     }
     let (at_ms, row) = (d.at_ms, d.conversation(id)?);
-    if row.more().reach.is_some() || outsiders(&row.attributes).next().is_some() {
-        d.conversation_mut(id)?.more_mut(|more| more.told_ms = at_ms);
+    if row.more().delivery.reach.is_some() || outsiders(&row.attributes).next().is_some() {
+        d.conversation_mut(id)?.more_mut(|more| more.delivery.told_ms = at_ms);
     }
     Ok(Receipt {
         seq: Some(seq),

@@ -91,7 +91,7 @@ impl Kept {
         }
         if known_bugs::put_in("routing::timers_only_in_memory") {
             for (id, row) in self.conversations.iter() {
-                let alarms = Vec::new();
+                let alarms = Default::default();
                 kept.conversations.put(
                     *id,
                     Arc::new(Conversation {

@@ -95,7 +95,7 @@ pub async fn open(line: Line) -> Reply<OpenCalls> {
             .iter()
             .filter(|view| line.has(view) && !matches!(view.phase, Phase::Closed | Phase::WrapUp));
         calls.extend(open.map(|view| CallReport {
-            call: format!("{:032x}", view.conversation.0),
+            call: format!("{:032x}", { view.conversation.0 }),
             conversation: Some(view.conversation),
             from: text_of(view, PHONE).unwrap_or_default().chars().take(16).collect(),
             to: text_of(view, DIALED).unwrap_or_default().chars().take(16).collect(),

@@ -50,7 +50,7 @@ pub enum Mail {
 
 /// The id of a mail of ours, from which its answers are known.
 pub fn message_id(conversation: ConversationId, seq: Seq, host: &str) -> String {
-    format!("<{seq}.{:032x}@{host}>", conversation.0)
+    format!("<{seq}.{:032x}@{host}>", { conversation.0 })
 }
 
 /// The entry that an id of ours is about.
@@ -408,7 +408,7 @@ impl Mailer {
             let address = reachable(address).ok_or_else(|| format!("`{address}` cannot be reached by mail"))?;
             Ok(Mailbox::new((!name.is_empty()).then(|| name.to_owned()), address))
         };
-        let tagged = format!("{local}+{:032x}@{host}", going.conversation.0);
+        let tagged = format!("{local}+{:032x}@{host}", { going.conversation.0 });
         let subject = subject
             .filter(|subject| !subject.is_empty())
             .unwrap_or_else(|| self.name.clone());

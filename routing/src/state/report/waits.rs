@@ -72,7 +72,7 @@ impl Wait {
 impl Mark {
     /// From then until `until_ms`, without the time that it has rested.
     fn until(self, row: &Conversation, until_ms: Millis) -> u64 {
-        let rested_ms = row.more().rested_ms.saturating_sub(self.rested_ms);
+        let rested_ms = row.more().detours.rested_ms.saturating_sub(self.rested_ms);
         until_ms.saturating_sub(self.at_ms).saturating_sub(rested_ms)
     }
 }
@@ -134,7 +134,7 @@ impl Conversation {
     /// From the beginning until now, without the time that it has rested.
     pub(crate) fn active_ms(&self, at_ms: Millis) -> u64 {
         let since_ms = at_ms.saturating_sub(self.started_at_ms);
-        since_ms.saturating_sub(self.more().rested_ms)
+        since_ms.saturating_sub(self.more().detours.rested_ms)
     }
 
     /// In a queue's care: waiting, or with an agent.
@@ -199,7 +199,7 @@ impl Fold<'_> {
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
         let now = Mark {
             at_ms: self.at_ms,
-            rested_ms: row.more().rested_ms,
+            rested_ms: row.more().detours.rested_ms,
         };
         let was = before.filter(|before| before.in_care());
         let moved_on = was.filter(|was| was.queue != row.queue);

@@ -55,11 +55,11 @@ pub(crate) const SUE: AgentId = AgentId(13);
 pub(crate) const API_KEY: &str = "an-api-key-of-the-tests-only-0001";
 
 fn secret(tenant: TenantId) -> String {
-    format!("secret-of-a-tenant-in-tests-only-{}", tenant.0)
+    format!("secret-of-a-tenant-in-tests-only-{}", { tenant.0 })
 }
 
 fn kid(tenant: TenantId) -> String {
-    format!("key-{}", tenant.0)
+    format!("key-{}", { tenant.0 })
 }
 
 pub(crate) fn token_until(tenant: TenantId, role: Role, subject: &str, expires_at_s: u64) -> String {

@@ -82,7 +82,7 @@ fn an_answer_finds_its_conversation() {
     // Somebody else's writing before it is no id.
     let raw = "From: a@b.example\r\nIn-Reply-To: <\u{e9}@shop.example>\r\n\r\nyes";
     assert_eq!(said(raw.as_bytes()).thread, None);
-    let tagged = format!("Support+{:032x}@Shop.example", id.0);
+    let tagged = format!("Support+{:032x}@Shop.example", { id.0 });
     assert_eq!(untagged(&tagged), (MAILBOX.to_owned(), Some(id)));
     assert_eq!(untagged("support+news@shop.example"), (MAILBOX.to_owned(), None));
 }

@@ -173,7 +173,7 @@ async fn a_supervisor_follows_monitors_and_barges() {
     let scene = scene().await;
     let conversation = scene.conversation;
     let (mut chat, mut desk) = (scene.chat, scene.desk);
-    let (boss, mut bosses) = Client::connect(vec![scene.url.clone()], format!("supervisor:{}", SUPERVISOR.0), 30);
+    let (boss, mut bosses) = Client::connect(vec![scene.url.clone()], format!("supervisor:{}", { SUPERVISOR.0 }), 30);
     boss.sign_in().await.unwrap();
     boss.say(ClientFrame::Follow {
         conversation,

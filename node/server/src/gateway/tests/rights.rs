@@ -28,7 +28,7 @@ async fn ends(token: &str, change: impl Fn(&Arc<World>)) -> (u16, String) {
 #[tokio::test]
 async fn who_has_lost_the_right_to_a_socket_is_closed_by_1008() {
     let over = (1008, "access_ended".to_owned());
-    let supervisor = format!("supervisor:{}", SUPERVISOR.0);
+    let supervisor = format!("supervisor:{}", { SUPERVISOR.0 });
     let demoted = ends(&supervisor, |world| {
         let settings = AgentSettings {
             supervisor: false,

@@ -104,7 +104,7 @@ async fn who_may_no_longer_see_a_conversation_gets_nothing_more_of_it_and_is_tol
     assert_eq!(onlooker.raw.refused(again, 92).await, "unknown_conversation");
 
     // A supervisor may, and goes on.
-    let mut boss = Person::come(node, &format!("supervisor:{}", SUPERVISOR.0)).await;
+    let mut boss = Person::come(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
     boss.follows(&conversation).await;
     owner
         .does(json!({"type": "transfer", "conversation": conversation, "to": {"kind": "agent", "agent": "agt_00000000000000000000000000000002", "wait_ms": 1}}))
@@ -293,7 +293,7 @@ async fn a_customer_does_not_learn_which_supervisor_watches() {
     let mut owner = Person::come(node, "agent:1").await;
     owner.serves().await;
     owner.follows(&conversation).await;
-    let mut boss = Person::come(node, &format!("supervisor:{}", SUPERVISOR.0)).await;
+    let mut boss = Person::come(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
     boss.follows(&conversation).await;
     let typing = json!({"v": 1, "type": "typing", "conversation": conversation, "typing": true});
     boss.raw.send(typing.clone()).await;

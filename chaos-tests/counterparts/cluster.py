@@ -10,7 +10,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from node import ROOT, Node, free_ports, wait_for
 
@@ -216,15 +216,16 @@ class Cluster:
 
     def accept(self):
         """The next conversation that is offered to the agent."""
-        def offered():
-            # Without a connection they are soon taken for gone.
+        def accepted():
+            # Without a connection they are soon taken for gone, and their offer is withdrawn.
             self.ask("POST", "/v1/me/sign-in", {})
-            theirs = self.ask("GET", "/v1/me")["conversations"]
-            return next((one for one in theirs if one["phase"] == "offered"), None)
+            for one in self.ask("GET", "/v1/me")["conversations"]:
+                if one["phase"] == "offered":
+                    with suppress(RuntimeError):
+                        self.ask("POST", f"/v1/conversations/{one['conversation']}/offer/accept", {"epoch": one["epoch"]})
+                        return one["conversation"]
 
-        found = until("a conversation is offered", offered)
-        self.last = found["conversation"]
-        self.ask("POST", f"/v1/conversations/{self.last}/offer/accept", {"epoch": found["epoch"]})
+        self.last = until("a conversation is offered and accepted", accepted)
         return self.last
 
     def say(self, conversation, text, **more):

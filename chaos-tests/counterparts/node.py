@@ -2,25 +2,28 @@
 
 import json
 import os
+import random
 import secrets
 import socket
 import subprocess
 import time
 import urllib.error
 import urllib.request
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+# Below those that the system hands out, and each only once: a port is not bound at once, nor while its node is down.
+PORTS = iter(random.sample(range(7700, 10000), 2300))
 
 
 def free_ports(count):
-    """All held until the last is found, so that none comes twice."""
-    with ExitStack() as held:
-        listeners = [held.enter_context(socket.socket()) for _ in range(count)]
-        for listener in listeners:
-            listener.bind(("127.0.0.1", 0))
-        return [listener.getsockname()[1] for listener in listeners]
+    found = []
+    while len(found) < count:
+        with suppress(OSError), socket.socket() as listener:
+            listener.bind(("127.0.0.1", next(PORTS)))
+            found.append(listener.getsockname()[1])
+    return found
 
 
 def wait_for(url, seconds=30):

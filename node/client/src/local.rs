@@ -3,7 +3,7 @@
 //! Each node is a real `kaiwa serve` with a configuration file, certificates, ports and a folder of its own. Dropping the
 //! [`LocalCluster`] ends the processes; should this process itself be killed, they see their standard input close and stop.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -581,14 +582,23 @@ fn said(output: Output) -> Result<String> {
 }
 
 fn free_ports() -> io::Result<Ports> {
-    // Held together, so that the three differ.
-    let listeners: Vec<TcpListener> = (0..3)
-        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .collect::<io::Result<_>>()?;
-    let port = |n: usize| listeners[n].local_addr().map(|address| address.port());
     Ok(Ports {
-        cluster: port(0)?,
-        api: port(1)?,
-        admin: port(2)?,
+        cluster: free_port()?,
+        api: free_port()?,
+        admin: free_port()?,
     })
+}
+
+/// None of the last thousand: their nodes may not have bound them yet, or be down for a while.
+fn free_port() -> io::Result<u16> {
+    static GIVEN: Mutex<VecDeque<u16>> = Mutex::new(VecDeque::new());
+    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
+    loop {
+        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
+        if !given.contains(&port) {
+            given.push_front(port);
+            given.truncate(1_000);
+            return Ok(port);
+        }
+    }
 }

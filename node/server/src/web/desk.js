@@ -653,7 +653,7 @@ function actions(known) {
   const asks = (text, choices, more) => () => palette.open(text, choices, more);
   const inQueues = () =>
     found.queues.map(({ queue, name, waiting, oldest_since_ms }) =>
-      ({ text: name, hint: say.waiting(waiting, Math.ceil((connection.now() - oldest_since_ms) / 60000)), does: () => about("transfer", { to: { kind: "queue", queue } }) }));
+      ({ text: name, hint: say.waiting(waiting, waiting && Math.max(1, Math.ceil((connection.now() - oldest_since_ms) / 60000))), does: () => about("transfer", { to: { kind: "queue", queue } }) }));
   const transfers = () => [...inQueues(), ...colleagues((agent) => about("transfer", { to: { kind: "agent", agent } }))()];
   const puts = (text, minutes, until = {}) =>
     ({ text, does: () => about("schedule", { schedule: { at_ms: Math.round(connection.now()) + minutes * 60000, keep_age: true, ...until } }) });

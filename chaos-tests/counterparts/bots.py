@@ -52,6 +52,9 @@ detect_language = true
 name = "Japanese"
 when = "channel == 'telegram' && attributes.language == 'ja'"
 queues = ["answers"]
+[[webrtc]]
+name = "stun"
+servers = ["stun:127.0.0.1:9"]
 [[calendar]]
 name = "later"
 zone = "UTC"
@@ -197,7 +200,8 @@ def by_webhook(cluster, bots, say):
 
     Chat(cluster, "puppet", json.dumps({"hand_over": {"queue": "closed", "agent": "aiko"}})).comes_to("closed")
     Chat(cluster, "puppet", json.dumps({"end": True})).ends()
-    for answer, why in [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "at most 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]:
+    wrong = [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "at most 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]
+    for answer, why in [*wrong, ([], "cannot be read"), ({"say": [""]}, "empty text"), ({"choices": ["a"]}, "without `say`")]:
         chat = Chat(cluster, "puppet", json.dumps(answer))
         chat.comes_to("support")
         assert why in chat.texts("note")[0] and not chat.texts(), chat.texts("note")
@@ -249,6 +253,7 @@ def flows(cluster, say):
     until("the vote counts", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
     wool = Chat(cluster, "answers", "Is the wool organic?").hears("email address")
     assert admin(cluster, "articles/unanswered")["questions"] == [{"text": "Is the wool organic?", "times": 1}]
+    assert cluster.ask("GET", f"{wool.path}/call", token=wool.token)["ice_servers"] == [], "a chat with a bot gives no relay"
     wool.says("ann@example.org").comes_to("support")
     cluster.ask("POST", f"{wool.path}/override", {"change": {"move": cluster.queues["answers"]}}, cluster.sue)
     wool.hears("What can I help you with?").says("refund pls").hears("Did this help?")

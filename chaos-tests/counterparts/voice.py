@@ -45,7 +45,7 @@ name = "crowd"
 auto_accept = true
 [[rule]]
 name = "sales"
-when = "has(attributes.dialed) && attributes.dialed == '200'"
+when = "has(trusted.telephone_line) && attributes.dialed == '200'"
 queues = ["sales"]
 [[rule]]
 name = "crowd"
@@ -366,6 +366,15 @@ class Story:
         hana.hears("callback-offer", since=0)
         hana.press("sndcode", "1")
         hana.becomes("idle")
+        second = Softphone(edge, "desk", "+819011110002")
+        second.dials(100)
+        second.press("sndcode", "1")
+        for _ in range(2):
+            second.hears("position-2")
+            second.hears("music")
+        assert [one.get("callback") for one in self.open()] == [HANA, None], "there is room for one callback"
+        second.hangs_up()
+        edge.kill("desk")
         edge.kill("hana")
         carrier = BarePhone(edge, "carrier", port=edge.carrier)
         self.sign("in", "mia")
@@ -383,7 +392,7 @@ class Story:
         hana.hangs_up()
         self.wraps_up("mia", call)
         self.sign("out", "mia")
-        self.say("a callback that the carrier cannot put through is put off, and made later")
+        self.say("no callback is taken beyond the limit; one that the carrier cannot put through is put off, and made later")
 
     def browsers(self):
         hana, edge, cluster = self.hana, self.edge, self.cluster

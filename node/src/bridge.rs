@@ -91,7 +91,7 @@ struct Bridge {
     /// For those who call.
     room: Arc<Semaphore>,
     calls_max: usize,
-    callbacks_max: usize,
+    room_for_callbacks: Arc<Semaphore>,
     figures: Figures,
     stopping: CancellationToken,
     /// What is waited for at the end.
@@ -134,7 +134,7 @@ pub(crate) async fn run(args: BridgeArgs) -> Result<()> {
         calls: Mutex::default(),
         room: Arc::new(Semaphore::new(args.calls_max.into())),
         calls_max: args.calls_max.into(),
-        callbacks_max: args.callbacks_max.into(),
+        room_for_callbacks: Arc::new(Semaphore::new(args.callbacks_max.into())),
         figures: Figures::install()?,
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),

@@ -8,7 +8,7 @@ use anyhow::Result;
 use routing::ids::AgentId;
 use server::telephone::wire::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use server::wall_clock::now_ms;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 use super::desk::Arrival;
 use super::leg::Leg;
@@ -37,6 +37,7 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
         agents: BTreeMap::new(),
         rung: BTreeSet::new(),
         dials: 0,
+        room: None,
         recording: Vec::new(),
         recording_at_ms: 0,
     };
@@ -158,6 +159,8 @@ struct Call {
     rung: BTreeSet<AgentId>,
     /// How often the caller was called back.
     dials: u8,
+    /// Among the callbacks.
+    room: Option<OwnedSemaphorePermit>,
     recording: Vec<i16>,
     recording_at_ms: u64,
 }
@@ -221,15 +224,27 @@ impl Call {
         }
     }
 
-    fn follow(&mut self, plan: CallPlan) -> Result<()> {
-        self.plan = plan;
-        if let Some(caller) = &mut self.caller {
-            let could_ask = self.plan.stage == CallStage::Wait && !caller.wants_callback;
-            if could_ask && self.bridge.callbacks() >= self.bridge.callbacks_max {
+    /// A callback is offered while there is room for one, and takes that room with the key. One that the cluster has already is made in any case.
+    fn attend(&mut self) {
+        let room = &self.bridge.room_for_callbacks;
+        let needs = self
+            .caller
+            .as_ref()
+            .is_none_or(|caller| caller.leg.stream.key == Some(CALLBACK_KEY));
+        if self.room.is_none() && self.plan.callback.is_some() && self.plan.stage == CallStage::Wait {
+            self.room = needs.then(|| room.clone().try_acquire_owned().ok()).flatten();
+            if self.room.is_none() && (needs || room.available_permits() == 0) {
                 self.plan.callback = None;
             }
+        }
+        if let Some(caller) = &mut self.caller {
             caller.attend(&self.plan, &self.bridge.sounds);
         }
+    }
+
+    fn follow(&mut self, plan: CallPlan) -> Result<()> {
+        self.plan = plan;
+        self.attend();
         // A leg that is over is reported until its seat is gone.
         self.agents.retain(|agent, (seat, leg)| {
             let now = self.plan.seats.iter().find(|now| now.agent == *agent);
@@ -292,7 +307,9 @@ impl Call {
         let mut of_caller = None;
         if let Some(caller) = &mut self.caller {
             caller.leg.listen();
-            caller.attend(&self.plan, &self.bridge.sounds);
+        }
+        self.attend();
+        if let Some(caller) = &mut self.caller {
             if caller.leaves && (caller.notice.is_empty() || !caller.leg.is_there()) {
                 self.caller = None;
                 self.send_recording();

@@ -35,7 +35,8 @@ pub(super) struct Peer {
 impl Peer {
     /// `None`: it has no PCMU.
     pub(super) fn read(sdp: &[u8]) -> Option<Self> {
-        let mut sections = std::str::from_utf8(sdp).ok()?.split("\nm=");
+        let sdp = String::from_utf8_lossy(sdp);
+        let mut sections = sdp.split("\nm=");
         let session = sections.next()?;
         let (mut audio, mut streams) = (None, Vec::new());
         for section in sections {
@@ -61,10 +62,9 @@ impl Peer {
         Some(Self {
             address: (host, port).into(),
             keys: lines().find_map(|line| {
-                line.strip_prefix("a=rtpmap:")?
-                    .strip_suffix(" telephone-event/8000")?
-                    .parse()
-                    .ok()
+                let (number, name) = line.strip_prefix("a=rtpmap:")?.split_once(' ')?;
+                let are_keys = name.trim_end_matches("/1").eq_ignore_ascii_case("telephone-event/8000");
+                number.parse().ok().filter(|_| are_keys)
             }),
             direction: direction.unwrap_or("sendrecv"),
             streams,
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn an_answer_has_every_stream_of_its_offer() {
         let offer = "v=0\r\nc=IN IP4 10.0.0.1\r\nm=video 6 RTP/AVP 97\r\na=inactive\r\nm=audio 4 RTP/AVP 8 0 96\r\nc=IN IP4 10.0.0.2\r\n\
-                     a=rtpmap:96 telephone-event/8000\r\na=sendonly\r\n";
+                     a=rtpmap:96 TELEPHONE-EVENT/8000/1\r\na=sendonly\r\n";
         let peer = Peer::read(offer.as_bytes()).unwrap();
         assert_eq!((peer.address.to_string().as_str(), peer.holds()), ("10.0.0.2:4", true));
         let answer = describe(8, 1, Some(&peer));

@@ -97,7 +97,8 @@ pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
 pub(super) fn parse(path: &std::path::Path) -> Result<TenantFile, CliError> {
     let text = read_file(path)?;
     let left_out = |line: &str| ["YOUR-", "\"…\"", "ten_…"].iter().any(|gap| line.contains(gap));
-    let says = |(_, line): &(usize, &str)| !line.trim_start().starts_with('#') && left_out(line);
+    let says =
+        |(_, line): &(usize, &str)| !line.trim_start().starts_with('#') && line.split(" #").take(1).any(left_out);
     if let Some((line, text)) = (1..).zip(text.lines()).find(says) {
         let (path, text) = (path.display(), text.trim());
         return Err(CliError::Usage(format!(

@@ -397,10 +397,9 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
     }
-    if d.since(3) && row.is_call() {
-        return Err(Rejection::NotEligible {
-            why: "a telephone call that has ended has no line any more".to_owned(),
-        });
+    // A telephone call has no line any more.
+    if let Some(until_ms) = row.ended_at_ms.filter(|_| d.since(3) && row.is_call()) {
+        return Err(Rejection::TooLateToReopen { until_ms });
     }
     if d.at_ms > until_ms {
         return Err(Rejection::TooLateToReopen { until_ms });

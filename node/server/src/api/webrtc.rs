@@ -92,7 +92,13 @@ pub async fn setup(
         relay_only: false,
         softphone,
     };
-    if !softphone && identity.reader().and_then(|me| other_end(me, &view)).is_none() {
+    // A bot accepts anybody at once, and calls nobody.
+    let owner = view
+        .agent
+        .and_then(|agent| state.backend.settings_of(identity.tenant, agent));
+    let may_call =
+        identity.reader().and_then(|me| other_end(me, &view)).is_some() && !owner.is_some_and(|owner| owner.is_bot());
+    if !softphone && !may_call {
         return Ok(axum::Json(setup));
     }
     let all = documents_of(&*state.backend, identity.tenant, WebRtc::KIND).await?;

@@ -68,6 +68,11 @@ pub(super) async fn ask(
         Ok(reply) => reply,
         Err(why) => return Ok(Err(why)),
     };
+    if reply.say.iter().any(|text| text.trim().is_empty()) || (reply.say.is_empty() && !reply.choices.is_empty()) {
+        return Ok(Err(
+            "the bot says an empty text, or has `choices` without `say`".to_owned()
+        ));
+    }
     for (at, text) in reply.say.iter().enumerate() {
         talk.say(text, if at + 1 == reply.say.len() { &reply.choices } else { &[] });
     }
@@ -112,7 +117,10 @@ async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Resul
         let request = secret.and_then(|secret| signed(request, secret, id, body));
         match request.ok_or("the bot's secret is not written `whsec_…`")?.send().await {
             Ok(answer) if answer.status().is_success() => match at_most(answer, ANSWER_MAX_BYTES).await {
-                Ok(bytes) => match serde_json::from_slice(&bytes) {
+                Ok(bytes) => match serde_json::from_slice(&bytes)
+                    .map(Value::Object)
+                    .and_then(serde_json::from_value)
+                {
                     Err(error) if error.is_eof() => why = "its answer broke off".to_owned(),
                     read => return read.map_err(|error| format!("the bot's answer cannot be read: {error}")),
                 },

@@ -210,7 +210,19 @@ class Tab {
       const before = where();
       await new Promise((done) => setTimeout(done, 50));
       const now = where();
-      return now && String(now) === String(before) ? now : null;
+      if (!now || String(now) !== String(before)) return null;
+      // It may yet move before the click arrives, which then must do nothing else.
+      let missed = false;
+      const guard = (event) => {
+        const found = ${find};
+        missed = Boolean(found?.checkVisibility()) && !event.composedPath().includes(found) && String(where()) !== String(now);
+        if (!missed) return;
+        event.preventDefault();
+        event.stopImmediatePropagation();
+      };
+      addEventListener("click", guard, { capture: true, once: true });
+      window.wasMissed = () => removeEventListener("click", guard, true) ?? missed;
+      return now;
       function where() {
         const found = ${find};
         if (!found?.checkVisibility() || found.disabled || found.closest("[inert]")) return null;
@@ -224,12 +236,13 @@ class Tab {
     const { found: [x, y] } = await until(`a click on ${find}`, 20000, () => this.run(place).catch((error) => {
       if (!error.message.includes("context was destroyed")) throw error; // another page has come meanwhile
     }));
-    this.clicks = (this.clicks ?? 0) + 1;
     await this.attached(async (ask) => {
       for (const type of ["mousePressed", "mouseReleased"]) {
         await ask("Input.dispatchMouseEvent", { type, x, y, button: "left", clickCount: 1 });
       }
     });
+    if (await this.run("window.wasMissed?.()").catch(() => false)) await this.click(find);
+    else this.clicks = (this.clicks ?? 0) + 1;
   }
 
   /** Text where the cursor is; it counts as one thing done. */

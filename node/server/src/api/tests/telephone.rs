@@ -1,5 +1,7 @@
 //! What follows from a bridge's reports, and who may have what for a call. With real phones: `chaos-tests/counterparts/voice.py`.
 
+use std::sync::atomic::Ordering;
+
 use axum::routing::post;
 use axum::{Json, Router};
 use serde_json::{Value, json};
@@ -121,6 +123,7 @@ async fn a_repeat_is_the_same_call_and_withheld_numbers_are_not_one_customer() {
 async fn a_callback_that_the_network_refuses_is_put_off_and_not_lost() {
     for (try_later, phase) in [(true, "scheduled"), (false, "closed")] {
         let rig = rig().await;
+        rig.node.began_ms.store(crate::wall_clock::now_ms(), Ordering::Relaxed);
         let (id, _) = answered(&rig).await;
         report(
             &rig,

@@ -94,8 +94,8 @@ fn main() -> ExitCode {
         ["files"] => cargo(FILES),
         ["channels"] => channels::run(None),
         ["channels", which] => channels::run(Some(which)),
-        ["pages", rest @ ..] => browser(&QUICK, rest),
-        ["browser", rest @ ..] => browser(&[&QUICK[..], &["away.mjs"]].concat(), rest),
+        ["pages", rest @ ..] => browser(QUICK, rest),
+        ["browser", rest @ ..] => browser(&[QUICK, &["away.mjs"]].concat(), rest),
         ["sim", seeds] => simulate(seeds),
         _ => {
             eprintln!("{USAGE}");
@@ -269,8 +269,9 @@ fn fuzz(seconds: &str) -> Result<()> {
 }
 
 /// What is tried in a browser within seconds.
-const QUICK: [&str; 15] = [
+const QUICK: &[&str] = &[
     "quotes.mjs",
+    "transcript.mjs",
     "first-chat.mjs",
     "joined.mjs",
     "widget.mjs",

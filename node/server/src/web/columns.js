@@ -26,7 +26,8 @@ export class Columns {
     const { say, desk } = this;
     const title = make("button", { className: "title", onclick: () => desk.choose(conversation) });
     const away = make("button", { ariaLabel: say.out_of_sight, onclick: () => this.toggle(conversation) }, "×");
-    const list = make("ol", { className: "entries", tabIndex: 0 });
+    const list = make("ol", { className: "entries" });
+    const said = make("div", { className: "transcript", tabIndex: 0 }, list);
     const typing = element("p", "typing");
     const field = make("textarea", { rows: 2, maxLength: 8000, placeholder: say.write, ariaLabel: say.write, onfocus: desk.changed });
     const form = make("form", { className: "compose" }, field, make("div", { className: "buttons" }, element("button", "primary", say.send)));
@@ -42,7 +43,7 @@ export class Columns {
       desk.changed();
     };
     sendOnEnter(field, () => form.requestSubmit());
-    const root = make("section", { className: "talk" }, make("header", { className: "talk-head" }, title, away), list, typing, form);
+    const root = make("section", { className: "talk" }, make("header", { className: "talk-head" }, title, away), said, typing, form);
     this.area.append(root);
     return { root, title, typing, form, transcript };
   }

@@ -32,7 +32,7 @@ export function build(say, { title, greeting, fields }) {
         make("label", {}, say.language, make("select", { id: "start-language" }, make("option", { value: "" }, say.any), ...languages)),
         make("button", { className: "primary" }, say.start))),
     make("section", { id: "talk", className: "talk", hidden: true },
-      make("ol", { id: "entries", className: "entries", tabIndex: 0, "aria-live": "polite" }),
+      make("div", { className: "transcript", tabIndex: 0 }, make("ol", { id: "entries", className: "entries", "aria-live": "polite" })),
       make("p", { id: "typing", className: "typing" }),
       make("div", { id: "answers", className: "answers", hidden: true }),
       make("form", { id: "callback", className: "callback", hidden: true },

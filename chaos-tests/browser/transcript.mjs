@@ -1,0 +1,48 @@
+// Where a transcript stands: at its end whatever happens to its room, and where it is once somebody has scrolled up. It needs no node.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { play } from "./scene.mjs";
+
+const PAGE = `<!doctype html><link rel="stylesheet" href="/web/kaiwa.css">
+  <section id="room" class="talk"><div class="transcript"><ol class="entries"></ol></div></section>
+  <script type="module">
+    import { Transcript } from "/web/transcript.js";
+    const list = document.querySelector("ol");
+    const make = (number) => Object.assign(document.createElement("li"), { id: "e" + number, className: "entry", textContent: number });
+    const transcript = new Transcript(list, { key: String, make });
+    window.show = (count) => transcript.show("one", [...Array(count).keys()]);
+    window.high = (px) => ((room.style.height = px + "px"), list.offsetHeight);
+    window.painted = () => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
+    window.endIsSeen = () => list.lastChild.getBoundingClientRect().bottom <= room.getBoundingClientRect().bottom;
+  </script>`;
+
+await play("transcript", async (scene) => {
+  const site = createServer(({ url }, answer) => {
+    const type = { js: "text/javascript", css: "text/css" }[url.split(".").at(-1)];
+    answer.setHeader("content-type", type ?? "text/html");
+    answer.end(type ? readFileSync(new URL(`../../node/server/src${url}`, import.meta.url)) : PAGE);
+  });
+  scene.after(() => site.close().closeAllConnections());
+  await new Promise((done) => site.listen(0, "127.0.0.1", done));
+  const tab = await scene.open(`http://127.0.0.1:${site.address().port}/`);
+  await tab.has("the page", "window.show");
+  const after = (done, asked) => tab.run(`${done}; painted().then(() => ${asked})`);
+  const atEnd = async (what, done) => assert.ok(await after(done, "endIsSeen()"), `the end is out of sight: ${what}`);
+
+  await atEnd("at first", "high(600); show(20)");
+  await atEnd("a keyboard takes half of the room", "high(300)");
+  await atEnd("the room changes twice between two pictures, as when a phone is turned", "high(800); high(300)");
+  await atEnd("a picture has been loaded", `e19.style.minHeight = "200px"`);
+  await atEnd("a long one goes on", "show(1000)");
+
+  // Who reads further up is not disturbed, by what comes nor by what is brought from above.
+  const isOnTop = (entry) => `Math.abs(${entry}.getBoundingClientRect().top) < 2`;
+  await after("e820.scrollIntoView()", true);
+  assert.ok(await after("show(1005)", isOnTop("e820")));
+  assert.equal(await after("e800.scrollIntoView()", "document.querySelector('li').id"), "e600");
+  assert.ok(await tab.run(isOnTop("e800")));
+  await atEnd("back at the end, it follows again", "e1004.scrollIntoView(); show(1010)");
+  console.log("a transcript stays at its end, and where somebody has scrolled to");
+}, { demo: false });

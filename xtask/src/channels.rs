@@ -1,11 +1,12 @@
 //! `cargo xtask channels`: gets what a channel has at its other end, and runs its story (`chaos-tests/counterparts`).
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::{EVERYTHING, SKIPPED, cargo, target_folder};
+use crate::{EVERYTHING, SKIPPED, cargo, one_after_another, target_folder};
 
 /// A channel, and what stands at its other end.
 struct Channel {
@@ -14,6 +15,12 @@ struct Channel {
     debian: &'static [(&'static str, &'static str)],
     pypi: &'static [&'static str],
     npm: &'static [&'static str],
+}
+
+impl fmt::Display for Channel {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        to.write_str(self.name)
+    }
 }
 
 const CHANNELS: &[Channel] = &[
@@ -99,8 +106,7 @@ pub(crate) fn run(which: Option<&str>) -> Result<()> {
     cargo(EVERYTHING)?;
     let target = target_folder()?;
     let folder = target.join("channels");
-    for channel in channels {
-        eprintln!("--- {}", channel.name);
+    one_after_another(&channels, |channel| {
         let python = install(channel, &folder);
         let script = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../chaos-tests/counterparts")
@@ -115,13 +121,8 @@ pub(crate) fn run(which: Option<&str>) -> Result<()> {
         let status = command.status().context("Python did not start")?;
         // The script has said loudly what is missing. What runs only by name was asked for, and has not passed then.
         let is_skipped = status.code() == Some(SKIPPED) && ![SHOP, MODEL].contains(&channel.name);
-        ensure!(
-            status.success() || is_skipped,
-            "the story of {} went wrong",
-            channel.name
-        );
-    }
-    Ok(())
+        Ok(status.success() || is_skipped)
+    })
 }
 
 /// What can be had of it; the script says what is missing. The Python to run it with.

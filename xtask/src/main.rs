@@ -1,6 +1,7 @@
 //! `cargo xtask verify` (never writes) and `cargo xtask fix` (does): plain cargo commands, in the order that fails fastest.
 //! `cargo xtask chaos`, `chaos-soak` and `sim` build what they need and run it.
 
+use std::fmt::Display;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -293,15 +294,26 @@ fn browser(scripts: &[&str], rest: &[&str]) -> Result<()> {
     // As everything else is built: another choice of packages would build most of them again.
     cargo(EVERYTHING)?;
     let binary = target_folder()?.join("debug/kaiwa");
-    for script in scripts {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../chaos-tests/browser")
-            .join(script);
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../chaos-tests/browser");
+    one_after_another(scripts, |script| {
         let mut command = Command::new("node");
-        command.arg(script).arg("--kaiwa").arg(&binary);
-        let status = command.args(rest).status().context("Node.js did not start")?;
-        ensure!(status.success(), "the pages are not right");
+        command.arg(folder.join(script)).arg("--kaiwa").arg(&binary).args(rest);
+        Ok(command.status().context("Node.js did not start")?.success())
+    })
+}
+
+/// Plays all stories, also after one that went wrong: a long run should tell of every fault.
+fn one_after_another<T: Display>(stories: &[T], went_well: impl Fn(&T) -> Result<bool>) -> Result<()> {
+    let mut wrong = Vec::new();
+    for story in stories {
+        eprintln!("--- {story}");
+        let began = Instant::now();
+        if !went_well(story)? {
+            wrong.push(story.to_string());
+        }
+        eprintln!("--- {story}: {} s", began.elapsed().as_secs());
     }
+    ensure!(wrong.is_empty(), "these went wrong: {}", wrong.join(", "));
     Ok(())
 }
 

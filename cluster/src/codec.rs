@@ -57,7 +57,23 @@ pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
     out.into()
 }
 
-/// The same at the end of `out`.
+/// The encodings of many values, which share one allocation.
+///
+/// # Panics
+/// As [`encode`].
+pub fn encode_each<T: Serialize>(values: &[T]) -> Vec<Bytes> {
+    let mut all = Vec::with_capacity(size_of_val(values));
+    let mut lengths = Vec::with_capacity(values.len());
+    for value in values {
+        let before = all.len();
+        encode_into(&mut all, value);
+        lengths.push(all.len() - before);
+    }
+    let mut all = Bytes::from(all);
+    lengths.into_iter().map(|length| all.split_to(length)).collect()
+}
+
+/// The encoding of a value, at the end of `out`.
 ///
 /// # Panics
 /// As [`encode`].
@@ -123,6 +139,13 @@ mod tests {
         ];
         assert_eq!(&encode(&named())[..], bytes);
         assert_eq!(decode::<Shape>(&bytes, 100).unwrap(), named());
+    }
+
+    #[test]
+    fn many_at_once_are_what_each_is_alone() {
+        let shapes = [named(), Shape::Empty, Shape::Pair(1 << 40, None), named()];
+        assert_eq!(encode_each(&shapes), shapes.each_ref().map(encode));
+        assert!(encode_each::<Shape>(&[]).is_empty());
     }
 
     #[test]

@@ -158,7 +158,7 @@ impl Queues {
 
     /// The next batch. Decisions first, but never more than half of it while clients wait.
     fn take_batch(&mut self, now: Instant) -> Vec<Waiting> {
-        let mut batch = Vec::new();
+        let mut batch = Vec::with_capacity(self.commands.min(BATCH_MAX_COMMANDS));
         let mut bytes = 0;
         let decisions_most = if self.turns.is_empty() {
             BATCH_MAX_COMMANDS

@@ -21,6 +21,8 @@ const DOCUMENT_SCHEMA: u16 = 3;
 const DOCUMENTS_SINCE: u16 = 2;
 /// Of deflate, 0–10: half a megabyte of queues in some milliseconds, and most of what more would save.
 const EFFORT: u8 = 6;
+/// Most commands are shorter. To find a command's size costs half as much as to write it.
+const COMMAND_USUAL_BYTES: usize = 512;
 
 /// What stands for a command that is a document.
 type Sealed = (u16, TenantId, Option<IdempotencyKey>, Bytes);
@@ -31,13 +33,15 @@ type Sealed = (u16, TenantId, Option<IdempotencyKey>, Bytes);
 /// The document is larger than [`DOCUMENT_MAX_BYTES`]: its size.
 pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command, version: u16) -> Result<Bytes, usize> {
     if version < DOCUMENTS_SINCE || !command.is_settings() {
-        let schema = COMMAND_SCHEMA;
-        return Ok(codec::encode(&Envelope {
-            schema,
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
             tenant,
             key,
             command,
-        }));
+        };
+        let mut bytes = Vec::with_capacity(COMMAND_USUAL_BYTES);
+        codec::encode_into(&mut bytes, &envelope);
+        return Ok(bytes.into());
     }
     let sealed: Sealed = (DOCUMENT_SCHEMA, tenant, key, pack(&command, DOCUMENT_MAX_BYTES)?);
     Ok(codec::encode(&sealed))

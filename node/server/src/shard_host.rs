@@ -63,14 +63,13 @@ impl ShardHost {
 impl StateMachine for ShardHost {
     fn apply(&mut self, batch: Batch<'_>) -> Applied {
         let mut events = Vec::with_capacity(batch.commands.len());
-        let mut applied = Applied::default();
-        applied.replies.reserve(batch.commands.len());
+        let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
         let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
         let mut of_agents = false;
         let mut state = self.state.write();
         state.enter(batch.version);
         for bytes in batch.commands {
-            let result: Result<Receipt, Rejection> = match &log_format::decode(bytes, batch.version) {
+            results.push(match &log_format::decode(bytes, batch.version) {
                 Ok(envelope) => {
                     *commands.entry(envelope.tenant).or_default() += 1;
                     of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
@@ -78,22 +77,22 @@ impl StateMachine for ShardHost {
                 }
                 // By all replicas, whatever build they run.
                 Err(_) => Err(Rejection::UnsupportedVersion(0)),
-            };
-            applied.replies.push(codec::encode(&result));
+            });
         }
         for (id, count) in commands {
             if let Some(tenant) = state.tenant(id) {
                 crate::metrics::tenant_commands(tenant.name(), count);
             }
         }
-        applied.rows = rows(&events, batch.index, &state, &mut self.sealer);
+        let rows = rows(&events, batch.index, &state, &mut self.sealer);
         // Under the lock: who reads the state at an index finds every later event still to come.
         self.feed.publish(batch.index, events);
         drop(state);
         if of_agents {
             self.rights.grow();
         }
-        applied
+        let replies = codec::encode_each(&results);
+        Applied { replies, rows }
     }
 
     fn digest(&self) -> u64 {

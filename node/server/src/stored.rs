@@ -11,6 +11,7 @@
 //! That cipher stands the same nonce again: equal rows look equal, and nothing else is told. All replicas write the same bytes.
 
 use std::cell::RefCell;
+use std::collections::hash_map::Entry;
 use std::io;
 use std::sync::Arc;
 
@@ -220,9 +221,9 @@ impl Cipher {
     }
 }
 
-/// Seals rows, with the keys that were used lately at hand.
+/// Seals rows, with the keys that were used lately at hand. They are boxed: each has 700 bytes, and half of a table's places are empty.
 #[derive(Default)]
-pub struct Sealer(HashMap<(TenantId, Place), Cipher>);
+pub struct Sealer(HashMap<(TenantId, Place), Box<Cipher>>);
 
 impl Sealer {
     /// Some are forgotten, or there are the first.
@@ -235,17 +236,18 @@ impl Sealer {
         if !keys.any() {
             return Some(plain(value));
         }
-        if !self.0.contains_key(&(tenant, place)) {
-            if self.0.len() >= ROW_KEYS_READY_MAX {
-                self.0.clear();
-            }
-            self.0.insert((tenant, place), Cipher::new(&keys.key(place)?));
+        if self.0.len() > ROW_KEYS_READY_MAX {
+            self.0.clear();
         }
+        let cipher = match self.0.entry((tenant, place)) {
+            Entry::Occupied(ready) => ready.into_mut(),
+            Entry::Vacant(room) => room.insert(Box::new(Cipher::new(&keys.key(place)?))),
+        };
         let mut row = Vec::with_capacity(SEALED_USUAL_BYTES);
         row.extend_from_slice(&SEALED);
         row.extend_from_slice(&place.0.to_be_bytes());
         codec::encode_into(&mut row, value);
-        Some(self.0.get(&(tenant, place))?.seal(&[], row, SEALED_HEAD_BYTES))
+        Some(cipher.seal(&[], row, SEALED_HEAD_BYTES))
     }
 }
 

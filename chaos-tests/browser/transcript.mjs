@@ -44,5 +44,8 @@ await play("transcript", async (scene) => {
   assert.equal(await after("e800.scrollIntoView()", "document.querySelector('li').id"), "e600");
   assert.ok(await tab.run(isOnTop("e800")));
   await atEnd("back at the end, it follows again", "e1004.scrollIntoView(); show(1010)");
+  await after("e900.scrollIntoView()", true);
+  await after("room.hidden = true", "show(1011)");
+  await atEnd("something came while it was closed", "room.hidden = false");
   console.log("a transcript stays at its end, and where somebody has scrolled to");
 }, { demo: false });

@@ -42,8 +42,11 @@ export class Transcript {
     this.made.push(...more);
     this.tail = tail;
     list.append(...more.map(({ item }) => item), ...tail);
+    if (!isNew && !more.length && !tail.length) return;
     if (!atEnd) {
-      area.scrollTop += above - this.above();
+      // Most browsers have done it. To set it would stop a scroll that is under way.
+      const moved = above - this.above();
+      if (Math.abs(moved) > 1) area.scrollTop += moved;
       return;
     }
     // What has been read long ago goes from the page, as if it had been loaded now.
@@ -62,7 +65,10 @@ export class Transcript {
   }
 
   toEnd() {
-    this.area.scrollTop = 0;
+    const { area } = this;
+    // What is hidden cannot be scrolled, and would come back where it was; put in anew, it has forgotten that.
+    if (!area.clientHeight) area.parentNode.insertBefore(area, area.nextSibling);
+    else if (area.scrollTop) area.scrollTop = 0;
   }
 
   one(entry) {

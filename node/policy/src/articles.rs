@@ -9,7 +9,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::documents::Article;
-use crate::language::{bare, detect, folded, is_han, is_hangul, is_kana, is_stop_word};
+use crate::language::{bare, detect, folded, is_han, is_stop_word, is_unspaced};
 
 /// Of a question, so much is read.
 const QUESTION_MAX_BYTES: usize = 1_000;
@@ -47,10 +47,6 @@ pub struct Index {
     texts: Vec<(FoundArticle, f64)>,
     /// Term → in which texts, and how often.
     terms: BTreeMap<String, Vec<(usize, f64)>>,
-}
-
-fn is_unspaced(c: char) -> bool {
-    is_kana(c) || is_han(c) || is_hangul(c) || c == 'ー'
 }
 
 fn is_hiragana(c: &char) -> bool {

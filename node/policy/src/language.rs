@@ -91,6 +91,22 @@ pub(crate) fn is_hangul(c: char) -> bool {
     matches!(c, '\u{1100}'..='\u{11ff}' | '가'..='힣')
 }
 
+/// Of a script whose words are not told apart by spaces.
+pub(crate) fn is_unspaced(c: char) -> bool {
+    is_kana(c) || is_han(c) || is_hangul(c) || c == 'ー'
+}
+
+/// Whether a message asks nothing yet: it only greets, or is too short for a question.
+pub fn is_greeting(text: &str) -> bool {
+    const TOO_SHORT: usize = 5;
+    const WORDS: &str = "hello hi hey there good morning afternoon evening day hallo guten morgen tag abend hola buenos buenas \
+        dias tardes noches こんにちは こんばんは おはようございます はじめまして すみません お世話になります お世話になっております \
+        你好 您好 안녕하세요";
+    let text = bare(&folded(text));
+    let mut words = text.split(|c: char| !c.is_alphanumeric());
+    text.chars().count() <= TOO_SHORT || words.all(|word| word.is_empty() || WORDS.split(' ').any(|one| one == word))
+}
+
 /// Its code by ISO 639-1; `None`: unknown.
 pub fn detect(text: &str) -> Option<&'static str> {
     let text = folded(&text[..text.floor_char_boundary(READ_MAX_BYTES)]);
@@ -178,6 +194,22 @@ fn by_characters(text: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_greeting_is_no_question_unless_one_follows() {
+        for text in [
+            "",
+            "Hello!",
+            "good morning",
+            "¡Buenos días!",
+            "お世話になっております。",
+        ] {
+            assert!(is_greeting(text), "{text}");
+        }
+        for text in ["Hello, it is torn", "こんにちは。返品できますか", "refund"] {
+            assert!(!is_greeting(text), "{text}");
+        }
+    }
 
     #[test]
     fn where_published_detectors_are_wrong() {

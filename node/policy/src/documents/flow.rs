@@ -8,11 +8,12 @@ use utoipa::ToSchema;
 
 use super::mask::{compiled, wrong};
 use super::{Document, Secret, SentAs, id_of};
-use crate::language::{folded, narrowed};
+use crate::language::{folded, is_unspaced, narrowed};
 use crate::mapping::Mapping;
 
 /// What a bot says and does, step by step. Its texts are by language, and `{order}` in them stands for that attribute. Expressions are CEL, over
-/// `attributes`, `trusted`, `channel`, `text` (what the customer has just said), and `open` and `staffed` (of the bot's queue for people).
+/// `attributes`, `trusted`, `channel`, `text` (what the customer has just said), `greets` (that asks nothing yet), and
+/// `open` and `staffed` (of the bot's queue for people).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Flow {
@@ -75,7 +76,7 @@ pub struct FlowAsk {
     /// What the answer has to be.
     #[serde(default)]
     pub values: FlowAnswerType,
-    /// A regular expression: the answer is what it finds in the message.
+    /// A regular expression: the answer is what it finds in the message, unless that is a piece of a longer word or address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 1000, example = "[0-9]{5}")]
     pub pattern: Option<String>,
@@ -194,7 +195,7 @@ pub struct FlowEnd {
 
 impl Flow {
     /// What every expression may look at.
-    pub const OVER: [&str; 6] = ["attributes", "trusted", "channel", "text", "open", "staffed"];
+    pub const OVER: [&str; 7] = ["attributes", "trusted", "channel", "text", "greets", "open", "staffed"];
 
     /// Where the step of this name is.
     pub fn step(&self, name: &str) -> Option<usize> {
@@ -289,11 +290,15 @@ impl Document for Flow {
     }
 }
 
-/// What a pattern finds in a text, if it is one thing: of two numbers nobody knows which is meant.
+/// What a pattern finds in a text, if it is one thing, and whole: of two numbers nobody knows which is meant, and a piece of an address is
+/// somebody else's.
 fn only(pattern: &str, text: &str) -> Option<String> {
+    let in_word = |c: char| c == '@' || (c.is_alphanumeric() && !is_unspaced(c));
+    let cuts = |at| text[..at].ends_with(in_word) && text[at..].starts_with(in_word);
     let found: BTreeSet<&str> = compiled(pattern)
         .ok()?
         .find_iter(text)
+        .filter(|found| !cuts(found.start()) && !cuts(found.end()))
         .map(|found| found.as_str())
         .collect();
     found.first().filter(|_| found.len() == 1).map(|one| (*one).to_owned())
@@ -318,7 +323,9 @@ impl FlowAsk {
                     .then(|| json!(number))
             }
             FlowAnswerType::Number => {
-                let number = find("-?[0-9]+(,[0-9]{3})*([.,][0-9]+)?")?;
+                // With what would change its meaning, so that it is asked for again.
+                let number =
+                    find(r"-?[0-9]+(,[0-9]{3})*([.,][0-9]+)?( ?([十百千万億]|hundred|thousand|million|k\b))?")?;
                 let is_grouped = number.split(',').skip(1).all(|group| group.len() == 3);
                 number
                     .replace(',', "")
@@ -368,17 +375,34 @@ mod tests {
             ("email", "it's Ann@Example.org.", json!("ann@example.org")),
             ("email", "ａｎｎ＠ｅｘａｍｐｌｅ．ｊｐです", json!("ann@example.jp")),
             ("email", "ann@example", Value::Null),
+            ("email", "müller@example.de", Value::Null),
             ("tel", "０９０ー１２３４ー５６７８", json!("09012345678")),
             ("tel", "12345", Value::Null),
             ("number", "about 1,200 people", json!(1200)),
             ("number", "3 or 4", Value::Null),
             ("number", "2,5", Value::Null),
+            ("number", "20人です", json!(20)),
+            ("number", "1万人", Value::Null),
+            ("number", "2k", Value::Null),
+            ("number", "2 thousand", Value::Null),
             ("date", "2027年1月31日に", json!("2027-01-31")),
             ("date", "2027-02-30", Value::Null),
             ("text", "  ", Value::Null),
         ] {
             let ask: FlowAsk = serde_json::from_value(json!({"into": "x", "values": values})).unwrap();
             assert_eq!(ask.answer(said).unwrap_or_default(), answer, "{said}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_finds_no_piece_of_something_longer() {
+        for (said, order) in [
+            ("注文48213です", Some("48213")),
+            ("#48213, by ann19850@example.org", Some("48213")),
+            ("19850@example.org", None),
+            ("1234567890123456", None),
+        ] {
+            assert_eq!(only("[0-9]{5,12}", said).as_deref(), order, "{said}");
         }
     }
 

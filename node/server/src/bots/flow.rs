@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use policy::documents::{Flow, FlowAnswerType, FlowLookUp, FlowStep};
-use policy::language::pick;
+use policy::language::{is_greeting, pick};
 use routing::turn::{MESSAGES_MAX, Then};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -29,8 +29,6 @@ const LOOK_UPS_MAX: usize = 8;
 const TRIES_MAX: u8 = 3;
 /// Of a question, so much is kept for the authors of articles.
 const QUESTION_MAX_BYTES: usize = 240;
-/// In characters: "Hello" is no question.
-const GREETING_MAX: usize = 5;
 
 /// Where a flow waits.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -174,13 +172,14 @@ impl Run<'_> {
     }
 
     /// In the order of [`Flow::OVER`].
-    fn values(&self) -> [Value; 6] {
+    fn values(&self) -> [Value; 7] {
         let ([attributes, trusted], (open, staffed)) = (self.talk.known(), self.people);
         [
             attributes,
             trusted,
             json!(self.talk.channel),
             json!(self.talk.text()),
+            json!(is_greeting(&self.talk.text())),
             json!(open),
             json!(staffed),
         ]
@@ -331,7 +330,7 @@ impl Run<'_> {
             question[..question.floor_char_boundary(QUESTION_MAX_BYTES)].replace(char::is_control, " ");
         match &best {
             Some(best) => self.talk.say(&format!("{}\n\n{}", best.title, best.text), &[]),
-            None if question.chars().count() <= GREETING_MAX => {}
+            None if is_greeting(&question) => {}
             None => self.talk.set(UNANSWERED.to_owned(), json!(self.place.question))?,
         }
         self.place.article = best.map(|best| best.name);

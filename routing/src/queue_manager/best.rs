@@ -90,10 +90,7 @@ impl Best {
 
     /// False when it is not among the best few; nobody who comes after it in the same order will be.
     pub(super) fn offer(&mut self, rank: Rank) -> bool {
-        if self.ranks.len() == self.wanted
-            && let Some(last) = self.ranks.last()
-            && rank.compare(last) != Ordering::Less
-        {
+        if self.last().is_some_and(|last| rank.compare(last) != Ordering::Less) {
             return false;
         }
         let at = self
@@ -102,6 +99,11 @@ impl Best {
         self.ranks.insert(at, rank);
         self.ranks.truncate(self.wanted);
         true
+    }
+
+    /// Whom another has to beat, once there are enough.
+    fn last(&self) -> Option<&Rank> {
+        self.ranks.get(self.wanted - 1)
     }
 
     pub(super) fn wanted(&self) -> usize {
@@ -129,6 +131,8 @@ impl Index {
             return;
         }
         let queue = &self.queues[spec.key.queue as usize];
+        let profile = |pool: u32| self.pools[pool].profile;
+        let levels = |pool| u64::from(spec.score(profile(pool)));
         match queue.choice {
             AgentChoice::LongestIdle => self.by_idle(class, spec, best, |_| 0),
             AgentChoice::WeightedRandom => {
@@ -138,12 +142,10 @@ impl Index {
             }
             AgentChoice::FewestHandledToday => self.by_today(class, spec, best),
             AgentChoice::LeastSlowdown => self.by_slowdown(class, spec, queue, best),
-            AgentChoice::MostSkilled => {
-                self.by_idle(class, spec, best, |profile| SCORE_MAX - u64::from(spec.score(profile)))
-            }
-            AgentChoice::LeastSkilled => self.by_idle(class, spec, best, |profile| u64::from(spec.score(profile))),
-            AgentChoice::FixedOrder => self.by_idle(class, spec, best, |profile| {
-                self.profiles[profile]
+            AgentChoice::MostSkilled => self.by_idle(class, spec, best, |pool| SCORE_MAX - levels(pool)),
+            AgentChoice::LeastSkilled => self.by_idle(class, spec, best, levels),
+            AgentChoice::FixedOrder => self.by_idle(class, spec, best, |pool| {
+                self.profiles[profile(pool)]
                     .membership(queue.id)
                     .map_or(u64::MAX, |m| u64::from(m.tier) << 16 | u64::from(m.position))
             }),
@@ -169,11 +171,16 @@ impl Index {
         })
     }
 
-    /// By what is the same for all agents of a profile, then the longest idle.
+    /// By what is the same for all agents of a pool, then the longest idle.
     fn by_idle(&self, class: &Class, spec: &Spec, best: &mut Best, part: impl Fn(u32) -> u64) {
-        for pool in spec.row.iter_both(&self.free_pools) {
+        let mut last = (u64::MAX, Millis::MAX);
+        spec.row.iter_both(&self.free_pools).for_each(|pool| {
+            // Most pools are passed over by this, and nothing else of them is fetched from memory.
+            let part = part(pool);
+            if (part, self.idlest_ms[pool as usize]) > last {
+                return;
+            }
             let pool = &self.pools[pool];
-            let part = part(pool.profile);
             for &(idle_since_ms, id, agent) in &pool.by_idle {
                 if !class.excludes(id)
                     && !best.offer(Rank {
@@ -187,7 +194,8 @@ impl Index {
                     break;
                 }
             }
-        }
+            last = best.last().map_or(last, |rank| (rank.part, rank.idle_since_ms));
+        });
     }
 
     fn by_load(&self, class: &Class, spec: &Spec, best: &mut Best) {

@@ -52,6 +52,10 @@ pub(super) struct Firsts {
     unranked: Vec<u32>,
     /// The strongest claim last.
     ranking: Vec<Front>,
+    /// Pools that lines of the ranking have relied on.
+    relied_on: BitSet,
+    /// One of those has run empty, or a line takes a closer look: the ranking has to be gone through.
+    in_doubt: bool,
     totals: Totals,
     /// No class has changed since the last look but those in `changed`.
     current: bool,
@@ -78,6 +82,11 @@ impl Firsts {
         self.changed.clear();
     }
 
+    /// Nobody is free in it any more.
+    pub(super) fn pool_ran_empty(&mut self, pool: u32) {
+        self.in_doubt |= self.relied_on.contains(pool);
+    }
+
     /// From here on anything may change.
     pub(super) fn forget(&mut self) {
         for line in self.used.iter() {
@@ -89,6 +98,7 @@ impl Firsts {
         self.lined_up.clear();
         self.unranked.clear();
         self.ranking.clear();
+        self.relied_on.clear();
         self.review_all();
     }
 
@@ -118,6 +128,14 @@ impl Firsts {
         });
         self.lines[front.line as usize].claim = Some(claim);
         self.ranking.insert(at, front);
+        self.rely_on(front);
+    }
+
+    fn rely_on(&mut self, front: Front) {
+        match front.pool {
+            NONE => self.in_doubt = true,
+            pool => self.relied_on.insert(pool),
+        }
     }
 }
 
@@ -229,13 +247,17 @@ impl Index {
 
     /// Leaves those lines unranked, and only those, whose first is known to have nobody.
     fn rank_lines(&mut self, now_ms: Millis) {
-        let mut end = self.firsts.ranking.len();
+        let mut end = match std::mem::take(&mut self.firsts.in_doubt) {
+            true => self.firsts.ranking.len(),
+            false => 0,
+        };
         while let Some(at) =
             (self.firsts.ranking[..end].iter()).rposition(|front| !self.free_pools.contains(front.pool))
         {
             let line = self.firsts.ranking[at].line;
             if let Some(front) = self.front(line) {
                 self.firsts.ranking[at] = front;
+                self.firsts.rely_on(front);
             } else {
                 self.firsts.ranking.remove(at);
                 self.firsts.lines[line as usize].claim = None;

@@ -134,6 +134,8 @@ pub(super) struct Index {
     /// Profiles without an agent, to be swept.
     pub(super) empty_profiles: BTreeSet<u32>,
     pub(super) pools: Slab<Pool>,
+    /// By pool: since when its longest idle agent is so.
+    pub(super) idlest_ms: Vec<Millis>,
 
     /// Agents to whom nothing comes of itself until then.
     pub(super) paces: BTreeSet<(Millis, AgentId)>,

@@ -265,6 +265,7 @@ impl Index {
             if is {
                 pool.insert(key, id, handle);
             }
+            self.idlest_ms[pool_handle as usize] = pool.by_idle.first().map_or(Millis::MAX, |first| first.0);
             match (was, is) {
                 (false, true) => self.pool_gained(pool_handle),
                 (true, false) if pool.by_idle.is_empty() => self.pool_ran_empty(pool_handle),
@@ -290,6 +291,7 @@ impl Index {
     fn pool_ran_empty(&mut self, pool: u32) {
         self.free_pools.remove(pool);
         self.fresh_pools.remove(pool);
+        self.firsts.pool_ran_empty(pool);
         if self.fresh_pools.is_empty() {
             self.reach.clear();
             self.reached.clear();
@@ -366,6 +368,8 @@ impl Index {
                 })
             })
             .collect();
+        let end = pools.iter().map(|&pool| pool as usize + 1).max().unwrap_or(0);
+        self.idlest_ms.resize(end.max(self.idlest_ms.len()), Millis::MAX);
         self.profiles[handle].pools = pools;
         self.profile_of.insert(key, handle);
         self.empty_profiles.insert(handle);

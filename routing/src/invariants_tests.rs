@@ -124,7 +124,7 @@ fn c_an_offer_to_who_is_not_available() {
 fn c_an_offer_beside_the_first_to_who_is_not_or_twice() {
     for beside in [vec![AgentId(7)], vec![MIA]] {
         broken('C', |tenant| {
-            tenant.kept.conversations.get_mut(&C).expect("c").also_offered = beside.into();
+            tenant.kept.conversations.get_mut(&C).expect("c").offers.also_offered = beside.into();
         });
     }
 }
@@ -195,7 +195,7 @@ fn i_a_stage_that_would_never_end() {
         tenant.kept.conversations.get_mut(&C).expect("c").alarms.clear()
     });
     broken('I', |tenant| {
-        tenant.kept.conversations.get_mut(&C).expect("c").only = Some(MIA)
+        tenant.kept.conversations.get_mut(&C).expect("c").offers.only = Some(MIA)
     });
 }
 

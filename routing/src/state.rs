@@ -754,11 +754,7 @@ impl Tenant {
             row.channel = index.channels.share(row.channel);
             row.rule = row.rule.map(|rule| index.rules.share(rule));
             row.attributes = index.attributes(row.attributes);
-            row.asked_required = index.requirements.share(row.asked_required);
-            row.asked_preferred = index.requirements.share(row.asked_preferred);
-            row.selectors = index.selectors.share(row.selectors);
-            row.required = index.requirements.share(row.required);
-            row.preferred = index.requirements.share(row.preferred);
+            row.needs = index.needs.share(row.needs);
             // A known bug, for the tests of the tests.
             if row.stage != conversation::Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
                 index.conversation(None, Some(&row));

@@ -7,8 +7,9 @@ use thin_vec::ThinVec;
 
 use super::admission::{self, Place};
 use super::agent::Agent;
-use super::conversation::{Alarm, Conversation, OfferTerms, Stage};
+use super::conversation::{Alarm, Conversation, Needs, Stage};
 use super::draft::Draft;
+use super::seldom::Seldom;
 use super::{end, escalate, hours, let_in, offers, participants, relax, returns, schedule, talk, valid};
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
@@ -231,10 +232,11 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
 pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversation {
     let index = &d.base().index;
     let now = d.at_ms;
-    let (required, preferred) = (
-        index.asks(&who.classification.required),
-        index.asks(&who.classification.preferred),
-    );
+    let asked = who.classification;
+    let mut selectors = asked.selectors.clone();
+    selectors.sort_unstable();
+    selectors.dedup();
+    let needs = Needs::asked(&asked.required, &asked.preferred, selectors.into());
     Conversation {
         id: who.id,
         customer: Arc::new(who.customer.clone()),
@@ -254,31 +256,16 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversatio
         arrival: d.next_arrival(),
         waiting_since_ms: now,
         queue_since_ms: now,
-        asked_required: required.clone(),
-        asked_preferred: preferred.clone(),
-        required,
-        preferred,
-        selectors: {
-            let mut selectors = who.classification.selectors.clone();
-            selectors.sort_unstable();
-            selectors.dedup();
-            d.base().index.selectors.share(selectors.into())
-        },
+        needs: Arc::new(needs),
         relaxed: 0,
         rings: 0,
-        also_offered: ThinVec::new(),
-        terms: OfferTerms::default(),
-        only: None,
-        last_agent: None,
-        excluded: ThinVec::new(),
+        offers: Seldom::USUAL,
         alarms: ThinVec::new(),
         last_seq: 0,
         last_seq_for_customer: 0,
         entries_digest: 0,
         attributes: d.base().index.attributes(Arc::new(who.attributes.clone())),
-        read: ThinVec::new(),
-        explanation: None,
-        disposition: None,
+        notes: Seldom::USUAL,
         rule: who
             .classification
             .rule
@@ -287,10 +274,7 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversatio
         resolved: false,
         customer_spoke: false,
         entered: None,
-        answered_at_ms: None,
-        ended_at_ms: None,
-        outcome: None,
-        served_ms: 0,
+        service: Seldom::USUAL,
         rare: None,
         returns: false,
         leg: None,
@@ -311,7 +295,7 @@ pub(crate) fn prefer(
     let in_vain = asked.filter(|_| known.is_none()).map(|(agent, _)| agent);
     let row = d.conversation_mut(id)?;
     row.more_mut(|more| more.detours.not_awaited = in_vain);
-    row.only = known.map(|(agent, _)| agent);
+    row.offers.only = known.map(|(agent, _)| agent);
     match known {
         Some(_) => row.set_alarm(Alarm::PreferenceEnd, until_ms),
         None => row.clear_alarm(Alarm::PreferenceEnd),
@@ -339,9 +323,9 @@ pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
     let waiting: Vec<ConversationId> = d.base().index.awaited.range(waiting).map(|(_, id)| *id).collect();
     for id in waiting {
         let row = d.conversation(id)?;
-        if row.only == Some(agent) && !can_come(d, agent, &row.channel) {
+        if row.offers.only == Some(agent) && !can_come(d, agent, &row.channel) {
             let row = d.conversation_mut(id)?;
-            row.only = None;
+            row.offers.only = None;
             row.clear_alarm(Alarm::PreferenceEnd);
             row.more_mut(|more| more.detours.not_awaited = Some(agent));
         }
@@ -502,7 +486,7 @@ pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Re
         hours::must_be_open(d, queue)?; // nobody could have had it yet
     }
     let row = d.conversation_mut(id)?;
-    row.only = None;
+    row.offers.only = None;
     row.clear_alarm(Alarm::PreferenceEnd);
     Ok(d.receipt_for(id))
 }

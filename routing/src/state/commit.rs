@@ -146,10 +146,13 @@ impl Tenant {
     fn commit_conversation(
         &mut self,
         id: ConversationId,
-        after: Option<Arc<Conversation>>,
+        mut after: Option<Arc<Conversation>>,
         events: &mut Vec<Event>,
         pictures: &mut Pictures,
     ) {
+        if let Some(row) = after.as_mut().and_then(Arc::get_mut) {
+            row.shrink(&self.index.needs);
+        }
         let before = match &after {
             Some(row) => self.kept.conversations.put(id, row.clone()),
             None => self.kept.conversations.remove(&id),

@@ -1,17 +1,22 @@
 //! One conversation's row: the header that the state keeps; bodies are elsewhere, covered by a chained digest.
 
+mod parts;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
+pub(crate) use self::parts::{Needs, OfferTerms};
+use self::parts::{Notes, Offers, Service};
+use super::index::Interned;
 use super::report::Leg;
+use super::seldom::Seldom;
 use super::since_3;
-use crate::command::{Due, Explanation, Reader, Role, Schedule, ScheduleUntil, Timer, Value};
-use crate::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase};
+use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
+use crate::event::{ConversationView, Entry, EntryKind, Phase};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
-use crate::settings::{Requirement, Selector};
 use crate::view::Demand;
 
 /// Where in its life, with what only this part of it needs.
@@ -62,14 +67,6 @@ pub(crate) enum Alarm {
     SilentAbandon,
     Scheduled,
     InvitationEnd(AgentId),
-}
-
-/// What the policy said when an offer was made: it finishes under that, whatever changes meanwhile.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OfferTerms {
-    pub policy_version: u64,
-    pub exclude_ms: u64,
-    pub timeouts_until_away: u8,
 }
 
 /// What few conversations have.
@@ -172,6 +169,7 @@ impl Stage {
     }
 }
 
+/// Those who wait are the many: what only others have is [`Seldom`]. Parts are encoded in their places, as if they were fields of the row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Conversation {
     pub id: ConversationId,
@@ -201,24 +199,13 @@ pub(crate) struct Conversation {
     pub waiting_since_ms: Millis,
     /// Joined its queue.
     pub queue_since_ms: Millis,
-    /// As asked for; `required` and `preferred` are what relaxation has left of it in this queue.
-    pub asked_required: Arc<[Requirement]>,
-    pub asked_preferred: Arc<[Requirement]>,
-    pub required: Arc<[Requirement]>,
-    pub preferred: Arc<[Requirement]>,
-    /// What the agent must be; sorted.
-    pub selectors: Arc<[Selector]>,
+    /// Shared by all that need the same.
+    pub needs: Arc<Needs>,
     /// Steps taken during this stay in the queue, as bits.
     pub relaxed: u8,
     /// Rings that have opened during this stay in the queue, as bits.
     pub rings: u8,
-    /// To whom it is offered beside the agent of the stage; sorted.
-    pub also_offered: ThinVec<AgentId>,
-    pub terms: OfferTerms,
-    pub only: Option<AgentId>,
-    pub last_agent: Option<AgentId>,
-    /// Sorted by agent.
-    pub excluded: ThinVec<(AgentId, Millis)>,
+    pub offers: Seldom<Offers>,
     /// Sorted; at most one of each.
     pub alarms: ThinVec<(Alarm, Millis)>,
     pub last_seq: Seq,
@@ -226,10 +213,7 @@ pub(crate) struct Conversation {
     /// Chained over every entry, so that the state's hash covers the transcript.
     pub entries_digest: u64,
     pub attributes: Arc<BTreeMap<String, Value>>,
-    /// Sorted by reader.
-    pub read: ThinVec<(Reader, Seq)>,
-    pub explanation: Option<Arc<Explanation>>,
-    pub disposition: Option<Arc<String>>,
+    pub notes: Seldom<Notes>,
     pub rule: Option<Arc<String>>,
     /// Whether the customer was helped, once it is closed.
     pub resolved: bool,
@@ -237,12 +221,7 @@ pub(crate) struct Conversation {
     pub customer_spoke: bool,
     /// First queue that admitted it.
     pub entered: Option<QueueId>,
-    /// First assignment since it started, or was reopened.
-    pub answered_at_ms: Option<Millis>,
-    pub ended_at_ms: Option<Millis>,
-    pub outcome: Option<CloseOutcome>,
-    /// With agents, all assignments together, wrap-up too.
-    pub served_ms: u64,
+    pub service: Seldom<Service>,
     pub rare: Option<Box<Rare>>,
     /// Paused, and goes on by itself once its owner has room.
     pub returns: bool,
@@ -252,8 +231,8 @@ pub(crate) struct Conversation {
     pub since_3: Option<Box<since_3::OfConversation>>,
 }
 
-// With the counts of its `Arc` it fills a size class of the allocator, whose next is 640. What is new belongs into `since_3`.
-const _: () = assert!(size_of::<Conversation>() <= 512 - 16);
+// With the counts of its `Arc` it fills a size class of the allocator, whose next is 384. What is new belongs into `since_3`.
+const _: () = assert!(size_of::<Conversation>() <= 320 - 16);
 
 impl Conversation {
     /// Its next entry.
@@ -321,43 +300,44 @@ impl Conversation {
 
     /// Not offered to `agent` before `until_ms`; the alarm follows the earliest.
     pub(crate) fn exclude(&mut self, agent: AgentId, until_ms: Millis) {
-        match self.excluded.binary_search_by_key(&agent, |(a, _)| *a) {
-            Ok(at) => self.excluded[at].1 = self.excluded[at].1.max(until_ms),
-            Err(at) => self.excluded.insert(at, (agent, until_ms)),
+        match self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a) {
+            Ok(at) => self.offers.excluded[at].1 = self.offers.excluded[at].1.max(until_ms),
+            Err(at) => self.offers.excluded.insert(at, (agent, until_ms)),
         }
-        if self.excluded.len() > crate::limits::DECLINES_MAX {
+        if self.offers.excluded.len() > crate::limits::DECLINES_MAX {
             let soonest = self
+                .offers
                 .excluded
                 .iter()
                 .enumerate()
                 .min_by_key(|(_, (_, until))| *until)
                 .map(|(at, _)| at);
-            soonest.map(|at| self.excluded.remove(at));
+            soonest.map(|at| self.offers.excluded.remove(at));
         }
         self.follow_exclusions();
     }
 
     /// Ends an exclusion before its time.
     pub(crate) fn readmit(&mut self, agent: AgentId) {
-        self.excluded.retain(|(excluded, _)| *excluded != agent);
+        self.offers.excluded.retain(|(excluded, _)| *excluded != agent);
         self.follow_exclusions();
     }
 
     /// Forgets exclusions that have ended.
     pub(crate) fn end_exclusions(&mut self, at_ms: Millis) {
-        self.excluded.retain(|(_, until)| *until > at_ms);
+        self.offers.excluded.retain(|(_, until)| *until > at_ms);
         self.follow_exclusions();
     }
 
     fn follow_exclusions(&mut self) {
-        match self.excluded.iter().map(|(_, until)| *until).min() {
+        match self.offers.excluded.iter().map(|(_, until)| *until).min() {
             Some(until) => self.set_alarm(Alarm::ExclusionEnd, until),
             None => self.clear_alarm(Alarm::ExclusionEnd),
         }
     }
 
     pub(crate) fn excludes(&self, agent: AgentId) -> bool {
-        self.excluded.binary_search_by_key(&agent, |(a, _)| *a).is_ok()
+        self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a).is_ok()
     }
 
     /// Waiting or offered: it is in its queue, and counts towards its length.
@@ -391,13 +371,13 @@ impl Conversation {
             expedited: self.expedited,
             since_ms: self.since_ms,
             arrival: self.arrival,
-            required: self.required.clone(),
-            preferred: self.preferred.clone(),
-            only: self.only,
-            excluded: self.excluded.iter().map(|(agent, _)| *agent).collect(),
+            required: self.needs.required.clone(),
+            preferred: self.needs.preferred.clone(),
+            only: self.offers.only,
+            excluded: self.offers.excluded.iter().map(|(agent, _)| *agent).collect(),
             held: self.held(),
             rings: self.rings,
-            selectors: self.selectors.clone(),
+            selectors: self.needs.selectors.clone(),
             offers: self.epoch.0,
             for_opening: self.for_opening(),
             not_awaited: self.more().detours.not_awaited,
@@ -421,10 +401,10 @@ impl Conversation {
             since_ms: self.since_ms,
             customer_present: self.customer_present(),
             attributes: self.attributes.clone(),
-            read: self.read.to_vec(),
-            explanation: self.explanation.clone(),
-            disposition: self.disposition.as_deref().cloned(),
-            also_offered: self.also_offered.to_vec(),
+            read: self.notes.read.to_vec(),
+            explanation: self.notes.explanation.clone(),
+            disposition: self.notes.disposition.as_deref().cloned(),
+            also_offered: self.offers.also_offered.to_vec(),
             participants: self
                 .rare
                 .as_ref()
@@ -437,13 +417,13 @@ impl Conversation {
             relaxed: self.relaxed,
             rating: self.rare.as_ref().and_then(|rare| rare.rating),
             entered: self.entered,
-            required: self.asked_required.to_vec(),
-            preferred: self.asked_preferred.to_vec(),
-            selectors: self.selectors.to_vec(),
-            answered_at_ms: self.answered_at_ms,
-            ended_at_ms: self.ended_at_ms,
-            outcome: self.outcome,
-            served_ms: self.served_ms,
+            required: self.needs.asked_required.to_vec(),
+            preferred: self.needs.asked_preferred.to_vec(),
+            selectors: self.needs.selectors.to_vec(),
+            answered_at_ms: self.service.answered_at_ms,
+            ended_at_ms: self.service.ended_at_ms,
+            outcome: self.service.outcome,
+            served_ms: self.service.served_ms,
         }
     }
 
@@ -462,7 +442,7 @@ impl Conversation {
         self.stage
             .agent()
             .into_iter()
-            .chain(self.also_offered.iter().copied())
+            .chain(self.offers.also_offered.iter().copied())
             .chain(beside)
     }
 
@@ -476,7 +456,7 @@ impl Conversation {
     pub(crate) fn offered_to(&self) -> Vec<AgentId> {
         match self.stage {
             Stage::Offered { agent, .. } => std::iter::once(agent)
-                .chain(self.also_offered.iter().copied())
+                .chain(self.offers.also_offered.iter().copied())
                 .collect(),
             _ => Vec::new(),
         }
@@ -484,13 +464,13 @@ impl Conversation {
 
     pub(crate) fn is_offered_to(&self, agent: AgentId) -> bool {
         let first = matches!(self.stage, Stage::Offered { agent: first, .. } if first == agent);
-        first || self.also_offered.binary_search(&agent).is_ok()
+        first || self.offers.also_offered.binary_search(&agent).is_ok()
     }
 
     /// Whose capacity it takes, each once: the offered or the owner, and who consults or confers.
     pub(crate) fn occupants(&self) -> Vec<AgentId> {
         let mut all: Vec<AgentId> = self.stage.occupies().into_iter().collect();
-        all.extend(self.also_offered.iter().copied());
+        all.extend(self.offers.also_offered.iter().copied());
         if let Some(rare) = &self.rare {
             all.extend(
                 rare.participants
@@ -500,17 +480,6 @@ impl Conversation {
             );
         }
         all
-    }
-
-    /// All that it asks or asked for.
-    pub(crate) fn requirements(&self) -> impl Iterator<Item = &Arc<[Requirement]>> {
-        [
-            &self.asked_required,
-            &self.asked_preferred,
-            &self.required,
-            &self.preferred,
-        ]
-        .into_iter()
     }
 
     /// Where the customer can be called back.
@@ -530,6 +499,17 @@ impl Conversation {
         }
     }
 
+    /// Gives back the memory that it does not need; what it says stays the same.
+    pub(crate) fn shrink(&mut self, shared: &Interned<Needs>) {
+        if Arc::strong_count(&self.needs) == 1 {
+            self.needs = shared.share(self.needs.clone());
+        }
+        self.alarms.shrink_to_fit();
+        self.offers.tidy();
+        self.notes.tidy();
+        self.service.tidy();
+    }
+
     /// Whether a desk or a widget would show it otherwise than `before` (entries and cursors have events of their own).
     pub(crate) fn shows_change(&self, before: &Self) -> bool {
         self.stage.phase() != before.stage.phase()
@@ -540,8 +520,8 @@ impl Conversation {
             || self.epoch != before.epoch
             || self.left_at_ms != before.left_at_ms
             || self.since_ms != before.since_ms
-            || self.disposition != before.disposition
-            || self.also_offered != before.also_offered
+            || self.notes.disposition != before.notes.disposition
+            || self.offers.also_offered != before.offers.also_offered
             || self.relaxed != before.relaxed
             || self.rare != before.rare
             || !Arc::ptr_eq(&self.attributes, &before.attributes)

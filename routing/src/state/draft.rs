@@ -364,20 +364,20 @@ impl<'a> Draft<'a> {
             if let Some(since_ms) = row.stage.assigned_at_ms()
                 && stage.assigned_at_ms() != Some(since_ms)
             {
-                row.served_ms = row.served_ms.saturating_add(at_ms.saturating_sub(since_ms));
+                row.service.served_ms = row.service.served_ms.saturating_add(at_ms.saturating_sub(since_ms));
             }
             row.stage = stage;
             row.alarms.retain(|(alarm, _)| stage.keeps(*alarm));
             if !stage.keeps(Alarm::OfferDeadline) {
-                row.also_offered.clear();
+                row.offers.also_offered.clear();
             }
             if !stage.keeps(Alarm::PreferenceEnd) {
-                row.only = None;
+                row.offers.only = None;
                 row.expedited = false;
             }
             row.returns &= matches!(stage, Stage::Paused { .. });
             if !stage.keeps(Alarm::ExclusionEnd) {
-                row.excluded.clear();
+                row.offers.excluded.clear();
             }
             if stage != Stage::Scheduled
                 && let Some(rare) = &mut row.rare

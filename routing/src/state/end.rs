@@ -76,7 +76,7 @@ fn judged(
 
 fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -> Result<(), Rejection> {
     if let Some(text) = text {
-        d.conversation_mut(id)?.disposition = Some(Arc::new(text.to_owned()));
+        d.conversation_mut(id)?.notes.disposition = Some(Arc::new(text.to_owned()));
     }
     Ok(())
 }
@@ -249,8 +249,8 @@ fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     row.awaiting_reply = false;
-    row.ended_at_ms = Some(at_ms);
-    row.outcome = Some(outcome);
+    row.service.ended_at_ms = Some(at_ms);
+    row.service.outcome = Some(outcome);
     Ok(())
 }
 
@@ -393,12 +393,12 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     };
     match by {
         Author::Customer | Author::System => {}
-        Author::Agent { agent, .. } if row.last_agent == Some(*agent) => {}
+        Author::Agent { agent, .. } if row.offers.last_agent == Some(*agent) => {}
         Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
     }
     // A telephone call has no line any more.
-    if let Some(until_ms) = row.ended_at_ms.filter(|_| d.since(3) && row.is_call()) {
+    if let Some(until_ms) = row.service.ended_at_ms.filter(|_| d.since(3) && row.is_call()) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     if d.at_ms > until_ms {
@@ -411,7 +411,10 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     };
     let was_in = queue;
     let place = admission::again(d, queue)?;
-    let closed_ms = row.ended_at_ms.map_or(0, |ended_ms| d.at_ms.saturating_sub(ended_ms));
+    let closed_ms = row
+        .service
+        .ended_at_ms
+        .map_or(0, |ended_ms| d.at_ms.saturating_sub(ended_ms));
     end_wrap_up(d, id)?;
     let (at_ms, arrival, versioned) = (d.at_ms, d.next_arrival(), d.since(3));
     arrive::ask_as_before(d, id)?;
@@ -424,11 +427,11 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     row.waiting_since_ms = at_ms;
     row.answered = false;
     row.customer_spoke = false;
-    row.answered_at_ms = None;
-    row.ended_at_ms = None;
-    row.outcome = None;
+    row.service.answered_at_ms = None;
+    row.service.ended_at_ms = None;
+    row.service.outcome = None;
     row.resolved = false;
-    row.disposition = None;
+    row.notes.disposition = None;
     if let Some(rare) = &mut row.rare {
         (rare.callback, rare.promised) = (None, false);
         row.tidy();
@@ -436,7 +439,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     if *by == Author::Customer {
         row.left_at_ms = None;
     }
-    let last = row.last_agent;
+    let last = row.offers.last_agent;
     // Stale, from here on, is whatever was in flight for the life before.
     d.next_epoch(id)?;
     d.entry(id, EntryKind::Reopened)?;
@@ -495,7 +498,7 @@ pub(crate) fn rate(
         valid::at_most("length of the comment", comment.len(), limits::REMARK_MAX_BYTES)?;
     }
     let row = d.conversation(id)?;
-    let (queue, agent) = (row.queue, row.last_agent);
+    let (queue, agent) = (row.queue, row.offers.last_agent);
     if agent.is_none() {
         return Err(valid::wrong_state(row, "answered by an agent"));
     }

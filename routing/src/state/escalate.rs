@@ -7,6 +7,9 @@
 //!   have been done by then is done at once. So do relaxations and rings. This goes for the oldest [`limits::REARM_MAX`] of
 //!   them, so that one command is never long; what is behind them keeps its deadlines until it waits anew.
 
+use std::sync::Arc;
+
+use super::conversation::Needs;
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
 use super::{admission, arrive, end, hours, relax, talk};
@@ -128,12 +131,8 @@ fn reclassify(
     required: &[Requirement],
     preferred: &[Requirement],
 ) -> Result<(), Rejection> {
-    let index = &d.base().index;
-    let (required, preferred) = (index.asks(required), index.asks(preferred));
     let row = d.conversation_mut(id)?;
-    row.asked_required = required.clone();
-    row.asked_preferred = preferred.clone();
-    (row.required, row.preferred) = (required, preferred);
+    row.needs = Arc::new(Needs::asked(required, preferred, row.needs.selectors.clone()));
     row.relaxed = 0;
     Ok(())
 }

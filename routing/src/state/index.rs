@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::agent::Agent;
-use super::conversation::Conversation;
+use super::conversation::{Conversation, Needs};
 use super::queue::Queue;
 use crate::channels::{Reach, outsiders};
 use crate::command::Value;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
-use crate::settings::{Requirement, Selector};
 
 /// Conversations per phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -148,8 +147,7 @@ pub(crate) struct Index {
     /// Channels that agents serve, and how many of them.
     pub served: BTreeMap<Channel, u32>,
     pub channels: Interned<Channel>,
-    pub requirements: Interned<[Requirement]>,
-    pub selectors: Interned<[Selector]>,
+    pub needs: Interned<Needs>,
     pub rules: Interned<String>,
     no_attributes: Arc<BTreeMap<String, Value>>,
 }
@@ -164,23 +162,24 @@ impl Index {
         }
     }
 
-    /// Skills asked for, as rows hold them: sorted, and one allocation for equal ones.
-    pub(crate) fn asks(&self, given: &[Requirement]) -> Arc<[Requirement]> {
-        let mut sorted = given.to_vec();
-        sorted.sort_unstable();
-        self.requirements.share(sorted.into())
-    }
-
     /// Each part moves only when what it is made of does: the usual command, a message in a chat, moves none.
     pub(crate) fn conversation(&mut self, before: Option<&Conversation>, after: Option<&Conversation>) {
         let place = |c: &Conversation| (c.stage.phase(), c.queue, c.since_ms, c.arrival, c.priority);
-        let whose = |c: &Conversation| (c.stage.agent(), c.returns, c.only, c.wanting(), c.since_ms, c.arrival);
+        let whose = |c: &Conversation| {
+            (
+                c.stage.agent(),
+                c.returns,
+                c.offers.only,
+                c.wanting(),
+                c.since_ms,
+                c.arrival,
+            )
+        };
         let (mut moved, mut changed_hands, mut asks_anew, mut is_another) = (true, true, true, true);
         if let (Some(a), Some(b)) = (before, after) {
             moved = place(a) != place(b);
-            changed_hands = whose(a) != whose(b) || a.also_offered != b.also_offered || a.rare != b.rare;
-            asks_anew = !a.requirements().zip(b.requirements()).all(|(a, b)| Arc::ptr_eq(a, b))
-                || !Arc::ptr_eq(&a.selectors, &b.selectors);
+            changed_hands = whose(a) != whose(b) || a.offers.also_offered != b.offers.also_offered || a.rare != b.rare;
+            asks_anew = !Arc::ptr_eq(&a.needs, &b.needs);
             is_another =
                 !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
         }
@@ -206,8 +205,7 @@ impl Index {
                 self.disown(row);
             }
             if asks_anew {
-                row.requirements().for_each(|asked| self.requirements.drop_one(asked));
-                self.selectors.drop_one(&row.selectors);
+                self.needs.drop_one(&row.needs);
             }
             if is_another {
                 self.customers.remove(&(row.customer.clone(), row.id));
@@ -222,14 +220,13 @@ impl Index {
         if changed_hands {
             self.owners.extend(row.involved().map(|agent| (agent, row.id)));
             self.returning.extend(row.returning());
-            self.awaited.extend(row.only.map(|agent| (agent, row.id)));
+            self.awaited.extend(row.offers.only.map(|agent| (agent, row.id)));
             if let Some((queue, place)) = row.wanting() {
                 self.wanting.entry(queue).or_default().insert(place);
             }
         }
         if asks_anew {
-            row.requirements().for_each(|asked| self.requirements.hold(asked));
-            self.selectors.hold(&row.selectors);
+            self.needs.hold(&row.needs);
         }
         if is_another {
             self.customers.insert((row.customer.clone(), row.id));
@@ -271,7 +268,7 @@ impl Index {
         if let Some(place) = row.returning() {
             self.returning.remove(&place);
         }
-        if let Some(agent) = row.only {
+        if let Some(agent) = row.offers.only {
             self.awaited.remove(&(agent, row.id));
         }
         if let Some((queue, place)) = row.wanting()

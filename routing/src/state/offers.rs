@@ -91,7 +91,7 @@ fn make(
     let epoch = d.next_epoch(id)?;
     let (asked, counted) = (
         if of.settings.auto_accept { &agents[..1] } else { agents },
-        d.conversation(id)?.only.is_none(),
+        d.conversation(id)?.offers.only.is_none(),
     );
     for agent in asked.iter().filter(|_| counted) {
         let at_ms = d.at_ms;
@@ -102,8 +102,8 @@ fn make(
     }
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
-    row.explanation = Some(Arc::new(explanation.clone()));
-    row.terms = OfferTerms {
+    row.notes.explanation = Some(Arc::new(explanation.clone()));
+    row.offers.terms = OfferTerms {
         policy_version,
         exclude_ms: of.settings.decline_exclude_ms,
         timeouts_until_away: of.settings.timeouts_until_away,
@@ -124,8 +124,8 @@ fn make(
     };
     d.enter(id, stage)?.set_alarm(Alarm::OfferDeadline, deadline_ms);
     d.occupying(id, |row| {
-        row.also_offered = agents[1..].into();
-        row.also_offered.sort_unstable();
+        row.offers.also_offered = agents[1..].into();
+        row.offers.also_offered.sort_unstable();
     })?;
     let row = d.conversation(id)?;
     let (channel, customer) = (Channel::clone(&row.channel), (*row.customer).clone());
@@ -189,7 +189,7 @@ fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_m
     if row.excludes(agent) {
         return no("excluded");
     }
-    match row.only {
+    match row.offers.only {
         Some(only) if only != agent => return no("another agent is waited for"),
         // Named in person: neither queue nor skills are asked of them.
         Some(_) => {}
@@ -207,16 +207,16 @@ fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_m
                     .is_some_and(|level| *level >= asked.level)
             };
             let attributes = &who.settings.attributes;
-            if let Some(failed) = row.selectors.iter().find(|selector| !selector.holds(attributes)) {
+            if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
                 return no(&format!("fails the selector on attribute {}", failed.attribute));
             }
-            if let Some(lacking) = row.required.iter().find(|asked| !able(asked)) {
+            if let Some(lacking) = row.needs.required.iter().find(|asked| !able(asked)) {
                 return no(&format!("lacks skill {} at level {}", lacking.skill.0, lacking.level));
             }
         }
     }
     // The rate is for what comes of itself.
-    match row.only {
+    match row.offers.only {
         Some(_) => must_have_room(who, agent, &row.channel),
         None => no_capacity(who.supply(agent).no_room_at(&row.channel, at_ms)),
     }
@@ -251,8 +251,8 @@ pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how
     }
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
-    let estimate = row.explanation.as_ref().and_then(|before| before.estimate);
-    row.explanation = Some(Arc::new(Explanation {
+    let estimate = row.notes.explanation.as_ref().and_then(|before| before.estimate);
+    row.notes.explanation = Some(Arc::new(Explanation {
         policy_version,
         best: vec![(agent, 0)],
         tie_break: how,
@@ -268,13 +268,13 @@ fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usiz
         return Ok(());
     }
     let row = d.conversation_mut(id)?;
-    let mut why = row.explanation.as_deref().cloned().unwrap_or_default();
+    let mut why = row.notes.explanation.as_deref().cloned().unwrap_or_default();
     if !why.best.iter().any(|(one, _)| *one == agent) {
         why.best = vec![(agent, 0)];
     }
     let before = if why.tie_break.is_empty() { "" } else { "; " };
     why.tie_break.push_str(&format!("{before}the first of {of} to accept"));
-    row.explanation = Some(Arc::new(why));
+    row.notes.explanation = Some(Arc::new(why));
     Ok(())
 }
 
@@ -311,8 +311,8 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     }
     row.replied |= versioned && row.by_telephone();
     row.answered = true;
-    row.answered_at_ms = row.answered_at_ms.or(Some(at_ms));
-    row.last_agent = Some(agent);
+    row.service.answered_at_ms = row.service.answered_at_ms.or(Some(at_ms));
+    row.offers.last_agent = Some(agent);
     let (epoch, channel, customer) = (row.epoch, Channel::clone(&row.channel), (*row.customer).clone());
     let (awaiting, queue) = (row.awaiting_reply, row.queue);
     let queue = queue.ok_or(Rejection::NothingOutstanding)?;
@@ -360,16 +360,16 @@ pub(crate) fn end_for(
     outcome: OfferOutcome,
 ) -> Result<(), Rejection> {
     announce_end(d, id, agent, outcome)?;
-    if d.conversation(id)?.also_offered.is_empty() {
+    if d.conversation(id)?.offers.also_offered.is_empty() {
         return arrive::wait(d, id);
     }
     d.occupying(id, |row| {
         let Stage::Offered { agent: first, .. } = &mut row.stage else {
             return;
         };
-        match row.also_offered.binary_search(&agent) {
-            Ok(at) => _ = row.also_offered.remove(at),
-            Err(_) => *first = row.also_offered.remove(0),
+        match row.offers.also_offered.binary_search(&agent) {
+            Ok(at) => _ = row.offers.also_offered.remove(at),
+            Err(_) => *first = row.offers.also_offered.remove(0),
         }
     })
 }
@@ -470,7 +470,7 @@ pub(crate) fn decline(
         reason: reason.to_owned(),
     };
     end_for(d, id, agent, outcome)?;
-    let for_ms = d.conversation(id)?.terms.exclude_ms;
+    let for_ms = d.conversation(id)?.offers.terms.exclude_ms;
     keep_from(d, id, agent, for_ms)?;
     Ok(Receipt {
         epoch: Some(epoch),
@@ -486,8 +486,8 @@ pub(crate) fn keep_from(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, f
         row.exclude(agent, until_ms);
     }
     // Who was waited for alone has said no: waiting on for them would wait for nobody.
-    if row.only == Some(agent) {
-        row.only = None;
+    if row.offers.only == Some(agent) {
+        row.offers.only = None;
         row.clear_alarm(Alarm::PreferenceEnd);
     }
     Ok(())
@@ -497,7 +497,7 @@ pub(crate) fn keep_from(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, f
 pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_ring(id, Some(epoch), Alarm::OfferDeadline)?;
     let row = d.conversation(id)?;
-    let (agents, terms) = (row.offered_to(), row.terms);
+    let (agents, terms) = (row.offered_to(), row.offers.terms);
     end(d, id, OfferOutcome::Expired)?;
     for agent in agents {
         keep_from(d, id, agent, terms.exclude_ms)?;

@@ -48,7 +48,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -
     let mut row = arrive::newcomer_row(d, &who);
     row.queue = Some(said.queue);
     row.stage = Stage::Closed { until_ms };
-    row.ended_at_ms = Some(at_ms);
+    row.service.ended_at_ms = Some(at_ms);
     row.set_alarm(Alarm::Archive, until_ms);
     row.more_mut(|more| more.delivery.reach = Some(said.to.clone()));
     d.put_conversation(row);

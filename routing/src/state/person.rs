@@ -27,7 +27,7 @@ pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rej
     let stage = row.stage;
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
     let (has_bot, people) = (
-        stage.agent().is_some_and(is_bot) || row.also_offered.iter().any(|agent| is_bot(*agent)),
+        stage.agent().is_some_and(is_bot) || row.offers.also_offered.iter().any(|agent| is_bot(*agent)),
         row.queue.and_then(|queue| d.queue(queue).ok()?.settings.people),
     );
     only_people(d, id)?;
@@ -57,11 +57,11 @@ fn only_people(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
         attribute: BOT.to_owned(),
         test: SelectorTest::NotEquals(Value::Bool(true)),
     };
-    if !row.selectors.contains(&is_none) {
-        let mut selectors = row.selectors.to_vec();
+    if !row.needs.selectors.contains(&is_none) {
+        let mut selectors = row.needs.selectors.to_vec();
         selectors.push(is_none);
         selectors.sort();
-        row.selectors = selectors.into();
+        Arc::make_mut(&mut row.needs).selectors = selectors.into();
     }
     let mut attributes = (*row.attributes).clone();
     attributes.insert(WANTED.to_owned(), Value::Bool(true));

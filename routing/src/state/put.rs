@@ -158,8 +158,8 @@ pub(crate) fn skill_is_unused(d: &Draft<'_>, skill: &SkillName) -> Result<(), Re
     if agents.any(|(_, agent)| agent.settings.skills.contains_key(skill)) {
         return Err(skill_in_use(skill, "agents"));
     }
-    let mut asked = d.base().index.requirements.values();
-    if asked.any(|asked| asked.iter().any(|one| one.skill == *skill)) {
+    let mut asked = d.base().index.needs.values().flat_map(|needs| needs.skills());
+    if asked.any(|one| one.skill == *skill) {
         return Err(skill_in_use(skill, "conversations"));
     }
     Ok(())

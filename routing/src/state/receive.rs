@@ -302,7 +302,7 @@ impl super::Tenant {
     /// Whether the customer's provider has taken this, as far as is known.
     pub fn is_taken(&self, conversation: ConversationId, seq: Seq) -> bool {
         self.kept.conversations.get(&conversation).is_some_and(|row| {
-            let mut read = row.read.iter();
+            let mut read = row.notes.read.iter();
             let so_far = read.any(|(reader, taken)| *reader == Reader::Provider && *taken >= seq);
             so_far && !row.more().delivery.failed.contains(&seq)
         })

@@ -56,8 +56,8 @@ impl Asks {
 
 fn asks(row: &Conversation) -> Asks {
     Asks {
-        required: row.required.to_vec(),
-        preferred: row.preferred.to_vec(),
+        required: row.needs.required.to_vec(),
+        preferred: row.needs.preferred.to_vec(),
     }
 }
 
@@ -65,8 +65,10 @@ fn asks(row: &Conversation) -> Asks {
 pub(crate) fn start_over(row: &mut Conversation) {
     row.relaxed = 0;
     row.rings = 0;
-    row.required = row.asked_required.clone();
-    row.preferred = row.asked_preferred.clone();
+    if (&row.needs.required, &row.needs.preferred) != (&row.needs.asked_required, &row.needs.asked_preferred) {
+        let needs = Arc::make_mut(&mut row.needs);
+        (needs.required, needs.preferred) = (needs.asked_required.clone(), needs.asked_preferred.clone());
+    }
 }
 
 /// The deadlines of steps and rings that are still ahead of a conversation that waits. A step that would change nothing has none: who
@@ -81,7 +83,7 @@ pub(crate) fn set_alarms(row: &mut Conversation, settings: &QueueSettings) {
             continue;
         }
         let before = left.clone();
-        left.take(relaxation, &row.asked_preferred);
+        left.take(relaxation, &row.needs.asked_preferred);
         if left != before {
             row.set_alarm(
                 Alarm::Relaxation(step as u8),
@@ -130,15 +132,9 @@ pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<R
             continue;
         };
         let mut left = asks(row);
-        left.take(relaxation, &row.asked_preferred.clone());
-        let shared = &d.base().index.requirements;
-        let (required, preferred) = (
-            shared.share(Arc::from(left.required)),
-            shared.share(Arc::from(left.preferred)),
-        );
-        let row = d.conversation_mut(id)?;
-        row.required = required;
-        row.preferred = preferred;
+        left.take(relaxation, &row.needs.asked_preferred);
+        let needs = Arc::make_mut(&mut row.needs);
+        (needs.required, needs.preferred) = (left.required.into(), left.preferred.into());
         d.tell(Event::Relaxed {
             conversation: id,
             queue,

@@ -19,7 +19,7 @@ pub(crate) use leg::Leg;
 pub use live::WaitingClass;
 pub(crate) use meter::Meter;
 pub(crate) use repeats::Resolutions;
-pub(crate) use waits::Waits;
+pub(crate) use waits::KeptWaits;
 
 use super::agent::Agent;
 use super::conversation::{Conversation, Stage};

@@ -94,7 +94,7 @@ fn to_the_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> 
     )?;
     let at_ms = d.at_ms;
     let row = d.enter(id, Stage::Assigned { agent, assigned_at_ms })?;
-    row.last_agent = Some(agent);
+    row.offers.last_agent = Some(agent);
     if awaiting && let Some(no_reply) = &d.queue(queue)?.settings.no_reply {
         let due_ms = at_ms.saturating_add(no_reply.after_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);

@@ -151,7 +151,7 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Agent { agent, .. } | Author::Participant { agent } => {
             let waited_for =
                 matches!(schedule.until, ScheduleUntil::AgentReturns { agent: whom, .. } if whom == *agent);
-            if row.last_agent != Some(*agent) && !waited_for {
+            if row.offers.last_agent != Some(*agent) && !waited_for {
                 return Err(valid::not_yours());
             }
             wanted_by = Some((*agent, limits::LAST_AGENT_WAIT_MS));
@@ -176,7 +176,7 @@ pub(crate) fn wanted_now(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
     if !d.since(3) || row.more().detours.wants.is_some() {
         return Ok(());
     }
-    let first = row.last_agent.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS));
+    let first = row.offers.last_agent.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS));
     if let Some(schedule) = &mut d.conversation_mut(id)?.rare_mut().schedule {
         schedule.keep_age = true;
     }

@@ -6,8 +6,21 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// What most rows have.
 pub(crate) trait Usual: Clone + PartialEq + 'static {
-    const USUAL: &'static Self;
+    fn usual() -> &'static Self;
 }
+
+/// Most rows have the default of these.
+macro_rules! usually_default {
+    ($($part:ty),+) => {$(
+        impl $crate::state::seldom::Usual for $part {
+            fn usual() -> &'static Self {
+                static USUAL: std::sync::LazyLock<$part> = std::sync::LazyLock::new(<$part>::default);
+                &USUAL
+            }
+        }
+    )+};
+}
+pub(crate) use usually_default;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Seldom<T>(Option<Box<T>>);
@@ -17,7 +30,7 @@ impl<T: Usual> Seldom<T> {
 
     /// Gives its memory back, if it is as usual again.
     pub(crate) fn tidy(&mut self) {
-        self.0.take_if(|kept| **kept == *T::USUAL);
+        self.0.take_if(|kept| **kept == *T::usual());
     }
 }
 
@@ -25,13 +38,13 @@ impl<T: Usual> Deref for Seldom<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        self.0.as_deref().unwrap_or(T::USUAL)
+        self.0.as_deref().unwrap_or_else(|| T::usual())
     }
 }
 
 impl<T: Usual> DerefMut for Seldom<T> {
     fn deref_mut(&mut self) -> &mut T {
-        self.0.get_or_insert_with(|| Box::new(T::USUAL.clone()))
+        self.0.get_or_insert_with(|| Box::new(T::usual().clone()))
     }
 }
 
@@ -51,6 +64,6 @@ impl<T: Usual + Serialize> Serialize for Seldom<T> {
 
 impl<'de, T: Usual + Deserialize<'de>> Deserialize<'de> for Seldom<T> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        T::deserialize(from).map(|read| Self((read != *T::USUAL).then(|| Box::new(read))))
+        T::deserialize(from).map(|read| Self((read != *T::usual()).then(|| Box::new(read))))
     }
 }

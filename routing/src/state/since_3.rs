@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::conversation::Conversation;
-use super::report::Waits;
-use super::seldom::{Seldom, Usual};
+use super::report::KeptWaits;
+use super::seldom::{Seldom, usually_default};
 use crate::audit::AuditChain;
 use crate::channels::{Fate, ProviderId, Reach};
 use crate::command::Author;
@@ -21,12 +21,12 @@ use crate::view::{Mention, Turns, stride};
 pub(crate) struct OfConversation {
     pub detours: Seldom<Detours>,
     /// What is counted of its waiting.
-    pub waits: Waits,
+    pub waits: KeptWaits,
     pub delivery: Seldom<Delivery>,
 }
 
 /// Of one that did not simply wait for its turn.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Detours {
     /// Its priority before waiting raised it.
     pub priority_asked: Option<u8>,
@@ -43,7 +43,7 @@ pub(crate) struct Detours {
 }
 
 /// Of one whose messages come and go by a provider.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Delivery {
     /// Where its customer was last heard from, if they are not connected.
     pub reach: Option<Reach>,
@@ -130,32 +130,11 @@ pub(crate) fn note_queue(kept: &mut Arc<OfTenant>, id: QueueId, shared: (u8, u8)
     }
 }
 
-impl Usual for Detours {
-    const USUAL: &'static Self = &Self {
-        priority_asked: None,
-        wants: None,
-        for_opening: false,
-        not_awaited: None,
-        rested_ms: 0,
-        rests_since_ms: None,
-    };
-}
-
-impl Usual for Delivery {
-    const USUAL: &'static Self = &Self {
-        reach: None,
-        received: Vec::new(),
-        sent: Vec::new(),
-        early: Vec::new(),
-        failed: Vec::new(),
-        told_ms: 0,
-        by_programs: Vec::new(),
-    };
-}
+usually_default!(Detours, Delivery);
 
 static NOTHING: OfConversation = OfConversation {
     detours: Seldom::USUAL,
-    waits: Waits::NONE,
+    waits: KeptWaits::None,
     delivery: Seldom::USUAL,
 };
 

@@ -27,8 +27,8 @@ impl Tenant {
                 check_alarms(row)?;
                 check_cursors(row)?;
                 check_relaxed(row)?;
-                bounded("exclusions", row.excluded.len(), limits::DECLINES_MAX)?;
-                bounded("readers", row.read.len(), limits::READERS_MAX)?;
+                bounded("exclusions", row.offers.excluded.len(), limits::DECLINES_MAX)?;
+                bounded("readers", row.notes.read.len(), limits::READERS_MAX)?;
                 bounded("attributes", row.attributes.len(), limits::ATTRIBUTES_MAX)
             })
     }
@@ -47,17 +47,18 @@ impl Tenant {
             })?;
         }
         let offered = row.offered_to();
-        let sorted = row.also_offered.windows(2).all(|pair| pair[0] < pair[1]);
-        let apart = row.also_offered.is_empty() || offered.first().is_some_and(|first| !offered[1..].contains(first));
+        let sorted = row.offers.also_offered.windows(2).all(|pair| pair[0] < pair[1]);
+        let apart =
+            row.offers.also_offered.is_empty() || offered.first().is_some_and(|first| !offered[1..].contains(first));
         holds('C', sorted && apart, || {
             format!(
                 "{id} is {} and also offered to {:?}",
                 row.stage.word(),
-                row.also_offered
+                row.offers.also_offered
             )
         })?;
         bounded("offers at once", offered.len(), limits::OFFERS_AT_ONCE_MAX)?;
-        for agent in &row.also_offered {
+        for agent in &row.offers.also_offered {
             let available = self.kept.agents.get(agent);
             let available = available.is_some_and(|who| who.presence == Presence::Available);
             holds('C', available, || {
@@ -301,26 +302,33 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
         Stage::Assigned { .. } | Stage::Paused { .. } => {}
     }
     let waited_for = row.alarm(Alarm::PreferenceEnd).is_some();
-    holds('I', waited_for == row.only.is_some(), || {
-        format!("{id} waits for {:?} without end", row.only)
+    holds('I', waited_for == row.offers.only.is_some(), || {
+        format!("{id} waits for {:?} without end", row.offers.only)
     })?;
-    needs(Alarm::ExclusionEnd, row.excluded.iter().map(|(_, until)| *until).min())
+    needs(
+        Alarm::ExclusionEnd,
+        row.offers.excluded.iter().map(|(_, until)| *until).min(),
+    )
 }
 
 /// C: relaxation only ever lowers what was asked for, and only by its steps.
 fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
-    let as_asked = row.required == row.asked_required && row.preferred == row.asked_preferred;
+    let as_asked = row.needs.required == row.needs.asked_required && row.needs.preferred == row.needs.asked_preferred;
     holds('C', row.relaxed != 0 || as_asked, || {
         format!("{id} asks for something else than it did, without a step")
     })?;
     let asked = |one: &crate::settings::Requirement| {
-        row.asked_required
+        row.needs
+            .asked_required
             .iter()
             .any(|asked| asked.skill == one.skill && one.level <= asked.level)
     };
-    holds('C', row.required.iter().all(asked), || {
-        format!("{id} needs {:?} and asked for {:?}", row.required, row.asked_required)
+    holds('C', row.needs.required.iter().all(asked), || {
+        format!(
+            "{id} needs {:?} and asked for {:?}",
+            row.needs.required, row.needs.asked_required
+        )
     })
 }
 
@@ -331,7 +339,7 @@ fn check_cursors(row: &Conversation) -> Result<(), Violation> {
     holds('E', ordered, || {
         format!("{id}: {} is past {}", row.last_seq_for_customer, row.last_seq)
     })?;
-    for (reader, seq) in &row.read {
+    for (reader, seq) in &row.notes.read {
         let last = if *reader == Reader::Customer {
             row.last_seq_for_customer
         } else {

@@ -145,7 +145,7 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: 
     let serves = row.queue.is_some_and(|queue| who.settings.queues.contains_key(&queue));
     let had = row.stage.agent() == Some(agent)
         || row.is_offered_to(agent)
-        || row.last_agent == Some(agent)
+        || row.offers.last_agent == Some(agent)
         || row.role_of(agent).is_some()
         || (d.since(3) && row.attributes.contains_key(&mentioned(agent)));
     if !(serves || had || who.settings.supervisor) {
@@ -176,11 +176,11 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
             why: format!("the last entry is {last}"),
         });
     }
-    let place = row.read.binary_search_by_key(&reader, |(who, _)| *who);
+    let place = row.notes.read.binary_search_by_key(&reader, |(who, _)| *who);
     match place {
-        Ok(at) if row.read[at].1 >= seq => {}
+        Ok(at) if row.notes.read[at].1 >= seq => {}
         Ok(at) => {
-            d.conversation_mut(id)?.read[at].1 = seq;
+            d.conversation_mut(id)?.notes.read[at].1 = seq;
             d.tell(Event::Read {
                 conversation: id,
                 reader,
@@ -188,8 +188,8 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
             });
         }
         Err(at) => {
-            valid::at_most("number of readers", row.read.len() + 1, limits::READERS_MAX)?;
-            d.conversation_mut(id)?.read.insert(at, (reader, seq));
+            valid::at_most("number of readers", row.notes.read.len() + 1, limits::READERS_MAX)?;
+            d.conversation_mut(id)?.notes.read.insert(at, (reader, seq));
             d.tell(Event::Read {
                 conversation: id,
                 reader,

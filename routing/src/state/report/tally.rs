@@ -122,7 +122,7 @@ impl Fold<'_> {
     fn assigned(&mut self, row: &Conversation, agent: AgentId, waited_ms: Option<u64>) {
         let within = waited_ms.is_some_and(|waited_ms| waited_ms <= self.target_ms(row.queue));
         let skills = self.agent(agent).map(|row| row.settings.clone());
-        let asked = row.asked_required.iter().chain(row.asked_preferred.iter());
+        let asked = row.needs.asked_required.iter().chain(row.needs.asked_preferred.iter());
         let (mut levels_asked, mut levels_met) = (0u64, 0u64);
         for one in asked {
             let has = skills.as_ref().and_then(|settings| settings.skills.get(&one.skill));
@@ -151,7 +151,7 @@ impl Fold<'_> {
             true => (row.active_ms(self.at_ms), row.had_a_word()),
             false => (self.at_ms.saturating_sub(row.started_at_ms), row.answered),
         };
-        let agent = row.last_agent.filter(|_| answered);
+        let agent = row.offers.last_agent.filter(|_| answered);
         self.book_work(row, agent, |figures| {
             figures.work.closed += 1;
             if row.resolved {

@@ -79,7 +79,7 @@ impl Fold<'_> {
     fn answered(&mut self, visit: &Visit, row: &Conversation) {
         let waited_ms = self.at_ms.saturating_sub(visit.since_ms);
         let within = waited_ms <= self.target_ms(visit.queue);
-        let estimate = row.explanation.as_ref().and_then(|why| why.estimate);
+        let estimate = row.notes.explanation.as_ref().and_then(|why| why.estimate);
         self.book_visit(visit, |figures| {
             let visits = &mut figures.visits;
             visits.answered += 1;
@@ -121,10 +121,10 @@ impl Fold<'_> {
 
     /// What its choice in a batch was worth.
     fn batch(&mut self, before: Option<&Conversation>, after: &Conversation) {
-        let (Some(why), chosen) = (&after.explanation, !matches!(after.stage, Stage::Waiting)) else {
+        let (Some(why), chosen) = (&after.notes.explanation, !matches!(after.stage, Stage::Waiting)) else {
             return;
         };
-        let told = before.and_then(|row| row.explanation.as_ref());
+        let told = before.and_then(|row| row.notes.explanation.as_ref());
         // Since version 3 who accepts may have a word added to it: it is the same choice.
         let chosen = chosen && !(self.since(3) && before.is_some_and(|row| matches!(row.stage, Stage::Offered { .. })));
         let anew = told.is_none_or(|told| !Arc::ptr_eq(told, why));

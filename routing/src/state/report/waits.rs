@@ -42,16 +42,48 @@ pub(crate) struct Waits {
     spoken: bool,
 }
 
-impl Waits {
-    pub(crate) const NONE: Self = Self {
-        customer: None,
-        queue: None,
-        spoken: false,
-    };
+/// [`Waits`] in a row, and encoded as they are. Most are in their first queue, and one mark tells all.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Waits", into = "Waits")]
+pub(crate) enum KeptWaits {
+    None,
+    Since(Mark),
+    Other(Box<Waits>),
+}
+
+impl KeptWaits {
+    fn get(&self) -> Waits {
+        match self {
+            Self::None => Waits::default(),
+            Self::Since(mark) => Waits {
+                customer: Wait::begin(None, *mark),
+                queue: Wait::begin(None, *mark),
+                spoken: false,
+            },
+            Self::Other(waits) => **waits,
+        }
+    }
 
     /// An agent has said something to the customer.
     pub(crate) fn end(&mut self) {
-        self.spoken = true;
+        let spoken = true;
+        *self = Waits { spoken, ..self.get() }.into();
+    }
+}
+
+impl From<Waits> for KeptWaits {
+    fn from(waits: Waits) -> Self {
+        let short = waits.queue.map_or(Self::None, |wait| Self::Since(wait.came));
+        match short.get() == waits {
+            true => short,
+            false => Self::Other(Box::new(waits)),
+        }
+    }
+}
+
+impl From<KeptWaits> for Waits {
+    fn from(kept: KeptWaits) -> Self {
+        kept.get()
     }
 }
 
@@ -95,13 +127,13 @@ impl Conversation {
     }
 
     fn began_to_wait(&self) -> Option<Mark> {
-        let began = self.more().waits.queue.and_then(|wait| wait.began);
+        let began = self.more().waits.get().queue.and_then(|wait| wait.began);
         began.or_else(|| self.began_before_3())
     }
 
     /// Counted by the rules of an earlier version so far.
     fn began_before_3(&self) -> Option<Mark> {
-        let so = self.in_queue() && !self.answered && self.more().waits.queue.is_none();
+        let so = self.in_queue() && !self.answered && self.more().waits.get().queue.is_none();
         so.then_some(Mark {
             at_ms: self.since_ms,
             rested_ms: 0,
@@ -123,7 +155,7 @@ impl Conversation {
 
     /// How long the customer has waited for the first reply.
     pub(crate) fn unanswered_ms(&self, at_ms: Millis) -> u64 {
-        let came = self.more().waits.customer.map(|wait| wait.came);
+        let came = self.more().waits.get().customer.map(|wait| wait.came);
         let came = came.unwrap_or(Mark {
             at_ms: self.started_at_ms,
             rested_ms: 0,
@@ -152,7 +184,7 @@ enum Of {
 
 impl Fold<'_> {
     pub(super) fn waits(&mut self, before: Option<&Conversation>, row: &mut Conversation) {
-        let mut waits = row.more().waits;
+        let mut waits = row.more().waits.get();
         let spoken = std::mem::take(&mut waits.spoken);
         self.take_over(before, &mut waits);
         self.begin(before, row, &mut waits);
@@ -172,8 +204,8 @@ impl Fold<'_> {
             self.end_in_vain(before.unwrap_or(row), row, &waits);
             (waits.customer, waits.queue) = (None, None);
         }
-        if waits != row.more().waits {
-            row.more_mut(|more| more.waits = waits);
+        if waits != row.more().waits.get() {
+            row.more_mut(|more| more.waits = waits.into());
         }
     }
 
@@ -270,7 +302,7 @@ impl Fold<'_> {
                     },
                 );
             }
-            if let Some(estimate) = row.explanation.as_ref().and_then(|why| why.estimate) {
+            if let Some(estimate) = row.notes.explanation.as_ref().and_then(|why| why.estimate) {
                 let channel = row.channel.clone();
                 self.book(
                     quarter_hour_of(began.at_ms),

@@ -6,6 +6,7 @@ mod command_line;
 mod failing_actors;
 mod feeds;
 mod first_chat;
+mod following;
 mod forgetting;
 mod kept_files;
 mod masks;

@@ -307,6 +307,21 @@ impl Engine {
         }
     }
 
+    /// Two short questions that any replica answers, the second after the first. With a replica here they share one read barrier.
+    pub async fn query_both(&self, tenant: TenantId, [first, second]: [Query; 2]) -> Result<[Answer; 2], EngineError> {
+        let shard = self.shard_of(tenant).await?;
+        if self.inner.shards.is_here(shard)
+            && self.barrier(shard).await.is_ok()
+            && let Some(state) = self.inner.replicas.state(shard)
+        {
+            let rows = self.inner.shards.rows();
+            let answer = |query| answer::answer(&state, rows.as_ref(), shard, tenant, query, None);
+            return Ok([answer(first)?, answer(second)?]);
+        }
+        let first = Box::pin(self.query(tenant, first)).await?;
+        Ok([first, Box::pin(self.query(tenant, second)).await?])
+    }
+
     /// Answers from the local replica, after a read barrier.
     async fn answer_here(&self, tenant: TenantId, shard: ShardId, query: Query) -> Result<Answer, EngineError> {
         // Parts of files never change, and whoever asks for one has just asked, behind a barrier, whether the file is there: a part that is

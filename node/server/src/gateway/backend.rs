@@ -9,6 +9,8 @@ use super::hub::ListenAs;
 use super::inbox::Inbox;
 use crate::api::problem::Problem;
 use crate::auth::SignedBy;
+use crate::error::EngineError;
+use crate::query::{Answer, Query};
 use crate::requests::{Core, Start};
 use protocol::access::Identity;
 
@@ -42,6 +44,10 @@ pub trait Backend: Core {
     fn is_as_before(&self, caller: &Caller) -> bool;
     /// What the tenant's rules make of a new conversation.
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem>;
+    /// [`crate::engine::Engine::query_both`].
+    async fn query_both(&self, tenant: TenantId, [first, second]: [Query; 2]) -> Result<[Answer; 2], EngineError> {
+        Ok([self.query(tenant, first).await?, self.query(tenant, second).await?])
+    }
     /// [`super::hub::Hub::follow_conversation`].
     fn follow_conversation(
         &self,

@@ -42,7 +42,7 @@ pub enum Push {
     Signal(ConversationId, Reader, Arc<str>),
     /// An item of the followed agent's stream.
     AgentItem(Arc<AgentItem>),
-    /// Things may have been missed in this conversation: read from the cursor on, and its view again.
+    /// Pushes of this conversation come from now on, and some before may have been missed: read from the cursor on, and its view.
     Resync(ConversationId),
     /// Things may have been missed in the agent's stream: read from the cursor on.
     ResyncAgent(AgentId),
@@ -127,7 +127,7 @@ impl Hub {
         let _ = self.inner.shards.set(shards);
     }
 
-    /// Follows a conversation. Pushes go to `to`. Follow first, then read.
+    /// Follows a conversation. Pushes go to `to`, and [`Push::Resync`] as soon as the leader has noted it: read then.
     pub fn follow_conversation(
         &self,
         tenant: TenantId,
@@ -259,7 +259,9 @@ impl Hub {
             .entry(key)
             .or_default()
             .push(Follower { number, listen_as, to });
-        self.note_change(key, Some(listen_as), &mut followers);
+        if let Some(listening) = self.note_change(key, &mut followers) {
+            listening.note_came(key, number, listen_as);
+        }
         drop(followers);
         Following {
             hub: self.clone(),
@@ -284,24 +286,20 @@ impl Hub {
                 followers.by_key.remove(&key);
             }
         }
-        self.note_change(key, None, &mut followers);
-        if was_customer
-            && let Some(shard) = self.shard_of(key.0)
-            && let Some(listening) = followers.shards.get_mut(&shard)
-        {
-            listening.note_left(key);
+        if let Some(listening) = self.note_change(key, &mut followers) {
+            listening.new.remove(&(key, number));
+            if was_customer {
+                listening.note_left(key);
+            }
         }
     }
 
-    fn note_change(&self, key: Key, came: Option<ListenAs>, followers: &mut Followers) {
-        let Some(shard) = self.shard_of(key.0) else { return };
+    fn note_change<'a>(&self, key: Key, followers: &'a mut Followers) -> Option<&'a mut ShardListening> {
+        let shard = self.shard_of(key.0)?;
         let here = followers.by_key.contains_key(&key);
         let new = !followers.shards.contains_key(&shard);
         let listening = followers.shards.entry(shard).or_default();
         listening.changed.insert(key);
-        if came == Some(ListenAs::Customer) {
-            listening.came.insert(key);
-        }
         if here {
             listening.all.insert(key);
         } else {
@@ -312,6 +310,7 @@ impl Hub {
             let wake = listening.wake.clone();
             tokio::spawn(self.clone().keep_told(shards.clone(), shard, wake));
         }
+        Some(listening)
     }
 }
 
@@ -330,7 +329,7 @@ impl Followers {
 
     fn listeners(&self, key: &Key) -> Listeners {
         let mut listeners = Listeners::default();
-        for follower in self.by_key.get(key).into_iter().flatten() {
+        for follower in self.of(key) {
             match follower.listen_as {
                 ListenAs::Customer => listeners.customers += 1,
                 ListenAs::Staff => listeners.staff += 1,
@@ -349,21 +348,21 @@ impl Followers {
             WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, signal),
             WirePushKind::AgentItem(item) => Push::AgentItem(item),
         };
-        self.give_all(&key, &push);
+        self.of(&key).for_each(|follower| follower.to.put(push.clone()));
     }
 
-    fn resync(&self, key: &Key) {
-        let push = match key.1 {
-            Followed::Conversation(id) => Push::Resync(id),
-            Followed::Agent(id) => Push::ResyncAgent(id),
-        };
-        self.give_all(key, &push);
-    }
-
-    fn give_all(&self, key: &Key, push: &Push) {
-        for follower in self.by_key.get(key).into_iter().flatten() {
-            follower.to.put(push.clone());
+    /// Has those of its followers read whose numbers `is_meant`.
+    fn resync(&self, key: &Key, is_meant: impl Fn(u64) -> bool) {
+        for follower in self.of(key).filter(|follower| is_meant(follower.number)) {
+            follower.to.put(match key.1 {
+                Followed::Conversation(id) => Push::Resync(id),
+                Followed::Agent(id) => Push::ResyncAgent(id),
+            });
         }
+    }
+
+    fn of(&self, key: &Key) -> impl Iterator<Item = &Follower> + use<'_> {
+        self.by_key.get(key).into_iter().flatten()
     }
 }
 

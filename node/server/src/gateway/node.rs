@@ -128,6 +128,10 @@ impl Backend for NodeBackend {
         .await
     }
 
+    async fn query_both(&self, tenant: TenantId, queries: [Query; 2]) -> Result<[Answer; 2], EngineError> {
+        self.engine.query_both(tenant, queries).await
+    }
+
     fn follow_conversation(
         &self,
         tenant: TenantId,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use routing::event::{ConversationView, Entry, Phase};
+use routing::event::{ConversationView, Phase};
 use routing::ids::{ConversationId, Seq};
 use tokio::time::Instant;
 
@@ -139,7 +139,7 @@ impl Connection {
         }
     }
 
-    /// Follows, first; then reads. Of what is followed already nothing changes but why.
+    /// Follows; it is read when the hub says that pushes come, for one read is enough then. Of what is followed already nothing changes but why.
     pub(super) fn follow(
         &mut self,
         conversation: ConversationId,
@@ -178,14 +178,13 @@ impl Connection {
             view_wanted: true,
             by_assignment,
             ends_at: None,
-            queued: true,
+            queued: false,
             view_pushed: false,
             round: self.rounds,
             waiting: WaitingTold::default(),
             _guard: guard,
         };
         self.conversations.insert(conversation, followed);
-        self.wanting.push_back(conversation);
     }
 
     pub(super) fn unfollow(&mut self, conversation: ConversationId) {
@@ -418,29 +417,18 @@ async fn read_page(
     after: Seq,
     with_view: bool,
 ) -> Result<PageRead, Problem> {
-    let entries = |answer| match answer {
-        Answer::Entries(entries) => Ok::<Vec<Entry>, Problem>(entries),
-        other => Err(unexpected(&other)),
+    let page = Query::Entries {
+        conversation,
+        after,
+        limit: READ_PAGE,
     };
-    let entries = entries(
-        backend
-            .query(
-                tenant,
-                Query::Entries {
-                    conversation,
-                    after,
-                    limit: READ_PAGE,
-                },
-            )
-            .await?,
-    )?;
-    let view = if with_view {
-        match backend.query(tenant, Query::Conversation(conversation)).await? {
-            Answer::Conversation(view) => view,
-            other => return Err(unexpected(&other)),
-        }
-    } else {
-        None
+    let answers = match with_view {
+        true => (backend.query_both(tenant, [page, Query::Conversation(conversation)])).await?,
+        false => [backend.query(tenant, page).await?, Answer::Conversation(None)],
+    };
+    let (entries, view) = match answers {
+        [Answer::Entries(entries), Answer::Conversation(view)] => (entries, view),
+        [Answer::Entries(_), other] | [other, _] => return Err(unexpected(&other)),
     };
     Ok(PageRead {
         more: is_full(&entries, READ_PAGE),

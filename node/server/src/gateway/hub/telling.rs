@@ -10,7 +10,7 @@ use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use tokio::sync::Notify;
 
-use super::{Hub, Key};
+use super::{Hub, Key, ListenAs};
 use crate::calls::{LISTEN, ListenCall, ListenReply};
 use crate::limits::{LEFT_REMEMBERED, LEFT_REMEMBERED_MAX, LISTENER_HEARTBEAT};
 
@@ -26,6 +26,8 @@ const LISTEN_RETRY: Duration = Duration::from_millis(25);
 pub(super) struct ShardListening {
     pub(super) changed: BTreeSet<Key>,
     pub(super) all: BTreeSet<Key>,
+    /// Followers, by their numbers, who wait to hear that the leader knows of them.
+    pub(super) new: BTreeSet<(Key, u64)>,
     /// Customers who came, and of whom no leader has been told yet.
     pub(super) came: BTreeSet<Key>,
     /// Customers who left a moment ago. A leader that is new since then, or whose actors failed, has not heard of them.
@@ -98,7 +100,7 @@ impl Hub {
 
     /// Tells the leader what changed, or (with `reset`) all. `Some((term, sent))` when it noted that.
     async fn tell(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
-        let (keys, came): (Vec<Key>, BTreeSet<Key>) = {
+        let (keys, came, new) = {
             let mut followers = self.inner.followers.lock();
             let listening = followers.shards.get_mut(&shard)?;
             let changed = std::mem::take(&mut listening.changed);
@@ -106,12 +108,12 @@ impl Hub {
             if reset {
                 came.extend(listening.left_lately());
             }
-            let keys = if reset {
+            let keys: Vec<Key> = if reset {
                 listening.all.union(&came).copied().collect()
             } else {
                 changed.into_iter().collect()
             };
-            (keys, came)
+            (keys, came, std::mem::take(&mut listening.new))
         };
         let mut parts = keys.chunks(CHANGES_PER_CALL);
         let mut reset_now = reset;
@@ -149,15 +151,22 @@ impl Hub {
         if reset && let Some(listening) = followers.shards.get_mut(&shard) {
             listening.received = listening.received.max(noted);
         }
-        // What was appended between a socket's read and the leader's note is read now.
+        // What was appended before the leader's note is read now. After a call that failed all is told anew, and so everybody reads.
         for key in &keys {
-            followers.resync(key);
+            followers.resync(key, |number| reset || new.contains(&(*key, number)));
         }
         Some(noted)
     }
 }
 
 impl ShardListening {
+    pub(super) fn note_came(&mut self, key: Key, number: u64, listen_as: ListenAs) {
+        self.new.insert((key, number));
+        if listen_as == ListenAs::Customer {
+            self.came.insert(key);
+        }
+    }
+
     pub(super) fn note_left(&mut self, key: Key) {
         self.forget_left();
         self.left.push_back((Instant::now(), key));

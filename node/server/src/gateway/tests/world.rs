@@ -512,7 +512,9 @@ impl Backend for Node {
 
     fn follow_conversation(&self, _: TenantId, conversation: ConversationId, listen_as: ListenAs, to: Inbox) -> Guard {
         let reader = (listen_as == ListenAs::Customer).then_some(Reader::Customer);
-        self.world.follow(What::Conversation(conversation), reader, to)
+        let following = self.world.follow(What::Conversation(conversation), reader, to.clone());
+        to.put(Push::Resync(conversation));
+        following
     }
 
     fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> Guard {

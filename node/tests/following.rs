@@ -1,0 +1,67 @@
+//! What it costs to begin to follow a conversation, on a real node.
+
+use protocol::token::Role;
+use reqwest::Method;
+use serde_json::json;
+
+use super::real_nodes::{Nodes, Socket, token};
+
+const TENANT: &str = r#"
+[tenant]
+name = "following"
+
+[[key]]
+kid = "k"
+algorithm = "HS256"
+secret = "a secret for tests only, of more than 32 bytes"
+
+[[queue]]
+name = "general"
+
+[fallback]
+queues = ["general"]
+
+[[agent]]
+name = "boss"
+queues = []
+supervisor = true
+channels = { web_chat = { concurrent_max = 1 } }
+"#;
+
+/// How often the conversation was shown before a frame of this type came.
+async fn views_before(socket: &mut Socket, wanted: &str) -> usize {
+    let mut views = 0;
+    loop {
+        match socket.frame().await["type"].as_str().unwrap() {
+            found if found == wanted => return views,
+            found => views += usize::from(found == "conversation"),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn it_is_read_once_whoever_else_comes() {
+    let nodes = Nodes::with_tenant(1, TENANT).await;
+    let (customer, boss) = (token("k", Role::Customer, "cus"), token("k", Role::Supervisor, "boss"));
+    let start = json!({"channel": "web_chat"});
+    let (_, begun) = nodes.call(Method::POST, "conversations", &customer, Some(&start)).await;
+    let id = begun["receipt"]["conversation"].as_str().unwrap();
+
+    let mut sockets = Vec::new();
+    for _ in 0..3 {
+        let mut socket = Socket::greeted(&nodes.cluster, 1, &boss).await;
+        let follow = json!({"v": 1, "id": 1, "type": "follow", "conversation": id, "cursor": 0});
+        socket.send(&follow).await;
+        views_before(&mut socket, "conversation").await;
+        sockets.push(socket);
+    }
+    let (path, said) = (
+        format!("conversations/{id}/messages"),
+        json!({"body": {"text": "hello"}}),
+    );
+    let (status, answer) = nodes.call(Method::POST, &path, &customer, Some(&said)).await;
+    assert!(status < 300, "{answer}");
+    for socket in &mut sockets {
+        assert_eq!(views_before(socket, "entry").await, 0);
+    }
+}

@@ -3,7 +3,8 @@
 //! The end of a leader's link is only a reason to look: this node connects anew at once. When its **own** connect is
 //! refused, or meets a new incarnation of the process, the old leader cannot be leading any more (a restarted leader
 //! does not resume its term), and this node drops that leader's lease. Then it stands for election, with pre-vote, after
-//! a delay by rank, so that the first survivor in the order of nodes usually wins without a split vote.
+//! a delay by rank, so that the first survivor in the order of nodes usually wins without a split vote. On a busy
+//! machine an election can take longer than that delay, so whoever has just voted waits for its outcome.
 //!
 //! Only this node's own lease is dropped: a follower that still hears the leader refuses its vote, so a single bad link
 //! deposes nobody. Silent deaths (power, partition) refuse no connection: `shards/silence.rs` finds those.
@@ -30,7 +31,7 @@ use crate::transport::{CallError, LinkEvent, NodeId, Purpose};
 const RANK_DELAY: Duration = Duration::from_millis(25);
 /// A survivor whose disk is nearly full lets the others stand first for so long.
 const LOW_DELAY: Duration = Duration::from_secs(1);
-/// How often a survivor stands before it leaves the rest to the election timeout.
+/// How often a survivor stands, or waits for an election, before it leaves the rest to the election timeout.
 const ATTEMPTS: u32 = 8;
 
 /// What is known of the peers' processes.
@@ -131,15 +132,20 @@ async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
     tracing::info!(shard = %replica.shard, %dead, rank, "the leader is gone or silent, standing for election");
     let mut leadership = replica.leadership.subscribe();
     let mut wait = RANK_DELAY * rank + if low { LOW_DELAY } else { Duration::ZERO };
+    let (mut term, mut between) = (vote.leader_id.term, RANK_DELAY * (2 + rank));
     for _ in 0..ATTEMPTS {
         let changed = leadership.wait_for(|now| now.term != vote.leader_id.term && now.leader.is_some());
         if tokio::time::timeout(wait, changed).await.is_ok() {
             return;
         }
-        if replica.raft.trigger().elect(true).await.is_err() {
+        wait = between;
+        let promised = replica.promised.term();
+        if std::mem::replace(&mut term, promised) != promised {
+            // An election is under way, and to stand would end it. If it comes to nothing, the next gets more time.
+            between *= 2;
+        } else if replica.raft.trigger().elect(true).await.is_err() {
             return;
         }
-        wait = RANK_DELAY * (2 + rank);
     }
     // A leader that was silent may have woken in time, and die later in the same term.
     let _ = replica

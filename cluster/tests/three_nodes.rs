@@ -471,6 +471,33 @@ async fn leadership_moves_away_from_a_disk_that_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_election_on_slow_disks_is_given_its_time() {
+    let mut cluster = Cluster::start(1, 1_000).await;
+    let disk = SlowDisk::default();
+    for node in [1, 2] {
+        cluster.close(node).await;
+        cluster.open_with(node, |environment| disk.under(environment)).await;
+    }
+    let mut terms = Vec::new();
+    for round in 0..3 {
+        cluster.lead_with(SHARD, |_| {}).await;
+        let before = format!("before {round}");
+        propose_surely(&cluster.shards(1), SHARD, &before).await;
+        cluster.assert_equal(SHARD, &[1, 2, 3], &[before]).await;
+        let term = cluster.status(1, SHARD).term;
+        // An election takes two flushes, and so longer than survivors first wait for it.
+        disk.set_delay(Some(Duration::from_millis(60)));
+        cluster.close(3).await;
+        propose_surely(&cluster.shards(1), SHARD, &format!("after {round}")).await;
+        terms.push(cluster.status(1, SHARD).term - term);
+        disk.set_delay(None);
+        cluster.open(3).await;
+    }
+    eprintln!("elections: {terms:?}");
+    assert!(terms.iter().any(|terms| *terms <= 3), "elections: {terms:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_panics_is_closed_and_its_clients_are_served_by_way_of_others() {
     let mut cluster = Cluster::start(1, 1_000).await;
     let leader = cluster.leader(SHARD).await;

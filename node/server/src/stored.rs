@@ -236,7 +236,7 @@ impl Sealer {
         if !keys.any() {
             return Some(plain(value));
         }
-        if self.0.len() > ROW_KEYS_READY_MAX {
+        if self.0.len() >= ROW_KEYS_READY_MAX && !self.0.contains_key(&(tenant, place)) {
             self.0.clear();
         }
         let cipher = match self.0.entry((tenant, place)) {

@@ -69,6 +69,8 @@ struct Run<'a> {
     look_ups: usize,
     /// What the customer has said answers no question of the flow.
     is_first: bool,
+    /// It says no more than hello.
+    is_greeting: bool,
     place: FlowPlace,
     talk: &'a mut Talk,
 }
@@ -89,6 +91,7 @@ pub(crate) async fn run(
         deadline: Instant::now() + within,
         look_ups: 0,
         is_first: !waited,
+        is_greeting: is_greeting(&talk.text()),
         place: place.unwrap_or_default(),
         talk,
     };
@@ -179,7 +182,7 @@ impl Run<'_> {
             trusted,
             json!(self.talk.channel),
             json!(self.talk.text()),
-            json!(is_greeting(&self.talk.text())),
+            json!(self.is_greeting),
             json!(open),
             json!(staffed),
         ]

@@ -1,4 +1,4 @@
-//! Actors that panic, in real processes: they are started again, and nobody who waits is forgotten.
+//! Actors that panic and threads that stand still, in real processes: nobody who waits is forgotten.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -198,4 +198,32 @@ async fn what_fails_again_and_again_is_bounded_and_led_by_another() {
         let restarts = world.restarts(bad, actor_type).await;
         assert!((1..=40).contains(&restarts), "{restarts}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_of_the_leader_hold_up_neither_its_log_nor_its_offers() {
+    let nodes = Nodes::with_tenant_in(3, POLICY, &[("TOKIO_WORKER_THREADS", "1")]).await;
+    let world = World { nodes, clients: 0 };
+    let (cluster, leader) = (&world.nodes.cluster, world.leader().await);
+    // Its only thread for clients gets no further.
+    world.fail(leader, "gateway::upgrade", "pause").await;
+    let url = format!("{}/v1/ws", cluster.api_url(leader).unwrap());
+    let stuck = reqwest::Client::new().get(url).timeout(Duration::from_secs(1));
+    assert!(stuck.send().await.unwrap_err().is_timeout());
+
+    let other = vec![cluster.api_url(leader % 3 + 1).unwrap()];
+    let (ada, _ada_hears) = Client::connect(other.clone(), token("k", Role::Agent, "ada"), 1);
+    ada.sign_in().await.unwrap();
+    let (customer, _hears) = Client::connect(other, token("k", Role::Customer, "cus"), 2);
+    customer.start(BTreeMap::new(), None).await.unwrap();
+    let until = Instant::now() + PATIENCE;
+    let decided = async || {
+        let scrape = cluster.metrics(leader).await.unwrap();
+        scrape.sum("kaiwa_assign_decisions_total", "policy=\"offer\"") > 0.0
+    };
+    while !decided().await {
+        assert!(Instant::now() < until, "no offer\n{}", cluster.log_tail(leader));
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    world.fail(leader, "gateway::upgrade", "off").await;
 }

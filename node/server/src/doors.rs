@@ -18,6 +18,7 @@ mod proxies;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod visit;
 
 use std::io;
@@ -49,6 +50,7 @@ pub use self::https::Https;
 use self::places::{Place, Places};
 pub use self::proxies::Proxies;
 use self::stream::{Connection, Stream};
+pub use self::threads::ClientThreads;
 pub use self::visit::Visitor;
 use self::visit::{Deadlines, Visit};
 use crate::api::problem::Problem;

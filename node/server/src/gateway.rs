@@ -111,6 +111,7 @@ pub fn router(backend: Arc<dyn Backend>, settings: GatewaySettings) -> Router {
 }
 
 async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Response {
+    fail::fail_point!("gateway::upgrade");
     let (mut parts, _) = request.into_parts();
     if gateway.backend.draining() {
         let detail = "this node drains; connect to another";

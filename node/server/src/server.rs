@@ -29,7 +29,7 @@ use crate::channels::letterbox::Boxes;
 use crate::channels::{Channels, imap, lmtp};
 use crate::config::NodeConfig;
 use crate::directory::{DirectoryCommand, SharedDirectory};
-use crate::doors::{self, DoorLimits, Https, Listener, Proxies};
+use crate::doors::{self, ClientThreads, DoorLimits, Https, Listener, Proxies};
 use crate::engine::{Engine, NodeService};
 use crate::feedback;
 use crate::files::{Files, left_behind};
@@ -111,6 +111,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         Some(address) => Some(bind(address).await.context("node.lmtp_listen")?),
         None => None,
     };
+    let clients = ClientThreads::start().context("threads for clients cannot be started")?;
     let files = Arc::new(Files::new(&config.files).context("files.bucket")?);
     let failed = config.node.data_dir.join(STORAGE_FAILED);
     tell_of_failure(&failed);
@@ -133,7 +134,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let (state, public, admin) = routers(&config, &engine, &reloader, logins, files.clone());
     let api_listener = Listener::new(api_listener, https.clone());
     let servers = [
-        tokio::spawn(doors::serve(api_listener, public, for_clients, stop.clone())),
+        clients.spawn(doors::serve(api_listener, public, for_clients, stop.clone())),
         tokio::spawn(doors::serve(admin_listener, admin, for_admins, stop.clone())),
     ];
     let chores = [
@@ -156,7 +157,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     ];
     let boxes = Arc::new(Boxes::default());
     let fetching = tokio::spawn(imap::keep(engine.clone(), state.clone(), boxes.clone()));
-    let mail = mail_listener.map(|listener| tokio::spawn(lmtp::serve(listener, state, boxes)));
+    let mail = mail_listener.map(|listener| clients.spawn(lmtp::serve(listener, state, boxes)));
     tracing::info!(
         node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
         cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"

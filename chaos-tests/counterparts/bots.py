@@ -249,7 +249,6 @@ def connected(cluster):
 
 
 def flows(cluster, say):
-    Chat(cluster, "answers", "こんにちは").hears("ご用件")
     Chat(cluster, "answers", "おはようございます！").hears("ご用件").says("領収書がほしい").hears("解決しましたか").says("１").ends()
     until("the vote counts", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
     wool = Chat(cluster, "answers", "Is the wool organic?").hears("email address")

@@ -130,7 +130,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
     tell(pid, "zero")?;
     let messages = waves(&stage, 2, args.waves.get()).await?;
     tell(pid, "dump")?;
-    let profile = profile_of_the_worker(dir.path())?;
+    let profile = profiles_of_the_workers(dir.path())?;
     if let Some(kept) = &args.profile {
         std::fs::write(kept, &profile).with_context(|| format!("{} was not written", kept.display()))?;
     }
@@ -180,14 +180,19 @@ fn tell(pid: u32, command: &str) -> Result<()> {
     Ok(())
 }
 
-/// Each thread has one.
-fn profile_of_the_worker(dir: &Path) -> Result<String> {
+/// Each thread has one: those of the thread that applies and of the one for clients, one after the other.
+fn profiles_of_the_workers(dir: &Path) -> Result<String> {
     let files = std::fs::read_dir(dir)?.flatten();
     let profiles = files.filter(|file| file.file_name().to_string_lossy().starts_with("profile.1-"));
-    let mut texts = profiles.filter_map(|file| std::fs::read_to_string(file.path()).ok());
-    texts
-        .find(|text| text.contains("ShardHost"))
-        .context("callgrind saw no thread apply anything: has the binary its symbols?")
+    let texts = profiles.filter_map(|file| std::fs::read_to_string(file.path()).ok());
+    let all: String = texts
+        .filter(|text| text.contains("ShardHost") || text.contains("FromClient::parse"))
+        .collect();
+    ensure!(
+        all.contains("ShardHost"),
+        "callgrind saw no thread apply anything: has the binary its symbols?"
+    );
+    Ok(all)
 }
 
 /// In callgrind's format a call is three lines: `cfn=NAME`, `calls=…`, and a position with all that the calls cost.

@@ -4,29 +4,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use serde_json::json;
 
-use super::real_nodes::{Nodes, Socket, token};
-
-const TENANT: &str = r#"
-[tenant]
-name = "following"
-
-[[key]]
-kid = "k"
-algorithm = "HS256"
-secret = "a secret for tests only, of more than 32 bytes"
-
-[[queue]]
-name = "general"
-
-[fallback]
-queues = ["general"]
-
-[[agent]]
-name = "boss"
-queues = []
-supervisor = true
-channels = { web_chat = { concurrent_max = 1 } }
-"#;
+use super::real_nodes::{Nodes, PLAIN, Socket, token};
 
 /// How often the conversation was shown before a frame of this type came.
 async fn views_before(socket: &mut Socket, wanted: &str) -> usize {
@@ -41,7 +19,7 @@ async fn views_before(socket: &mut Socket, wanted: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn it_is_read_once_whoever_else_comes() {
-    let nodes = Nodes::with_tenant(1, TENANT).await;
+    let nodes = Nodes::with_tenant(1, PLAIN).await;
     let (customer, boss) = (token("k", Role::Customer, "cus"), token("k", Role::Supervisor, "boss"));
     let start = json!({"channel": "web_chat"});
     let (_, begun) = nodes.call(Method::POST, "conversations", &customer, Some(&start)).await;

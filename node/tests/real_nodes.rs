@@ -21,6 +21,29 @@ pub(crate) const SECRET: &str = "a secret for tests only, of more than 32 bytes"
 /// For what takes a moment on a quiet machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
+/// A tenant file with one key, one queue and a supervisor.
+pub(crate) const PLAIN: &str = r#"
+[tenant]
+name = "plain"
+
+[[key]]
+kid = "k"
+algorithm = "HS256"
+secret = "a secret for tests only, of more than 32 bytes"
+
+[[queue]]
+name = "general"
+
+[fallback]
+queues = ["general"]
+
+[[agent]]
+name = "boss"
+queues = []
+supervisor = true
+channels = { web_chat = { concurrent_max = 1 } }
+"#;
+
 /// Nodes that run as long as this lives.
 pub(crate) struct Nodes {
     pub cluster: LocalCluster,

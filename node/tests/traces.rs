@@ -15,29 +15,7 @@ use prost::Message;
 use protocol::token::Role;
 use serde_json::{Value, json};
 
-use super::real_nodes::{self, PATIENCE, Socket, TENANT, token};
-
-const POLICY: &str = r#"
-[tenant]
-name = "traced"
-
-[[key]]
-kid = "k"
-algorithm = "HS256"
-secret = "a secret for tests only, of more than 32 bytes"
-
-[[queue]]
-name = "general"
-
-[fallback]
-queues = ["general"]
-
-[[agent]]
-name = "boss"
-queues = []
-supervisor = true
-channels = { web_chat = { concurrent_max = 1 } }
-"#;
+use super::real_nodes::{self, PATIENCE, PLAIN, Socket, TENANT, token};
 
 /// Spans by their trace, with the node that they are from.
 type Traces = Arc<Mutex<BTreeMap<Vec<u8>, Vec<(String, Span)>>>>;
@@ -89,7 +67,7 @@ async fn one_trace_from_a_socket_through_the_log_to_the_other_socket() {
     };
     let cluster = LocalCluster::start(options).await.unwrap();
     let tenant = folder.path().join("tenant.toml");
-    std::fs::write(&tenant, POLICY).unwrap();
+    std::fs::write(&tenant, PLAIN).unwrap();
     cluster.load_tenant(&tenant, TENANT).unwrap();
 
     let mut customer = Socket::greeted(&cluster, 1, &token("k", Role::Customer, "ann")).await;

@@ -29,6 +29,8 @@ const CUSTOMERS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(400);
 /// All answers must have come, or be told not to have, within this after people fell silent.
 const ALL_WITHIN: Duration = Duration::from_secs(60);
+/// How it begins when an agent is told that nobody knows whether an answer has left.
+const IN_DOUBT: &str = "it may have been sent";
 
 fn document(address: &str) -> String {
     let account = |name: &str| {
@@ -249,7 +251,9 @@ impl Provider {
                 talk.said
             ));
         }
-        let told: Vec<_> = contents.filter_map(|content| content["of"].as_u64()).collect();
+        let told: BTreeMap<Seq, &str> = contents
+            .filter_map(|content| Some((content["of"].as_u64()?, content["why"].as_str()?)))
+            .collect();
         let account = ACCOUNTS[customer % 2];
         let taken = self.taken.lock();
         let had = taken.texts.get(&(account.to_owned(), format!("P{customer}")));
@@ -257,16 +261,30 @@ impl Provider {
         let lost = talk
             .answers
             .iter()
-            .find(|(seq, text)| !had.contains(&text) && !told.contains(seq));
+            .find(|(seq, text)| !had.contains(&text) && !told.contains_key(seq));
         if let Some((seq, text)) = lost {
             return Some(format!(
                 "{account}: answer {text} ({seq}) has not come, and nobody was told"
             ));
         }
         let numbers: Vec<usize> = had.iter().filter_map(|text| text.parse().ok()).collect();
-        let ordered = numbers.windows(2).all(|pair| pair[0] < pair[1]);
-        (!ordered).then(|| format!("{account}: customer {customer} has had {numbers:?}"))
+        let in_doubt: Vec<usize> = (talk.answers.iter())
+            .filter(|(seq, _)| told.get(seq).is_some_and(|why| why.starts_with(IN_DOUBT)))
+            .filter_map(|(_, text)| text.parse().ok())
+            .collect();
+        (!is_once_and_in_order(&numbers, &in_doubt))
+            .then(|| format!("{account}: customer {customer} has had {numbers:?}, with {in_doubt:?} in doubt"))
     }
+}
+
+/// An answer that the agent was told to be in doubt may come late: the kernel of a node that was cut off still has it, and sends it when the line is
+/// back, whoever leads by then. It may not come early, or twice.
+fn is_once_and_in_order(had: &[usize], in_doubt: &[usize]) -> bool {
+    had.iter().enumerate().all(|(place, number)| {
+        let before = &had[..place];
+        let is_late = before.iter().any(|other| other > number);
+        !before.contains(number) && (!is_late || in_doubt.contains(number))
+    })
 }
 
 impl Drop for Provider {
@@ -352,5 +370,24 @@ impl Line {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         Value::Null
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_once_and_in_order;
+
+    #[test]
+    fn only_an_answer_in_doubt_may_be_late_and_none_comes_twice() {
+        for (had, in_doubt, is_right) in [
+            (&[7, 8, 10][..], &[][..], true),
+            (&[7, 9, 10, 8, 11], &[8], true),
+            (&[7, 9, 10, 8, 11], &[], false),
+            (&[7, 9, 8], &[9], false),
+            (&[7, 8, 9, 8], &[8], false),
+            (&[7, 8, 8], &[8], false),
+        ] {
+            assert_eq!(is_once_and_in_order(had, in_doubt), is_right, "{had:?} {in_doubt:?}");
+        }
     }
 }

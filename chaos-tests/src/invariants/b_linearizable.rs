@@ -9,7 +9,10 @@ use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
     let rules = Rules {
-        conversation: conversation::Rules::default(),
+        conversation: conversation::Rules {
+            words_reopen: true,
+            ..conversation::Rules::default()
+        },
         agent: agent::Rules {
             capacity: u32::try_from(evidence.capacity).ok(),
             ..agent::Rules::default()

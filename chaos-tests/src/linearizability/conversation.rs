@@ -6,7 +6,7 @@
 //! - *Messages*: a read gives all of those, and only those, that come before it (of its page).
 //! - *Epochs* only rise, and each has at most one owner for as long as it lasts: who acts under one that is over, or that another
 //!   owns, is refused. Under which an offer is made the system chooses.
-//! - *Open or closed*: nothing is said in a closed one; only a reopening opens it.
+//! - *Open or closed*: nothing is said in a closed one; only a reopening opens it, or the customer's words ([`Rules::words_reopen`]).
 //!
 //! What the system does of itself, and [`Rules`] can take away: it closes (a customer who left, silence, the archive), and it takes
 //! the conversation from its owner (a lease that ended, a sign-out, no reply, somebody else's order), under a new epoch each time. It
@@ -14,7 +14,8 @@
 //!
 //! The model knows in advance where each message will be: its acknowledgement says so, or the first read that shows it. The seqs are
 //! the system's own word about its order, so there is nothing to guess: the messages that are placed are a beginning of the
-//! known ones, and the state needs only their number. A message whose outcome is unknown and that no read shows is never needed.
+//! known ones, and the state needs only their number. A message whose outcome is unknown and that no read shows is needed
+//! only where it has reopened the conversation.
 //!
 //! A history must begin with the conversation, and hold all of its messages, whoever wrote them.
 
@@ -33,6 +34,8 @@ pub struct Rules {
     pub closes: bool,
     /// It may take the conversation from its owner.
     pub unassigns: bool,
+    /// It may reopen for a customer who writes on, as from version 3 of the log: an entry of its own, just before the message.
+    pub words_reopen: bool,
 }
 
 impl Default for Rules {
@@ -40,6 +43,7 @@ impl Default for Rules {
         Self {
             closes: true,
             unassigns: true,
+            words_reopen: false,
         }
     }
 }
@@ -130,10 +134,21 @@ impl Conversation {
         }
     }
 
+    fn reopens(&self, by: &By) -> bool {
+        self.rules.words_reopen && matches!(by, By::Customer)
+    }
+
     fn post(&self, state: &mut State, text: &Name, by: &By, ack: Option<u64>) -> Result<(), String> {
+        let seq = ack.or_else(|| self.seen.get(text).copied());
+        if !state.open && self.reopens(by) {
+            self.reopen(state, seq.map(|seq| seq.saturating_sub(1)), true)?;
+            if seq.is_none() {
+                return Ok(());
+            }
+        }
         must_be_open(state)?;
         self.act(state, by)?;
-        let Some(seq) = ack.or_else(|| self.seen.get(text).copied()) else {
+        let Some(seq) = seq else {
             return Err("it was acknowledged without a seq, or is nowhere to be read".to_owned());
         };
         if seq <= state.last {
@@ -413,7 +428,7 @@ impl Model for Conversation {
     fn observes(&self, input: &Input, outcome: &Outcome<Output>) -> bool {
         match (input, outcome) {
             (_, Outcome::Refused(_)) => true,
-            (Input::Post { text, .. }, Outcome::Unknown) => !self.seen.contains_key(text),
+            (Input::Post { text, by, .. }, Outcome::Unknown) => !self.seen.contains_key(text) && !self.reopens(by),
             (Input::Post { .. } | Input::Reopen { .. }, _) => false,
             // The system may do the same of itself.
             (Input::Transfer { .. } | Input::CompleteTransfer { .. } | Input::Assign { .. }, _) => self.rules.unassigns,

@@ -395,6 +395,32 @@ fn nothing_is_said_in_a_closed_one() {
 }
 
 #[test]
+fn a_customer_who_writes_on_reopens_it() {
+    let rules = Rules {
+        words_reopen: true,
+        ..Rules::default()
+    };
+    let good = |operations: &[Operation]| {
+        let (verdict, text) = judged(operations, rules);
+        assert!(verdict.is_linearizable(), "{text}");
+    };
+    // Given up on while a node started, and carried out after the close.
+    let late = unknown("customer", 0, post("late", By::Customer));
+    let (next, all) = (said(4, 5, "a", 4), read(6, 7, &["", "", "late", "a"]));
+    good(&[late.clone(), close(2, 3, 1), next, all]);
+    let waits = look(4, 5, Phase::Waiting, None, 1, 3);
+    good(&[late, close(2, 3, 1), waits.clone()]);
+    bad_by(&[close(2, 3, 1), waits], rules, "it is open, and was closed before");
+    // There is no room for the entry that tells of it.
+    bad_by(&[close(0, 1, 1), said(2, 3, "a", 2)], rules, "there was 1 before");
+    // Nobody else does, and whoever had it has it no more.
+    let ann = |from, seq| done("ann", from, from + 1, post("x", by("ann", 1)), ack(Some(seq), None));
+    let (hers, closed) = (accept("ann", 0, 1, 1), close(2, 3, 1));
+    bad_by(&[hers.clone(), closed.clone(), ann(4, 3)], rules, "closed before");
+    bad_by(&[hers, closed, said(4, 5, "a", 3), ann(6, 4)], rules, "epoch 1 is over");
+}
+
+#[test]
 fn the_header_is_as_new_as_the_entries() {
     bad(
         &[said(0, 1, "a", 4), look(2, 3, Phase::Waiting, None, 0, 3)],

@@ -10,7 +10,7 @@
 //!
 //! What the system does of itself, and [`Rules`] can take away: it closes (a customer who left, silence, the archive), and it takes
 //! the conversation from its owner (a lease that ended, a sign-out, no reply, somebody else's order), under a new epoch each time. It
-//! never reopens, never gives an epoch to two, never takes a message back, and never gives an old epoch again.
+//! never reopens unasked, never gives an epoch to two, never takes a message back, and never gives an old epoch again.
 //!
 //! The model knows in advance where each message will be: its acknowledgement says so, or the first read that shows it. The seqs are
 //! the system's own word about its order, so there is nothing to guess: the messages that are placed are a beginning of the

@@ -129,7 +129,11 @@ fn judged(operations: &[Operation], rules: Rules) -> (Verdict, String) {
 }
 
 fn good(operations: &[Operation]) {
-    let (verdict, text) = judged(operations, Rules::default());
+    good_by(operations, Rules::default());
+}
+
+fn good_by(operations: &[Operation], rules: Rules) {
+    let (verdict, text) = judged(operations, rules);
     assert!(verdict.is_linearizable(), "{text}");
 }
 
@@ -400,16 +404,12 @@ fn a_customer_who_writes_on_reopens_it() {
         words_reopen: true,
         ..Rules::default()
     };
-    let good = |operations: &[Operation]| {
-        let (verdict, text) = judged(operations, rules);
-        assert!(verdict.is_linearizable(), "{text}");
-    };
     // Given up on while a node started, and carried out after the close.
     let late = unknown("customer", 0, post("late", By::Customer));
     let (next, all) = (said(4, 5, "a", 4), read(6, 7, &["", "", "late", "a"]));
-    good(&[late.clone(), close(2, 3, 1), next, all]);
+    good_by(&[late.clone(), close(2, 3, 1), next, all], rules);
     let waits = look(4, 5, Phase::Waiting, None, 1, 3);
-    good(&[late, close(2, 3, 1), waits.clone()]);
+    good_by(&[late, close(2, 3, 1), waits.clone()], rules);
     bad_by(&[close(2, 3, 1), waits], rules, "it is open, and was closed before");
     // There is no room for the entry that tells of it.
     bad_by(&[close(0, 1, 1), said(2, 3, "a", 2)], rules, "there was 1 before");

@@ -34,9 +34,10 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// | 1 | all that has no other version |
 /// | 2 | settings are documents ([`crate::document`]); queues greet; what a conversation asks for can be changed by hand |
 /// | 3 | nobody waits for what cannot come: who is away, a closed queue, a step that failed once; time outside business hours is no waiting; attributes may be decimals; opening hours say by which rules of time zones they were made; documents, customers, files, forgetting, audit log |
+/// | 4 | accepted messages wait until an agent has seen them; a conversation whose queue was deleted is routed again when it reopens; an agent who takes over a conference does not leave and rejoin |
 ///
 /// To change what is in the log, take the next number, add its row, and say in [`Command::since`] what needs it.
-pub const VERSION: u16 = 3;
+pub const VERSION: u16 = 4;
 
 /// So begin the names of attributes that a customer's signed token says, and not whoever sends the command.
 pub const TOKEN_ATTRIBUTES: &str = "token.";

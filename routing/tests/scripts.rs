@@ -89,7 +89,11 @@ fn states_are_as_they_always_were() {
         .lines()
         .filter_map(|line| line.split_once(' '))
         .collect();
-    for (version, file) in [(1, "states.txt"), (2, "states_2.txt"), (3, "states_3.txt")] {
+    for version in 1..=routing::command::VERSION {
+        let file = match version {
+            1 => "states.txt".to_owned(),
+            _ => format!("states_{version}.txt"),
+        };
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings").join(file);
         let written = std::fs::read_to_string(&file).unwrap_or_default();
         let known: BTreeMap<&str, &str> = written.lines().filter_map(|line| line.split_once(' ')).collect();

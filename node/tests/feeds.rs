@@ -143,3 +143,20 @@ async fn a_reader_goes_on_by_way_of_another_node() {
         .collect();
     assert_eq!(printed, whole);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sockets_close_cleanly_from_either_side() {
+    let mut nodes = Nodes::with_tenant(1, &file("\"support\"")).await;
+    for query in ["", "after=latest"] {
+        let mut feed = socket(&nodes, 1, query).await.unwrap();
+        feed.close().await;
+        assert_eq!(feed.close_code().await, 1000);
+    }
+
+    let mut feed = socket(&nodes, 1, "after=latest").await.unwrap();
+    let url = nodes.cluster.api_url(1).unwrap().replace("http", "ws");
+    let mut unauthenticated = Socket::connected(format!("{url}/v1/ws")).await.unwrap();
+    let (stopped, feed, chat) = tokio::join!(nodes.cluster.stop(1), feed.close_code(), unauthenticated.close_code());
+    stopped.unwrap();
+    assert_eq!((feed, chat), (1001, 1001));
+}

@@ -178,6 +178,24 @@ impl Socket {
         next.expect("in time").expect("open").expect("readable")
     }
 
+    /// Sends a close frame with code 1000.
+    pub(crate) async fn close(&mut self) {
+        let (code, reason) = (1000.into(), "".into());
+        let frame = tungstenite::protocol::CloseFrame { code, reason };
+        self.0.close(Some(frame)).await.unwrap();
+    }
+
+    /// Reads up to the node's close frame, checks that the connection then ends cleanly, and returns the close code.
+    pub(crate) async fn close_code(&mut self) -> u16 {
+        loop {
+            if let Message::Close(frame) = self.next().await {
+                let end = tokio::time::timeout(PATIENCE, self.0.next()).await;
+                assert!(matches!(end, Ok(None)), "{end:?}");
+                return frame.expect("a close code").code.into();
+            }
+        }
+    }
+
     /// The next frame of the protocol.
     pub(crate) async fn frame(&mut self) -> Value {
         loop {

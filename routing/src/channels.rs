@@ -6,9 +6,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Value;
-use crate::ids::{ConversationId, CustomerId, Seq};
+use crate::command::{Body, Schedule, Value};
+use crate::ids::{Channel, ConversationId, CustomerId, Seq};
 use crate::limits::REMARK_MAX_BYTES;
+use crate::settings::Classification;
+
+/// The document kind of channel accounts.
+pub const ACCOUNT_KIND: &str = "channel";
 
 /// Attribute with what a message is about, where its channel has such a thing: those about something else are another conversation.
 pub const SUBJECT: &str = "subject";
@@ -89,6 +93,35 @@ pub struct Reach {
     pub account: Arc<str>,
     /// Theirs there.
     pub address: Arc<str>,
+}
+
+/// The delivery state of one transcript entry, as [`crate::state::Tenant::route`] returns it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route<'a> {
+    /// It must be sent to this address.
+    Unsent(&'a Reach),
+    /// It must not be sent: the provider accepted it, it failed, or it is not meant for the customer.
+    Settled,
+    /// It was written in a web chat or before version 4, so the state does not track its delivery.
+    Untracked,
+}
+
+/// A conversation that staff start with a customer who is reached through a channel account.
+///
+/// It is queued like any other conversation. The queue's greeting and offline message are left out, because the customer has not written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs)] // The other fields are those of `Command::StartConversation`.
+pub struct OutboundStart {
+    /// The account and address that messages are sent to. The account must exist.
+    pub to: Reach,
+    pub conversation: ConversationId,
+    pub channel: Channel,
+    pub customer: CustomerId,
+    pub attributes: BTreeMap<String, Value>,
+    pub classification: Classification,
+    pub message: Option<Body>,
+    pub schedule: Option<Schedule>,
+    pub callback: Option<String>,
 }
 
 /// What a provider calls a message, as a number ([`provider_id`]).

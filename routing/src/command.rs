@@ -1,6 +1,5 @@
 //! Input to the log. Variants are append-only: an old command never changes its meaning.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,7 +8,6 @@ use utoipa::ToSchema;
 
 use crate::channels::{Fate, ProviderId, Reach, Sent};
 use crate::customers::Known;
-use crate::decimal::{Decimal, Number};
 use crate::documents::{DocumentChange, DocumentId};
 use crate::files::Blob;
 use crate::ids::{
@@ -21,8 +19,10 @@ use crate::settings::{
 };
 
 pub use self::timer::{Due, Timer};
+pub use self::value::Value;
 
 mod timer;
+mod value;
 
 /// Schema of the binary form of [`Envelope`].
 pub const COMMAND_SCHEMA: u16 = 2;
@@ -34,7 +34,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// | 1 | all that has no other version |
 /// | 2 | settings are documents ([`crate::document`]); queues greet; what a conversation asks for can be changed by hand |
 /// | 3 | nobody waits for what cannot come: who is away, a closed queue, a step that failed once; time outside business hours is no waiting; attributes may be decimals; opening hours say by which rules of time zones they were made; documents, customers, files, forgetting, audit log |
-/// | 4 | accepted messages wait until an agent has seen them; a conversation whose queue was deleted is routed again when it reopens; an agent who takes over a conference does not leave and rejoin |
+/// | 4 | messages for a channel are tracked until they are sent or marked as failed; accepted messages wait until an agent has seen them; a conversation whose queue was deleted is routed again when it reopens; an agent who takes over a conference does not leave and rejoin; a transfer returns to its sender when no other agent is eligible |
 ///
 /// To change what is in the log, take the next number, add its row, and say in [`Command::since`] what needs it.
 pub const VERSION: u16 = 4;
@@ -84,61 +84,6 @@ pub enum Principal {
     Agent(AgentId),
     /// An administrator, by the name of the API key.
     Admin(String),
-}
-
-/// A value of an attribute.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Value {
-    /// Text.
-    Text(String),
-    /// Whole number.
-    Number(i64),
-    /// Truth.
-    Bool(bool),
-    /// A number that is not whole. Since version 3.
-    Decimal(Decimal),
-}
-
-impl Value {
-    /// A number as people write it: `5`, `249.90`. `None`: it is none, or beyond what 64 bits hold.
-    pub fn number(text: &str) -> Option<Self> {
-        Decimal::read(text).map(Self::from)
-    }
-
-    /// How two numbers compare, exactly; `None` when one of them is none.
-    pub fn compare(&self, other: &Self) -> Option<Ordering> {
-        match (self, other) {
-            (Self::Number(a), Self::Number(b)) => Some(a.cmp(b)),
-            (Self::Decimal(a), Self::Decimal(b)) => Some(a.cmp(b)),
-            (Self::Decimal(a), Self::Number(b)) => Some(a.cmp_whole(*b)),
-            (Self::Number(a), Self::Decimal(b)) => Some(b.cmp_whole(*a).reverse()),
-            _ => None,
-        }
-    }
-
-    /// The first version that has it.
-    pub fn since(&self) -> u16 {
-        if matches!(self, Self::Decimal(_)) { 3 } else { 1 }
-    }
-
-    /// As `version` has it: a decimal is a text before it can be a number.
-    fn in_version(&mut self, version: u16) {
-        if let Self::Decimal(decimal) = self
-            && version < 3
-        {
-            *self = Self::Text(decimal.to_string());
-        }
-    }
-}
-
-impl From<Number> for Value {
-    fn from(number: Number) -> Self {
-        match number {
-            Number::Whole(number) => Self::Number(number),
-            Number::Fraction(decimal) => Self::Decimal(decimal),
-        }
-    }
 }
 
 /// What a message or a note says.
@@ -654,6 +599,15 @@ pub enum Command {
     },
     /// A bot's answer, or what a model has found. Since version 3.
     Turn(Box<crate::turn::Turn>),
+    /// Gives a closed conversation whose queue was deleted a new queue, so that it can be reopened. The node proposes it after
+    /// [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the conversation's queue exists. Since version 4.
+    Reroute {
+        conversation: ConversationId,
+        /// The result of the routing rules, or `None` if no rule matches and the tenant has no fallback.
+        classification: Option<Classification>,
+    },
+    /// Staff start a conversation by email or a messaging service. Since version 4.
+    StartOutbound(Box<crate::channels::OutboundStart>),
 }
 
 impl Command {
@@ -662,7 +616,7 @@ impl Command {
     pub fn since(&self) -> u16 {
         match self {
             Self::PutQueue { settings, .. } => settings.since(),
-            Self::PutAgent { settings, .. } => newest(settings.attributes.values().map(Value::since)),
+            Self::PutAgent { settings, .. } => settings.since(),
             Self::PutRules { rules, fallback } => rules_since(rules, fallback.as_ref()),
             Self::PutRouting { settings } => settings.since(),
             Self::PutCalendar { given, .. } => given.since(),
@@ -705,6 +659,11 @@ impl Command {
             | Self::Fate { .. }
             | Self::Turn(_)
             | Self::BeginOutbound { .. } => 3,
+            Self::StartOutbound(_)
+            | Self::Fire {
+                timer: Timer::DeliveryDeadline { .. },
+            } => 4,
+            Self::Reroute { .. } => 4,
             _ => 1,
         }
     }
@@ -720,6 +679,7 @@ impl Command {
                 let values = attributes.values_mut().flatten();
                 values.for_each(|value| value.in_version(version));
             }
+            Self::PutAgent { settings, .. } => settings.in_version(version),
             _ => {}
         }
         self

@@ -52,6 +52,8 @@ pub const RING_SHARED_AT_LEAST_MS: u64 = 60_000;
 pub const SERVICE_LEVEL_SAMPLE_MIN: u32 = 5;
 /// Estimates of conversations that are offered, and may wait again, that the queue manager remembers.
 pub const ESTIMATES_KEPT: usize = 4_096;
+/// Longest wait estimate that is reported, in milliseconds: 24 hours. Estimates assume constant staffing, which does not hold for longer.
+pub const ESTIMATE_MAX_MS: u64 = 24 * 3_600_000;
 /// Agents to whom one conversation is offered at once.
 pub const OFFERS_AT_ONCE_MAX: usize = 8;
 /// Participants of one conversation beside its customer and its owner, invited ones counted.
@@ -166,6 +168,8 @@ pub const MENTIONS_KEPT: usize = 100;
 pub const RECEIVED_KNOWN: usize = 64;
 /// For so long after its last word a conversation by a channel stays in the state, closed or not: as long as answers are tried.
 pub const REACHED_FOR_MS: u64 = 3 * 24 * 3_600_000;
+/// Messages of one conversation that may wait for a channel provider. Further ones fail at once.
+pub const UNSENT_MAX: usize = 1_000;
 /// A call stays in the state for at least so long after its end: its recording and its transcript come later.
 pub const CALL_KEPT_MS: u64 = 3_600_000;
 /// Who may have a read cursor in one conversation.

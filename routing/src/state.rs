@@ -38,6 +38,7 @@ mod let_in;
 mod mentions;
 mod offers;
 mod outbound;
+mod outbox;
 mod participants;
 mod person;
 mod policy;
@@ -49,6 +50,7 @@ mod queue_settings;
 mod receive;
 mod relax;
 mod report;
+mod reroute;
 mod returns;
 mod rows;
 mod schedule;
@@ -61,6 +63,7 @@ mod sound;
 mod talk;
 mod tenant;
 mod timers;
+mod transfer_exclusion;
 mod turn;
 mod valid;
 mod window;
@@ -420,6 +423,7 @@ fn decide(
                 classification,
                 schedule: schedule.as_ref(),
                 callback: callback.as_deref(),
+                recipient: None,
             };
             arrive::start(d, newcomer, message.as_ref())
         }
@@ -455,6 +459,10 @@ fn decide(
             resolved,
         } => end::close(d, *conversation, by, disposition.as_deref(), *resolved),
         Command::Reopen { conversation, by } => end::reopen(d, *conversation, by),
+        Command::Reroute {
+            conversation,
+            classification,
+        } => reroute::reroute(d, *conversation, classification.as_ref()),
         Command::CustomerLeft { conversation } => arrive::customer_left(d, *conversation),
         Command::CustomerReturned { conversation } => arrive::customer_returned(d, *conversation),
         Command::OverrideConversation {
@@ -652,6 +660,7 @@ fn decide(
                 classification,
                 schedule: None,
                 callback: None,
+                recipient: None,
             };
             let (provider, thread, goes_on) = (*provider, *thread, *goes_on);
             let came = receive::Received {
@@ -665,6 +674,7 @@ fn decide(
             receive::receive(d, newcomer, &came)
         }
         Command::Turn(turn) => turn::take(d, turn),
+        Command::StartOutbound(start) => outbound::start(d, start),
         Command::Fate { sent, fate } => receive::fate(d, sent, fate),
         Command::BeginOutbound {
             to,
@@ -689,6 +699,7 @@ fn decide(
                 },
                 schedule: None,
                 callback: None,
+                recipient: None,
             };
             let (queue, answers_ms, pace_ms) = (*queue, *answers_ms, *pace_ms);
             let said = outbound::Outbound {

@@ -13,7 +13,7 @@ use routing::settings::*;
 
 mod later;
 
-use later::{of_version_2, of_version_3};
+use later::{of_version_2, of_version_3, of_version_4};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/encodings/commands.txt");
 
@@ -95,9 +95,11 @@ fn place(command: &Command) -> usize {
         Command::Fate { .. } => 70,
         Command::BeginOutbound { .. } => 71,
         Command::Turn(_) => 72,
+        Command::Reroute { .. } => 73,
+        Command::StartOutbound(_) => 74,
     }
 }
-const VARIANTS: usize = 73;
+const VARIANTS: usize = 75;
 
 const C: ConversationId = ConversationId(0x0190_aaaa_bbbb_7ccc_8ddd_eeee_ffff_0001);
 const A: AgentId = AgentId(0x0190_aaaa_bbbb_7ccc_8ddd_eeee_ffff_0002);
@@ -370,6 +372,8 @@ fn samples() -> Vec<Command> {
         policies_and_participants(),
         of_version_2(),
         of_version_3(),
+        of_version_4(),
+        later::outbound_delivery(),
     ]
     .concat()
 }
@@ -386,6 +390,7 @@ fn settings() -> Vec<Command> {
         total: 9,
         channels: BTreeMap::from([(Channel("chat".to_owned()), channel)]),
         interruptible: 0,
+        other_channels: false,
     };
     let agent = AgentSettings {
         name: "mia".to_owned(),

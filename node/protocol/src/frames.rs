@@ -28,8 +28,12 @@ pub const TOKEN_PROTOCOL_PREFIX: &str = "token.";
 pub mod close {
     /// The node drains or stops: reconnect elsewhere.
     pub const GOING_AWAY: u16 = 1001;
+    /// A frame that violates RFC 6455.
+    pub const PROTOCOL_ERROR: u16 = 1002;
     /// Not a text frame.
     pub const UNSUPPORTED: u16 = 1003;
+    /// A text frame that is not valid UTF-8.
+    pub const INVALID_DATA: u16 = 1007;
     /// No valid token, no hello in time, the token has ended, or silence for too long.
     pub const POLICY: u16 = 1008;
     /// A frame of more than twice [`crate::limits::FRAME_MAX_BYTES`].

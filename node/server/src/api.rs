@@ -66,6 +66,7 @@ pub mod openapi;
 pub mod orders;
 pub mod participants;
 pub mod problem;
+pub mod recipient;
 pub mod reports;
 pub mod seams;
 pub mod search;

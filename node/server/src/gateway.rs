@@ -28,6 +28,7 @@ use crate::config::NodeConfig;
 use crate::doors::Visitor;
 use crate::origins::Origins;
 use crate::rates::Rates;
+use crate::websocket::ShutdownSignal;
 use protocol::frames::{SUBPROTOCOL, TOKEN_PROTOCOL_PREFIX};
 use protocol::limits::FRAME_MAX_BYTES;
 
@@ -127,6 +128,7 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
     });
     let place = gateway.admission.place(parts.extensions.remove::<Visitor>());
     let token = token_of(&parts.headers);
+    let shutdown = ShutdownSignal::new(parts.extensions.get());
     match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
         Ok(upgrade) => upgrade
             .protocols([SUBPROTOCOL])
@@ -137,7 +139,7 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
             // What is a little too long is read, to be refused; see `socket`.
             .max_message_size(2 * FRAME_MAX_BYTES)
             .max_frame_size(2 * FRAME_MAX_BYTES)
-            .on_upgrade(move |socket| socket::serve(gateway, socket, token, place, stranger)),
+            .on_upgrade(move |socket| socket::serve(gateway, socket, token, place, stranger, shutdown)),
         Err(rejection) => Problem::new(rejection.status(), "websocket_expected", rejection.body_text()).into_response(),
     }
 }

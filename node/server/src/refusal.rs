@@ -89,6 +89,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::Resume { conversation, .. }
         | Command::Close { conversation, .. }
         | Command::Reopen { conversation, .. }
+        | Command::Reroute { conversation, .. }
         | Command::CustomerLeft { conversation }
         | Command::CustomerReturned { conversation }
         | Command::OverrideConversation { conversation, .. }
@@ -120,6 +121,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
         Command::Turn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
+        | Command::StartOutbound(_)
         | Command::PutTenant { .. }
         | Command::PutQueue { .. }
         | Command::RemoveQueue { .. }

@@ -2,15 +2,18 @@
 //! a [`ClientFrame`], and what comes of it is the same.
 
 mod on_conversation;
+mod reroute;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use routing::channels::OutboundStart;
 use routing::command::{Command, IdempotencyKey};
 use routing::documents::DocumentVersion;
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, TenantId};
+use routing::rejection::Rejection;
 use routing::settings::{AgentSettings, Classification};
 
 use self::on_conversation::{OnConversation, epoch_of};
@@ -135,6 +138,21 @@ impl Start {
             schedule: self.schedule.map(Into::into),
             callback: self.callback,
         }
+    }
+
+    /// Returns the command for a conversation that staff start, whose messages are sent to `to`.
+    pub fn outbound_command(self, classification: Classification, to: routing::channels::Reach) -> Command {
+        Command::StartOutbound(Box::new(OutboundStart {
+            to,
+            conversation: self.conversation,
+            channel: self.channel,
+            customer: self.customer,
+            attributes: self.attributes,
+            classification,
+            message: self.message.map(Into::into),
+            schedule: self.schedule.map(Into::into),
+            callback: self.callback,
+        }))
     }
 }
 
@@ -320,9 +338,14 @@ pub fn submit(
 ) -> impl Future<Output = Result<Receipt, Problem>> {
     let (tenant, conversation) = (identity.tenant, refusal::named(&command));
     // Outside of the future, which would keep room for the command.
+    let retry = reroute::may_reopen(&command).then(|| Box::new((key.clone(), command.clone())));
     let applied = core.command(tenant, key, command);
     async move {
-        match applied.await {
+        let mut result = applied.await;
+        if let (&Err(EngineError::Rejected(Rejection::QueueDeleted(orphan))), Some(retry)) = (&result, retry) {
+            result = Box::pin(reroute::and_retry(core, tenant, orphan, *retry)).await;
+        }
+        match result {
             Ok(receipt) => Ok(receipt),
             Err(error) => {
                 let ask = |query| core.query(tenant, query);

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use axum::Router;
+use axum::{Extension, Router};
 use cluster::shards::Shards;
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt;
@@ -48,6 +48,7 @@ use crate::scim;
 use crate::systems::Systems;
 use crate::traces;
 use crate::web;
+use crate::websocket::Shutdown;
 use cluster::descriptors::Descriptors;
 use cluster::private;
 use policy::rules::Classifier;
@@ -132,6 +133,8 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         scheme,
     );
     let (state, public, admin) = routers(&config, &engine, &reloader, logins, files.clone());
+    let shutdown = Shutdown::default();
+    let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
     let api_listener = Listener::new(api_listener, https.clone());
     let servers = [
         clients.spawn(doors::serve(api_listener, public, for_clients, stop.clone())),
@@ -180,6 +183,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
             "the drain took too long and was cut short"
         );
     }
+    shutdown.close_sockets().await;
     stop.cancel();
     for server in servers {
         // Open WebSockets hold a listener's task: they had their time to go.

@@ -122,7 +122,7 @@ pub fn begin() -> Option<SystemTime> {
 /// What people see of a command; `None` for what is in no conversation.
 pub fn name_of(command: &Command) -> Option<&'static str> {
     Some(match command {
-        Command::StartConversation { .. } => "start",
+        Command::StartConversation { .. } | Command::StartOutbound(_) => "start",
         Command::PostMessage { .. } | Command::Receive { .. } | Command::BeginOutbound { .. } => "message",
         Command::PostNote { .. } | Command::Mention { .. } => "note",
         Command::PostWhisper { .. } => "whisper",

@@ -49,6 +49,8 @@ pub enum Timer {
     QuarterHour,
     /// A queue has room for those who want in. Since version 3.
     LetIn { queue: QueueId },
+    /// The oldest unsent message of a conversation fails. Since version 4.
+    DeliveryDeadline { conversation: ConversationId },
 }
 
 /// When a timer is due.

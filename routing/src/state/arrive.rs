@@ -11,6 +11,7 @@ use super::conversation::{Alarm, Conversation, Needs, Stage};
 use super::draft::Draft;
 use super::seldom::Seldom;
 use super::{end, escalate, hours, let_in, offers, participants, relax, returns, schedule, talk, valid};
+use crate::channels::Reach;
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
@@ -29,6 +30,8 @@ pub(crate) struct Newcomer<'a> {
     pub classification: &'a Classification,
     pub schedule: Option<&'a Schedule>,
     pub callback: Option<&'a str>,
+    /// The customer's address, if staff write first through a channel account.
+    pub recipient: Option<&'a Reach>,
 }
 
 pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
@@ -65,9 +68,16 @@ pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
 
 /// A conversation of its own, whatever else the customer has. Newcomer and message are valid.
 pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
-    own_measure(d, &who)?;
+    // `receive` adds an asynchronous message to an open conversation of a customer who is at the limit.
+    if !d.asynchronous {
+        own_measure(d, &who)?;
+    }
     let open = d.base().counts().open() as usize;
     if open >= limits::CONVERSATIONS_MAX {
+        // Channels drop a message that is too large, but retry one that met a full queue.
+        if let (true, Some(queue)) = (d.asynchronous, who.classification.queues.first()) {
+            return Err(Rejection::QueueFull(*queue));
+        }
         let (is, max) = (open as u64 + 1, limits::CONVERSATIONS_MAX as u64);
         return Err(Rejection::TooLarge {
             what: "number of open conversations".to_owned(),
@@ -80,7 +90,10 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
         d.queue(*queue)?;
     }
     let id = who.id;
-    let row = newcomer_row(d, &who);
+    let mut row = newcomer_row(d, &who);
+    if let Some(to) = who.recipient {
+        row.more_mut(|more| (more.delivery.reach, more.delivery.told_ms) = (Some(to.clone()), d.at_ms));
+    }
     d.put_conversation(row);
     let here = who.schedule.and_then(|given| schedule::here_already(d, given));
     if let (Some(given), None) = (who.schedule, here) {
@@ -102,7 +115,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
                 .transpose()?;
             said = take_message(d, id, message)?;
             let greeting = d.queue(queue)?.settings.greeting.clone();
-            if !greeting.is_empty() {
+            if !greeting.is_empty() && who.recipient.is_none() {
                 talk::system_says(d, id, greeting)?;
             }
             let preferred = who.classification.preferred_agent.as_ref();
@@ -119,7 +132,9 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
                 channel,
                 queue: served_later.then_some(queue),
             });
-            talk::system_says(d, id, text)?;
+            if who.recipient.is_none() {
+                talk::system_says(d, id, text)?;
+            }
             if let Some(contact) = who.callback {
                 schedule::note_callback(d, id, contact)?;
             }
@@ -165,8 +180,8 @@ pub(crate) fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejec
     if !by_themselves(d, who) {
         return Ok(());
     }
-    let served = &d.base().index.served;
-    if !served.is_empty() && !served.contains_key(who.channel) {
+    if !d.asynchronous && !may_choose(d, who.channel) {
+        let served = &d.base().index.served;
         let known: Vec<&str> = served.keys().take(16).map(|channel| channel.0.as_str()).collect();
         let why = format!("nobody serves `{}`; there are {}", who.channel.0, known.join(", "));
         return Err(valid::invalid("channel", why));
@@ -177,6 +192,19 @@ pub(crate) fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejec
         .count();
     let most = limits::OPEN_PER_CUSTOMER_MAX.max(d.routing().open_per_channel.into());
     valid::at_most("number of the customer's open conversations", open + 1, most)
+}
+
+/// Returns whether a customer may start a conversation on `channel`. Customers choose the name, and reports keep a row for each
+/// name, so agents that take any channel make only a bounded number of new names acceptable.
+fn may_choose(d: &Draft<'_>, channel: &Channel) -> bool {
+    let index = &d.base().index;
+    if index.served.is_empty() || index.served.contains_key(channel) {
+        return true;
+    }
+    let in_use = || index.channels.values();
+    index.serving_other_channels > 0
+        && !channel.is_spoken()
+        && (in_use().count() < limits::CHANNELS_MAX || in_use().any(|known| **known == *channel))
 }
 
 /// It belongs to the first of its queues from now on, and joins it when its time comes.
@@ -405,6 +433,7 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
         return Ok(());
     };
     hours::need_not_stay(d, id)?;
+    keep_if_unanswered(d, id)?;
     let settings = d.queue(queue)?.settings.clone();
     let row = d.conversation_mut(id)?;
     let held = row.held();
@@ -440,7 +469,7 @@ fn stay_anew(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
 
 /// An owner loses it (assigned or paused), and their guests leave; where it goes next is the caller's.
 pub(crate) fn unassign(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
-    participants::guests_leave(d, id, &reason)?;
+    participants::guests_leave(d, id, &reason, None)?;
     lose_owner(d, id, reason)
 }
 
@@ -507,6 +536,7 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
     }
     row.left_at_ms = Some(at_ms);
     hours::need_not_stay(d, id)?;
+    keep_if_unanswered(d, id)?;
     let row = d.conversation(id)?;
     match row.stage {
         // They need not stay.
@@ -522,6 +552,22 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
         _ => {}
     }
     Ok(d.receipt_for(id))
+}
+
+/// Exempts a queued conversation from the abandon hold if its customer left a message that no person has answered (since version 4).
+///
+/// The state cannot know what reached an agent's screen: an assignment may have gone to a dead connection. So only a reply counts as
+/// having seen a message. A bot's reply does not count once the bot has given the conversation up.
+fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    if !d.since(4) || !row.in_queue() || !row.held() || known_bugs::put_in("routing::unanswered_abandoned") {
+        return Ok(());
+    }
+    let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
+    if row.awaiting_reply || (row.customer_spoke && row.offers.last_agent.is_some_and(is_bot)) {
+        d.conversation_mut(id)?.rare_mut().promised = true;
+    }
+    Ok(())
 }
 
 pub(crate) fn customer_returned(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
@@ -542,8 +588,14 @@ pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
 /// Who left has not come back.
 pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_ring(id, None, Alarm::AbandonHold)?;
-    let outcome = end::outcome_without_answer(d, id)?;
-    end::end(d, id, outcome)?;
+    // The hold may have started before version 4.
+    keep_if_unanswered(d, id)?;
+    if d.conversation(id)?.held() {
+        let outcome = end::outcome_without_answer(d, id)?;
+        end::end(d, id, outcome)?;
+    } else {
+        d.conversation_mut(id)?.clear_alarm(Alarm::AbandonHold);
+    }
     Ok(d.receipt_for(id))
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::agent::Agent;
 use super::draft::{Changes, Draft};
-use super::{arrive, escalate, hours, policy, presence, returns};
+use super::{arrive, escalate, hours, outbox, policy, presence, returns, transfer_exclusion};
 use crate::ids::{AgentId, QueueId};
 use crate::rejection::Rejection;
 use crate::view::Presence;
@@ -27,6 +27,8 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     for id in touched {
         room(d, id)?;
     }
+    transfer_exclusion::review(d)?;
+    outbox::update(d)?;
     policy::note_version(d);
     Ok(draft.changes)
 }

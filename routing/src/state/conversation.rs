@@ -67,6 +67,7 @@ pub(crate) enum Alarm {
     SilentAbandon,
     Scheduled,
     InvitationEnd(AgentId),
+    DeliveryDeadline,
 }
 
 /// What few conversations have.
@@ -82,7 +83,7 @@ pub(crate) struct Rare {
     pub callback: Option<Arc<str>>,
     /// CSAT.
     pub rating: Option<u8>,
-    /// Was put off, and its time has come.
+    /// Is served even if the customer is absent: it was scheduled, waited outside business hours, or has an unanswered message.
     pub promised: bool,
 }
 
@@ -139,6 +140,7 @@ impl Stage {
     pub(crate) fn keeps(&self, alarm: Alarm) -> bool {
         use Alarm::*;
         match self {
+            _ if alarm == DeliveryDeadline => true,
             Self::Waiting => matches!(
                 alarm,
                 Escalation(_) | AbandonHold | PreferenceEnd | ExclusionEnd | Relaxation(_) | RingOpens(_)
@@ -282,6 +284,7 @@ impl Conversation {
             Alarm::PreferenceEnd => Timer::PreferenceEnd { conversation },
             Alarm::ExclusionEnd => Timer::ExclusionEnd { conversation },
             Alarm::Archive => Timer::Archive { conversation },
+            Alarm::DeliveryDeadline => Timer::DeliveryDeadline { conversation },
             Alarm::Relaxation(step) => Timer::Relaxation { conversation, step },
             Alarm::RingOpens(ring) => Timer::RingOpens { conversation, ring },
             Alarm::IdlePause => Timer::IdlePause { conversation, epoch },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::admission::Place;
 use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::Draft;
-use super::{admission, arrive, calendar, let_in, offers, participants, talk, valid};
+use super::{admission, arrive, calendar, let_in, offers, outbox, participants, reroute, talk, valid};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, Millis};
@@ -409,6 +409,9 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
             why: "it was never admitted to a queue".to_owned(),
         });
     };
+    if d.since(4) && reroute::is_needed(d, row) {
+        return Err(Rejection::QueueDeleted(id));
+    }
     let was_in = queue;
     let place = admission::again(d, queue)?;
     let closed_ms = row
@@ -472,6 +475,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
 /// The window to reopen is over: it leaves the state.
 pub(crate) fn archive(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_ring(id, None, Alarm::Archive)?;
+    outbox::expire_all(d, id)?;
     leave(d, id)?;
     Ok(d.receipt_for(id))
 }

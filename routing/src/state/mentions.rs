@@ -7,7 +7,7 @@ use super::tenant::Tenant;
 use super::{talk, valid};
 use crate::command::{Body, Value, mentioned};
 use crate::event::{AgentItemKind, Receipt};
-use crate::ids::{AgentId, ConversationId};
+use crate::ids::{AgentId, ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::view::Mention;
@@ -37,24 +37,37 @@ pub(crate) fn mention(
         }
         d.agent(*agent)?;
         attributes.insert(mentioned(*agent), Value::Number(i64::try_from(seq).unwrap_or(i64::MAX)));
-        let told = AgentItemKind::Mentioned {
-            conversation: id,
-            seq,
-            by,
-        };
-        d.agent_item(*agent, told)?;
-        let mention = Mention {
-            agent_seq: d.agent(*agent)?.agent_seq,
-            at_ms: d.at_ms,
-            conversation: id,
-            seq,
-            by,
-        };
-        d.changes.mentions.push(Change::Add(*agent, mention));
+        add(d, *agent, (id, seq), by)?;
     }
     valid::attributes(&attributes)?;
     d.conversation_mut(id)?.attributes = Arc::new(attributes);
     Ok(receipt)
+}
+
+/// Adds entry `seq` to an agent's own list and lets the agent read the conversation. Used for delivery failures.
+pub(crate) fn notify(d: &mut Draft<'_>, id: ConversationId, seq: Seq, agent: AgentId) -> Result<(), Rejection> {
+    let position = Value::Number(i64::try_from(seq).unwrap_or(i64::MAX));
+    // A conversation without room for another attribute must still record the failure.
+    _ = talk::learn(d, id, &[(mentioned(agent), Some(position))].into());
+    add(d, agent, (id, seq), agent)
+}
+
+fn add(
+    d: &mut Draft<'_>,
+    agent: AgentId,
+    (conversation, seq): (ConversationId, Seq),
+    by: AgentId,
+) -> Result<(), Rejection> {
+    d.agent_item(agent, AgentItemKind::Mentioned { conversation, seq, by })?;
+    let mention = Mention {
+        agent_seq: d.agent(agent)?.agent_seq,
+        at_ms: d.at_ms,
+        conversation,
+        seq,
+        by,
+    };
+    d.changes.mentions.push(Change::Add(agent, mention));
+    Ok(())
 }
 
 /// An agent has seen their list up to an item of their stream.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::arrive::{self, Newcomer};
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
-use super::{talk, valid};
-use crate::channels::Reach;
+use super::{outbox, talk, valid};
+use crate::channels::{OutboundStart, Reach};
 use crate::command::Body;
 use crate::event::{Event, Receipt};
 use crate::ids::{Millis, QueueId};
@@ -64,6 +64,30 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -
         seq: Some(d.conversation(id)?.last_seq),
         ..d.receipt_for(id)
     })
+}
+
+/// Starts a queued conversation whose messages are sent through a channel account.
+pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt, Rejection> {
+    let who = Newcomer {
+        id: start.conversation,
+        channel: &start.channel,
+        customer: &start.customer,
+        attributes: &start.attributes,
+        classification: &start.classification,
+        schedule: start.schedule.as_ref(),
+        callback: start.callback.as_deref(),
+        recipient: Some(&start.to),
+    };
+    arrive::valid_newcomer(d, &who)?;
+    valid::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    start.message.as_ref().map(valid::body).transpose()?;
+    let account = outbox::account_of(&start.to);
+    if d.document(&account).is_none() {
+        return Err(Rejection::UnknownDocument(account.to_string()));
+    }
+    // Nobody is waiting on a page, so a closed or full queue is no reason to refuse it.
+    d.asynchronous = true;
+    arrive::begin(d, who, start.message.as_ref())
 }
 
 impl super::Tenant {

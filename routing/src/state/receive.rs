@@ -4,11 +4,12 @@
 use super::arrive::{self, Newcomer};
 use super::conversation::Conversation;
 use super::draft::Draft;
-use super::{end, talk, valid};
+use super::{end, outbox, talk, valid};
 use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent, outsiders};
 use crate::command::{Author, Body, Reader, Value};
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, CustomerId, Seq};
+use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 
@@ -26,6 +27,7 @@ pub(crate) struct Received<'a> {
 }
 
 pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
+    d.asynchronous = d.since(4);
     valid::name("account", &came.from.account)?;
     valid::body(came.body)?;
     valid::at_most("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
@@ -208,6 +210,14 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
         // What comes after a failure is about another part of it, or wrong.
         return Ok(d.receipt_for(id));
     }
+    let author = match is_theirs {
+        true => outbox::remove(d, id, seq)?,
+        false => None,
+    };
+    let undelivered = |d: &Draft<'_>, entry| Receipt {
+        seq: Some(entry),
+        ..d.receipt_for(id)
+    };
     match fate {
         Fate::Taken(None) => talk::read(d, id, Reader::Provider, seq),
         Fate::Taken(Some(known)) => {
@@ -235,22 +245,10 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
             talk::read(d, id, Reader::Device, seq)?;
             talk::read(d, id, Reader::Customer, seq)
         }
-        Fate::Failed(why) => {
-            d.conversation_mut(id)?
-                .more_mut(|more| keep_last(&mut more.delivery.failed, seq));
-            undelivered(d, id, seq, why)
-        }
-        Fate::Missed(why) => undelivered(d, id, seq, why),
+        Fate::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
+        Fate::Failed(why) => outbox::mark_failed(d, id, seq, why, author).map(|entry| undelivered(d, entry)),
+        Fate::Missed(why) => outbox::report(d, id, seq, why, author).map(|entry| undelivered(d, entry)),
     }
-}
-
-fn undelivered(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Receipt, Rejection> {
-    let why = why.to_owned();
-    let seq = d.entry(id, EntryKind::Undelivered { of, why })?;
-    Ok(Receipt {
-        seq: Some(seq),
-        ..d.receipt_for(id)
-    })
 }
 
 pub(super) fn keep_last<T>(all: &mut Vec<T>, next: T) {
@@ -304,7 +302,8 @@ impl super::Tenant {
         self.kept.conversations.get(&conversation).is_some_and(|row| {
             let mut read = row.notes.read.iter();
             let so_far = read.any(|(reader, taken)| *reader == Reader::Provider && *taken >= seq);
-            so_far && !row.more().delivery.failed.contains(&seq)
+            let delivery = &row.more().delivery;
+            so_far && !delivery.failed.contains(&seq) && delivery.outbox.unsent.iter().all(|one| one.seq != seq)
         })
     }
 

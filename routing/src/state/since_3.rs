@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::conversation::Conversation;
+use super::outbox::Outbox;
 use super::report::KeptWaits;
 use super::seldom::{Seldom, usually_default};
 use crate::audit::AuditChain;
@@ -40,6 +41,9 @@ pub(crate) struct Detours {
     pub rested_ms: u64,
     /// Put off since then.
     pub rests_since_ms: Option<Millis>,
+    /// Agents who are excluded because they transferred it, earliest first. Snapshots store it after the row from version 4 on.
+    #[serde(skip)]
+    pub transferred_by: Vec<AgentId>,
 }
 
 /// Of one whose messages come and go by a provider.
@@ -59,6 +63,9 @@ pub(crate) struct Delivery {
     pub told_ms: Millis,
     /// The last that programs have said for people: answers that come of themselves.
     pub by_programs: Vec<(Seq, Author)>,
+    /// Since version 4. Snapshots store it after the rest of the row.
+    #[serde(skip)]
+    pub outbox: Outbox,
 }
 
 /// Of a tenant.

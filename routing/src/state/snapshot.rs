@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::agent::Agent;
 use super::conversation::Conversation;
+use super::outbox::Outbox;
 use super::queue::Queue;
 use super::report::{Report, Resolutions};
 use super::rows::Rows;
@@ -350,9 +351,12 @@ impl Out<'_> {
     fn conversations(&mut self, rows: &Rows<ConversationId, Conversation>) -> io::Result<()> {
         match self.version {
             ..3 => self.rows(rows),
-            _ => rows
+            3 => rows
                 .iter()
                 .try_for_each(|(id, row)| self.frame(&(id, row, &row.since_3))),
+            _ => rows.iter().try_for_each(|(id, row)| {
+                self.frame(&(id, row, &row.since_3, row.transferred_by(), &row.more().delivery.outbox))
+            }),
         }
     }
 
@@ -453,8 +457,19 @@ impl In<'_> {
         if self.version < 3 {
             return self.frame();
         }
-        let (id, row, since_3): (_, Conversation, _) = self.frame()?;
-        Ok((id, Conversation { since_3, ..row }))
+        if self.version == 3 {
+            let (id, row, since_3): (_, Conversation, _) = self.frame()?;
+            return Ok((id, Conversation { since_3, ..row }));
+        }
+        let (id, row, since_3, transferred_by, outbox): (_, Conversation, _, Vec<_>, Outbox) = self.frame()?;
+        let mut row = Conversation { since_3, ..row };
+        if !transferred_by.is_empty() {
+            row.more_mut(|more| more.detours.transferred_by = transferred_by);
+        }
+        if outbox != Outbox::default() {
+            row.more_mut(|more| more.delivery.outbox = outbox);
+        }
+        Ok((id, row))
     }
 
     fn window(&mut self) -> io::Result<(WindowKey, Window)> {

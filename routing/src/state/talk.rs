@@ -25,7 +25,8 @@ pub(crate) fn message(
     let receipt = says(d, id, EntryKind::Message { author, body })?;
     if is_back {
         // On a page again, after some mails: answers go there.
-        d.conversation_mut(id)?.more_mut(|more| more.delivery.reach = None);
+        d.conversation_mut(id)?
+            .more_mut(|more| (more.delivery.reach, more.delivery.outbox.tracked_from) = (None, None));
     }
     Ok(receipt)
 }

@@ -3,8 +3,8 @@
 use super::draft::Draft;
 use super::window::WindowKey;
 use super::{
-    arrive, calendar, end, escalate, hand_over, let_in, offers, participants, presence, relax, report, schedule,
-    silence,
+    arrive, calendar, end, escalate, hand_over, let_in, offers, outbox, participants, presence, relax, report,
+    schedule, silence,
 };
 use crate::command::Timer;
 use crate::event::Receipt;
@@ -31,6 +31,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::InvitationEnd { conversation, agent } => participants::invitation_end(d, conversation, agent),
         Timer::CalendarEdge { calendar } => calendar::edge(d, calendar),
         Timer::LetIn { queue } => let_in::let_in(d, queue),
+        Timer::DeliveryDeadline { conversation } => outbox::expire(d, conversation),
     }
 }
 

@@ -98,6 +98,7 @@ impl Planned {
 fn as_said(command: Command) -> Command {
     // As long as a cluster is upgraded, decimals may come in either form.
     let mut said = command.in_version(1);
+    let is_from_caller = |name: &str| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name);
     match &mut said {
         Command::StartConversation {
             conversation,
@@ -106,8 +107,11 @@ fn as_said(command: Command) -> Command {
             ..
         } => {
             (*conversation, *classification) = (ConversationId(0), Classification::default());
-            attributes
-                .retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name.as_str()));
+            attributes.retain(|name, _| is_from_caller(name));
+        }
+        Command::StartOutbound(start) => {
+            (start.conversation, start.classification) = (ConversationId(0), Classification::default());
+            start.attributes.retain(|name, _| is_from_caller(name));
         }
         Command::BeginOutbound {
             conversation,

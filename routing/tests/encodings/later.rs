@@ -1,6 +1,6 @@
 //! Commands that came after version 1, as samples.
 
-use routing::channels::{Fate, Reach, Sent};
+use routing::channels::{Fate, OutboundStart, Reach, Sent};
 use routing::command::*;
 use routing::customers::Known;
 use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
@@ -99,6 +99,22 @@ fn channels() -> Vec<Command> {
         pace_ms: 600,
     };
     [vec![receive, read], fates.into(), vec![outbound]].concat()
+}
+
+pub(super) fn outbound_delivery() -> Vec<Command> {
+    let start = OutboundStart {
+        to: reach(),
+        conversation: C,
+        channel: Channel("line".to_owned()),
+        customer: CustomerId("line:U1".to_owned()),
+        attributes: Default::default(),
+        classification: classification(),
+        message: Some(body()),
+        schedule: None,
+        callback: None,
+    };
+    let timer = Timer::DeliveryDeadline { conversation: C };
+    vec![Command::StartOutbound(Box::new(start)), Command::Fire { timer }]
 }
 
 fn reach() -> Reach {
@@ -211,4 +227,11 @@ fn turns() -> Vec<Command> {
         owner: Some((A, Epoch(7), moves)),
     };
     vec![Command::Turn(Box::new(turn))]
+}
+
+pub(super) fn of_version_4() -> Vec<Command> {
+    vec![Command::Reroute {
+        conversation: C,
+        classification: Some(classification()),
+    }]
 }

@@ -1,8 +1,9 @@
 //! What comes from customers, and what is known of them.
 
-use routing::channels::{Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
-use routing::command::{Command, Value};
+use routing::channels::{ACCOUNT_KIND, Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
+use routing::command::{Command, Principal, Value};
 use routing::customers::Known;
+use routing::documents::{DocumentChange, DocumentContent, DocumentId};
 use routing::ids::{Channel, CustomerId};
 use routing::settings::Classification;
 use routing::turn::{Moves, Then, Turn};
@@ -37,6 +38,26 @@ pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comm
         },
         body: body(words.next("text")?),
     })
+}
+
+/// `accounts chat email` creates these channel accounts. The runner skips it before version 4, which is the first to look at them.
+pub(super) fn accounts(words: &mut Words<'_>) -> Command {
+    let create = |name: &str| DocumentChange {
+        document: DocumentId {
+            kind: ACCOUNT_KIND.to_owned(),
+            name: name.to_owned(),
+        },
+        expected: None,
+        content: Some(DocumentContent {
+            body: "{}".into(),
+            needs: Vec::new(),
+        }),
+    };
+    Command::ChangeDocuments {
+        changes: std::iter::from_fn(|| words.more()).map(create).collect(),
+        by: Principal::Admin("root".to_owned()),
+        note: String::new(),
+    }
 }
 
 /// `write_first c1 hana@line queue=support answers=1d pace=10s text`

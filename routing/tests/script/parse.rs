@@ -232,7 +232,7 @@ fn presence(text: Option<&str>) -> PresenceChange {
     }
 }
 
-fn classification(names: &mut Names, words: &mut Words<'_>) -> Fallible<Classification> {
+pub(super) fn classification(names: &mut Names, words: &mut Words<'_>) -> Fallible<Classification> {
     let preferred_agent = match words.key("prefer") {
         Some(text) => {
             let (agent, wait) = pair(text, "agent@wait")?;
@@ -341,6 +341,7 @@ fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
         "preference_end" => Timer::PreferenceEnd { conversation },
         "exclusion_end" => Timer::ExclusionEnd { conversation },
         "archive" => Timer::Archive { conversation },
+        "delivery_deadline" => Timer::DeliveryDeadline { conversation },
         "relaxation" => Timer::Relaxation {
             conversation,
             step: words.number("step", 0)?,
@@ -532,8 +533,13 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
         "receive" => customers::receive(names, words)?,
         "turn" => customers::turn(names, words)?,
         "fate" => customers::fate(names, words)?,
+        "accounts" => customers::accounts(words),
         "write_first" => customers::write_first(names, words)?,
         "outsider" => customers::outsider(names, words)?,
+        "reroute" => Command::Reroute {
+            conversation: names.conversation(words.next("conversation")?),
+            classification: Some(classification(names, words)?).filter(|given| !given.queues.is_empty()),
+        },
         "want_person" => Command::WantPerson {
             conversation: names.conversation(words.next("conversation")?),
         },

@@ -9,6 +9,7 @@
 //! - `restart` writes the state, reads it back, and starts another queue manager, as a new leader would.
 //! - `show conversations|agents|queues|demands|timers|report|stream AGENT [after=N]|why CONVERSATION [AGENT]|words CONVERSATION [AGENT]|estimate CONVERSATION|decision
 //!   CONVERSATION|audit` (what has come since the last time, without its hashes, which are always verified).
+//! - `show outlook CHANNEL queues=QUEUE [required=…]` prints the staffing and the estimate for a conversation that started now.
 //! - `draft`, `activate`, `show policies`, `show policy VERSION`: see `policy.rs`.
 //! - any command may have `key=PRINCIPAL/INSTANCE/NUMBER` (`customer@bob/1/7`, `mia/1/7`, `admin@root/1/7`).
 
@@ -234,6 +235,11 @@ impl Runner {
                 .ok_or_else(|| format!("no command `{}`", line.name))?
         };
         words.end()?;
+        // A node never proposes a command before its version is on. The golden states of versions 1 and 2 were recorded with
+        // the commands of version 3, so those are still applied.
+        if command.since() > self.state.version().max(3) {
+            return Ok(writeln!(out, "refused version_not_on")?);
+        }
         match self.apply(key, command, out)? {
             Err(rejection) => writeln!(out, "{}", self.refusal(&rejection))?,
             Ok(receipt) if receipt.repeated => {
@@ -380,6 +386,14 @@ impl Runner {
         }
         if what == "words" || what == "estimate" {
             return self.words(what, words, out);
+        }
+        if what == "outlook" {
+            let channel = routing::ids::Channel(words.next("channel")?.to_owned());
+            let asked = parse::classification(&mut self.names, words)?;
+            let queue = *asked.queues.first().ok_or("queues= is missing")?;
+            let queue_manager = self.queue_manager.as_ref().ok_or("no queue manager yet")?;
+            let (staffed, wait) = queue_manager.outlook(queue, Some((&channel, &asked)));
+            return Ok(writeln!(out, "staffed={staffed} {wait:?}")?);
         }
         if what == "decision" {
             return self.decision(words, out);
@@ -597,6 +611,7 @@ impl goldenscript::Runner for Runner {
                 }
             }
             "restart" => self.restart()?,
+            "accounts" if self.state.version() < 4 => {}
             "draft" => {
                 let tenant = self.state.tenant(TENANT);
                 policy::draft(&mut self.drafted, tenant, &mut self.names, &mut words)?;

@@ -415,7 +415,7 @@ impl ChannelAccount {
 }
 
 impl Document for ChannelAccount {
-    const KIND: &'static str = "channel";
+    const KIND: &'static str = routing::channels::ACCOUNT_KIND;
 
     fn needs(&self) -> Vec<Needed> {
         let needed = |name| Needed::Document(id_of::<Secret>(name));

@@ -163,7 +163,7 @@ pub(crate) async fn write_to(
 }
 
 /// The channel, and an address as it is known here.
-async fn reached(
+pub(super) async fn reached(
     state: &ApiState,
     tenant: TenantId,
     account: &str,

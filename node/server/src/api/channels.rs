@@ -175,16 +175,23 @@ async fn note(
         channel: routing::ids::Channel(service.channel.clone()),
         address: receipt.to.clone(),
     };
-    let known = match state.ask(tenant, question).await? {
-        Answer::Customers(found) => found.into_iter().next(),
-        _ => return Err(Problem::internal()),
+    let Answer::Customers(owners) = state.ask(tenant, question).await? else {
+        return Err(Problem::internal());
     };
-    let customer = known.map_or_else(|| named(&service.channel, &receipt.to), |known| known.customer);
-    let sent = Sent::Known {
-        customer,
-        id: provider_id(name, &receipt.id),
-    };
-    note_fate(state, (tenant, name), sent, fate).await
+    // A conversation keeps the customer ID that it started with, also after a merge.
+    let mut customers: Vec<_> = (owners.into_iter())
+        .flat_map(|owner| [vec![owner.customer], owner.others].concat())
+        .collect();
+    // A campaign may have used this ID before the address was added to a profile.
+    let generated = named(&service.channel, &receipt.to);
+    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, Fate::Failed(_))) {
+        customers.push(generated);
+    }
+    let id = provider_id(name, &receipt.id);
+    for customer in customers {
+        note_fate(state, (tenant, name), Sent::Known { customer, id }, fate.clone()).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

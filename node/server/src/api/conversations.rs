@@ -16,6 +16,7 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::model::why::{Availability, WhyBody};
 use super::problem::Problem;
+use super::recipient::{Destination, Recipient};
 use super::{ApiState, Reply, tags};
 use crate::query::{Answer, ConversationFilter, Query, is_full};
 use crate::requests::Start;
@@ -56,6 +57,8 @@ pub struct StartBody {
     pub tags: Vec<String>,
     /// The first message, of whoever starts it: what staff begins with is shown as theirs.
     pub message: Option<Text>,
+    /// For staff: where messages are sent. Only needed if the channel and the customer do not determine it.
+    pub to: Option<Destination>,
     /// Skills needed, beside those of the rule that matches.
     #[serde(default)]
     #[schema(max_items = 16)]
@@ -88,6 +91,10 @@ pub struct Started {
 
 /// Starts a conversation. The tenant's rules say where it waits. A repeat with the same key gives the first one. A customer who has as
 /// many open on the channel as the tenant allows (one, unless set) goes on with the newest: it gets the message.
+///
+/// If staff start it on a channel other than `web_chat`, its messages are sent through a channel account (see `to`). A request without a
+/// route is refused with 422 `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address` or `invalid_address`, or
+/// with 409 `channel_paused` or `address_in_use`.
 #[utoipa::path(
     post, path = "/v1/conversations", tag = "conversations", request_body = StartBody,
     responses(
@@ -107,6 +114,7 @@ pub async fn start(
         only_staff(body.priority.is_some(), "/priority")?;
         only_staff(!body.queues.is_empty(), "/queues")?;
         only_staff(!body.tags.is_empty(), "/tags")?;
+        only_staff(body.to.is_some(), "/to")?;
     }
     let channel = body.channel.map_or_else(web_chat, Channel);
     let mut start = Start::new(&identity, customer, channel, body.attributes, body.schedule)?;
@@ -118,6 +126,10 @@ pub async fn start(
         callback: body.callback,
         ..start
     };
+    let recipient = match identity.customer() {
+        Some(_) => None,
+        None => Recipient::resolve(&state, identity.tenant, &mut start, body.to.unwrap_or_default()).await?,
+    };
     let wishes = Wishes {
         queues: body.queues,
         priority: body.priority,
@@ -127,7 +139,13 @@ pub async fn start(
     };
     let classification = state.classify(&identity, &mut start, &wishes).await?;
     let conversation = start.conversation;
-    let command = start.command(classification);
+    let command = match recipient {
+        Some(recipient) => {
+            let to = recipient.register(&state, &identity, &start).await?;
+            start.outbound_command(classification, to)
+        }
+        None => start.command(classification),
+    };
     let axum::Json(receipt) = state.act(&identity, key, command).await?;
     // The receipt says which: after a repeat it is not the one proposed now.
     let id = receipt.conversation.ok_or_else(Problem::internal)?;
@@ -208,8 +226,11 @@ pub(super) async fn prospect(
         .ok_or_else(|| Problem::forbidden("this is for customers; staff look at the queues"))?;
     let mut start = Start::new(identity, customer.clone(), channel, attributes, None)?;
     let classification = state.classify(identity, &mut start, &Wishes::default()).await?;
-    let queues = classification.queues;
-    match state.ask(identity.tenant, Query::Newcomer { queues }).await? {
+    let question = Query::Outlook {
+        channel: start.channel,
+        classification: Box::new(classification),
+    };
+    match state.ask(identity.tenant, question).await? {
         Answer::Newcomer(newcomer) => Ok(newcomer.into()),
         _ => Err(Problem::internal()),
     }

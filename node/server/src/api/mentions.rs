@@ -25,18 +25,18 @@ pub fn routes() -> OpenApiRouter<ApiState> {
     OpenApiRouter::new().routes(routes!(list)).routes(routes!(see))
 }
 
-/// A note in which the caller is mentioned.
+/// A note in which the caller is mentioned, or a failure to deliver one of their messages.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MentionShown {
     /// Give it as `until` when it has been seen.
     pub agent_seq: u64,
     /// When.
     pub at_ms: Millis,
-    /// Whose note it is.
+    /// The author of the note. For a delivery failure, the caller.
     pub by: AgentId,
     /// How they are called.
     pub by_name: Option<String>,
-    /// The note; absent: it is forgotten.
+    /// The `note` or `undelivered` entry; absent: it is forgotten.
     pub entry: Option<TranscriptEntry>,
     /// Its conversation; absent: it is forgotten.
     pub conversation: Option<Conversation>,
@@ -82,7 +82,13 @@ async fn shown(state: &ApiState, identity: &Identity, mention: Mention) -> Resul
         by,
     } = mention;
     let (entries, _) = seen(state, identity, conversation, seq.saturating_sub(1), 1).await?;
-    let is_it = |entry: &TranscriptEntry| entry.seq == seq && matches!(entry.content, EntryContent::Note { .. });
+    let is_it = |entry: &TranscriptEntry| {
+        entry.seq == seq
+            && matches!(
+                entry.content,
+                EntryContent::Note { .. } | EntryContent::Undelivered { .. }
+            )
+    };
     let view = match state.ask(identity.tenant, Query::Conversation(conversation)).await? {
         Answer::Conversation(view) => view.filter(|view| identity.may_see(view)),
         _ => return Err(Problem::internal()),

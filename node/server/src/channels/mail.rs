@@ -473,7 +473,7 @@ impl Mailer {
 }
 
 /// An address as mail servers take it. Some of those that Japanese telephone companies gave away have dots where none may stand: in quotation marks they may.
-fn reachable(address: &str) -> Option<Address> {
+pub(crate) fn reachable(address: &str) -> Option<Address> {
     let plain = address.parse::<Address>().ok();
     plain.or_else(|| {
         let (local, host) = address.rsplit_once('@')?;

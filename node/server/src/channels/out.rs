@@ -9,7 +9,7 @@ use cluster::shards::Lane;
 use parking_lot::Mutex;
 use policy::documents::{ChannelAccount, Document, Secret, id_of};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::channels::{AUTOMATIC, EMAIL, Fate, PUSH, Reach, Sent, outsiders, provider_id};
+use routing::channels::{AUTOMATIC, EMAIL, Fate, PUSH, Reach, Route, Sent, outsiders, provider_id};
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, FileId, Seq, TenantId};
@@ -29,8 +29,12 @@ use crate::metrics;
 use crate::webhooks::pages::Pages;
 use crate::webhooks::{Event, Outcome};
 
-/// How long the log may take to note what became of a message; it is told again with the next one.
+/// The timeout of one attempt to record a delivery result in the log.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
+/// The pause between two such attempts.
+const NOTE_RETRY: Duration = Duration::from_millis(100);
+/// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
+const NO_CONTENT: &str = "the message has no content that this channel supports";
 /// How long customers can open a file that was sent to them, in seconds.
 const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
 
@@ -80,6 +84,13 @@ pub struct Going {
     pub outsider: Option<String>,
 }
 
+impl Going {
+    /// Whether there is nothing to send, apart from a sticker.
+    fn is_blank(&self) -> bool {
+        self.text.trim().is_empty() && self.choices.is_empty() && self.file.is_none() && self.extras.place.is_none()
+    }
+}
+
 /// A file on its way.
 #[derive(Clone)]
 pub struct SentFile {
@@ -95,6 +106,8 @@ enum By {
     Service(Box<Service>),
     Mail(Box<Mailer>),
     Push(Box<Pusher>),
+    /// The account's settings or secrets are invalid. Every message fails with this reason.
+    Misconfigured(String),
 }
 
 /// An account that sends.
@@ -104,6 +117,7 @@ pub struct Sender {
     tenant: TenantId,
     name: String,
     goes_on_with_chats: bool,
+    sends_notifications: bool,
     by: By,
     /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
     tried: Mutex<HashMap<(u64, Reach), Tried>>,
@@ -117,7 +131,7 @@ enum Tried {
 
 impl Sender {
     /// # Errors
-    /// Documents cannot be read, or say nothing that can be used.
+    /// The documents cannot be read.
     pub(crate) fn new(
         leader: Arc<LeaderContext>,
         pages: Arc<Pages>,
@@ -127,12 +141,16 @@ impl Sender {
     ) -> anyhow::Result<Self> {
         let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
         let by = match &account.said {
-            ChannelAccount { mail: Some(_), .. } => By::Mail(Box::new(Mailer::new(&account)?)),
-            ChannelAccount { push: Some(_), .. } => {
-                By::Push(Box::new(Pusher::new(&account).map_err(anyhow::Error::msg)?))
-            }
-            _ => By::Service(Box::new(Service::new(&account).map_err(anyhow::Error::msg)?)),
+            ChannelAccount { mail: Some(_), .. } => Mailer::new(&account)
+                .map(|mailer| By::Mail(Box::new(mailer)))
+                .map_err(|error| error.to_string()),
+            ChannelAccount { push: Some(_), .. } => Pusher::new(&account).map(|pusher| By::Push(Box::new(pusher))),
+            _ => Service::new(&account).map(|service| By::Service(Box::new(service))),
         };
+        let by = by.unwrap_or_else(|why| {
+            tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
+            By::Misconfigured(format!("the channel account `{name}` is misconfigured: {why}"))
+        });
         let goes_on = |said: &ChannelAccount| said.mail.as_ref().is_some_and(|mail| mail.goes_on_with_chats);
         let mut goes_on_with_chats = goes_on(&account.said);
         if goes_on_with_chats {
@@ -156,6 +174,7 @@ impl Sender {
             tenant,
             name: name.to_owned(),
             goes_on_with_chats,
+            sends_notifications: account.said.push.is_some(),
             by,
             tried: Mutex::default(),
         })
@@ -165,7 +184,7 @@ impl Sender {
     pub fn repeats(&self) -> bool {
         match &self.by {
             By::Service(service) => service.repeats,
-            By::Mail(_) => false,
+            By::Mail(_) | By::Misconfigured(_) => false,
             By::Push(_) => true,
         }
     }
@@ -177,7 +196,7 @@ impl Sender {
 
     /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
     pub fn may_yet_want(&self, event: &Event) -> bool {
-        let follows_chats = self.goes_on_with_chats || matches!(self.by, By::Push(_));
+        let follows_chats = self.goes_on_with_chats || self.sends_notifications;
         follows_chats && !self.going_when(event, true).is_empty()
     }
 
@@ -222,7 +241,8 @@ impl Sender {
             return Vec::new();
         };
         // What programs answer on their own would be answered by others, and so on.
-        let original = |file: &SentFile| file.name == mail::ORIGINAL;
+        let is_inbound = matches!(author, Party::Customer | Party::Outsider { .. });
+        let original = |file: &SentFile| is_inbound && file.name == mail::ORIGINAL;
         let is_said = !tenant.is_by_program(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
         let is_automatic = match &author {
             Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
@@ -231,12 +251,16 @@ impl Sender {
         let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
         // Two programs would go on for ever.
         let is_for_customer = author != Party::Customer && is_said && !(is_automatic && began_so);
-        let customer = is_for_customer.then(|| self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves)));
+        let customer = match tenant.route(entry.conversation, entry.seq) {
+            Route::Unsent(to) => Some(to.clone()),
+            Route::Untracked if is_for_customer => self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves)),
+            Route::Untracked | Route::Settled => None,
+        };
         let beside = outsiders(&view.attributes)
             .filter(|outsider| is_said && !is_automatic && outsider.since < entry.seq)
             .filter(|outsider| !matches!(&author, Party::Outsider { name } if name == outsider.name))
             .map(|outsider| (Some(outsider.name.to_owned()), outsider.reach));
-        let all = customer.flatten().map(|reach| (None, reach)).into_iter().chain(beside);
+        let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);
         // Among several, it has to be said who speaks; nobody else speaks for the house.
         let speaker = match &author {
             Party::Outsider { name } => Some(name.clone()),
@@ -294,9 +318,9 @@ impl Sender {
             let account = id_of::<ChannelAccount>(&subscription.account);
             tenant.document(&account).map(|_| (subscription.account, said))
         });
-        let (account, address) = match (&self.by, notified) {
-            (By::Push(_), Some(notified)) => notified,
-            (By::Mail(_), None) if self.goes_on_with_chats => {
+        let (account, address) = match notified {
+            Some(notified) if self.sends_notifications => notified,
+            None if self.goes_on_with_chats => {
                 let address = word(view, EMAIL).filter(|address| address.contains('@'))?;
                 (self.name.clone(), address)
             }
@@ -355,6 +379,8 @@ impl Sender {
                 let file = going.file.as_ref().map(|file| self.address_of(file)).transpose()?;
                 by_service(service, going, file, &mut parts).await
             }
+            By::Misconfigured(why) => Took::Refused(why.clone()),
+            By::Mail(_) if going.is_blank() => Took::Refused(NO_CONTENT.to_owned()),
             By::Mail(mailer) => match self.attachment(going).await {
                 Ok(file) => mailer.send(going, &self.leader, self.tenant, file).await,
                 Err(why) => Took::Refused(format!("the file could not be read: {why}")),
@@ -370,9 +396,6 @@ impl Sender {
             }
         };
         metrics::channel_sent(&took);
-        for id in parts {
-            self.note(going, Fate::Taken(Some(provider_id(&self.name, &id)))).await;
-        }
         let fate = match took {
             Took::Taken(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
             Took::Refused(why) => Fate::Failed(why),
@@ -388,6 +411,12 @@ impl Sender {
                 Fate::Failed(why)
             }
         };
+        // Any `Taken` removes the message from the outbox, so earlier parts are recorded only when the last one was accepted too.
+        if matches!(fate, Fate::Taken(_)) {
+            for id in parts {
+                self.note(going, Fate::Taken(Some(provider_id(&self.name, &id)))).await;
+            }
+        }
         self.note(going, fate).await;
         Ok(())
     }
@@ -447,12 +476,19 @@ impl Sender {
             sent: Sent::Entry { conversation, seq },
             fate: fate.fit(),
         };
-        let noted = self
-            .leader
-            .try_propose(self.tenant, Lane::Decision, &command, NOTED_WITHIN)
-            .await;
-        if !matches!(noted, Ok(Ok(_))) {
-            tracing::debug!(%conversation, seq, "what became of a message was not noted");
+        // If leadership ends first, the checkpoint still lists the message and the next leader settles it.
+        while !self.leader.ended.is_cancelled() {
+            let noted = self
+                .leader
+                .try_propose(self.tenant, Lane::Decision, &command, NOTED_WITHIN);
+            match noted.await {
+                Ok(Ok(_)) => return,
+                Ok(Err(why)) => {
+                    tracing::warn!(%conversation, seq, code = why.code(), "a delivery result was rejected");
+                    return;
+                }
+                Err(_) => tokio::time::sleep(NOTE_RETRY).await,
+            }
         }
     }
 }
@@ -487,6 +523,9 @@ async fn by_service(
     let place = going.extras.on_a_map().filter(|_| is_brief && service.takes_places);
     let sticker = going.extras.sticker.get(&service.channel);
     let sticker = sticker.filter(|_| is_brief && going.extras.place.is_none());
+    if going.is_blank() && sticker.is_none() {
+        return Took::Refused(NO_CONTENT.to_owned());
+    }
     let text = match place {
         Some(_) => going.text.clone(),
         None => going.extras.written_out(&going.text),

@@ -85,13 +85,8 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         }
         Command::StartConversation {
             attributes, message, ..
-        } => {
-            let said = attributes
-                .iter_mut()
-                .filter(|(name, _)| !name.starts_with(TOKEN_ATTRIBUTES));
-            let texts = said.filter_map(|(_, value)| text(value));
-            texts.chain(message.as_mut().map(|body| &mut body.text)).collect()
-        }
+        } => written_at_start(attributes, message.as_mut()),
+        Command::StartOutbound(start) => written_at_start(&mut start.attributes, start.message.as_mut()),
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
         Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
         Command::Turn(turn) => {
@@ -112,6 +107,17 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         Command::Rate { comment, .. } => comment.as_mut().into_iter().collect(),
         _ => Vec::new(),
     }
+}
+
+fn written_at_start<'a>(
+    attributes: &'a mut std::collections::BTreeMap<String, Value>,
+    message: Option<&'a mut routing::command::Body>,
+) -> Vec<&'a mut String> {
+    let texts = attributes.iter_mut().filter_map(|(name, value)| match value {
+        Value::Text(text) if !name.starts_with(TOKEN_ATTRIBUTES) => Some(text),
+        _ => None,
+    });
+    texts.chain(message.map(|body| &mut body.text)).collect()
 }
 
 /// To a survey.

@@ -10,7 +10,6 @@ use futures::stream::{SplitSink, SplitStream};
 use futures::{FutureExt, SinkExt, StreamExt};
 use rand::Rng;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tokio_tungstenite::tungstenite;
 
 use super::Gateway;
 use super::admission::Place;
@@ -22,6 +21,7 @@ use super::outbound::Outbound;
 use crate::api::problem::Problem;
 use crate::limits::PAGE_SILENCE_MAX;
 use crate::metrics;
+use crate::websocket::{CLOSE_TIMEOUT, ShutdownSignal, close_for, finish_close};
 use protocol::frames::{BadFrame, ClientFrame, ErrorFrame, FromClient, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 
@@ -31,8 +31,6 @@ const TRANSPORT: &str = "websocket";
 const DRAIN_SPREAD_MS: u64 = 2_000;
 /// A client that is still there so long after it should have left is disconnected.
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
-/// How long a goodbye may take.
-const GOODBYE: Duration = Duration::from_secs(1);
 /// Frames past the rate in a row before the connection ends.
 const RATE_OFFENCES_MAX: u32 = 256;
 
@@ -45,6 +43,11 @@ struct Ending {
 }
 
 impl Ending {
+    /// The client sent a close frame, which must be answered.
+    const CLIENT_CLOSED: Self = Self::gone("client_closed");
+    /// The node is draining or stopping.
+    const DRAINING: Self = Self::told("draining", close::GOING_AWAY);
+
     /// With what waits, and a goodbye.
     const fn told(reason: &'static str, code: u16) -> Self {
         Self {
@@ -91,6 +94,9 @@ struct Socket {
     /// It answers `ping`: pongs of the WebSocket, which a browser sends for a page that is frozen or left, count for nothing.
     answers: bool,
     reported_bytes: usize,
+    shutdown: ShutdownSignal,
+    /// A read failed, so the rest of the input cannot be parsed.
+    unreadable: bool,
 }
 
 /// Has one socket served until it ends. `stranger`: the origin of its page, where a token has to name it.
@@ -100,6 +106,7 @@ pub(super) async fn serve(
     token: Option<String>,
     mut place: Place,
     stranger: Option<String>,
+    shutdown: ShutdownSignal,
 ) {
     let (sink, stream) = socket.split();
     let now = Instant::now();
@@ -115,6 +122,8 @@ pub(super) async fn serve(
         ping_at: now,
         answers: false,
         reported_bytes: 0,
+        shutdown,
+        unreadable: false,
     };
     match socket.greeting(token, &mut place).await {
         Ok(((caller, token), instance, resume)) => {
@@ -147,9 +156,10 @@ impl Socket {
     async fn greeting(&mut self, token: Option<String>, place: &mut Place) -> Result<(Greeted, u64, Resume), Ending> {
         let deadline = Instant::now() + self.gateway.settings.handshake;
         let late = |_| Ending::told("handshake_timeout", close::POLICY);
-        let message = tokio::time::timeout_at(deadline, self.stream.next())
-            .await
-            .map_err(late)?;
+        let message = tokio::select! {
+            message = tokio::time::timeout_at(deadline, self.stream.next()) => message.map_err(late)?,
+            () = self.shutdown.fired() => return Err(Ending::DRAINING),
+        };
         let text = match self.read(message)? {
             Some(text) => text,
             None => return Err(Ending::told("handshake", close::POLICY)),
@@ -325,8 +335,8 @@ impl Socket {
                     if now >= token_ends {
                         return Ending::told("token_expired", close::POLICY);
                     }
-                    if leave_at.is_some_and(|at| now >= at) {
-                        return Ending::told("draining", close::GOING_AWAY);
+                    if leave_at.is_some_and(|at| now >= at) || self.shutdown.has_fired() {
+                        return Ending::DRAINING;
                     }
                     sweep_at = now + Duration::from_secs(1);
                     connection.forget_ended(false);
@@ -454,17 +464,18 @@ impl Socket {
             None => Err(Ending::gone("client_gone")),
             Some(Ok(Message::Text(text))) => Ok(Some(text)),
             Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(None),
-            Some(Ok(Message::Close(_))) => Err(Ending::gone("client_closed")),
+            Some(Ok(Message::Close(_))) => Err(Ending::CLIENT_CLOSED),
             Some(Ok(Message::Binary(_))) => {
                 metrics::frame_rejected("binary");
                 Err(Ending::told("binary", close::UNSUPPORTED))
             }
             Some(Err(error)) => {
-                if !is_too_large(error) {
-                    return Err(Ending::gone("broken"));
+                self.unreadable = true;
+                let (code, reason) = close_for(error).ok_or(Ending::gone("broken"))?;
+                if code == close::TOO_LARGE {
+                    metrics::frame_rejected("too_large");
                 }
-                metrics::frame_rejected("too_large");
-                Err(Ending::told("frame_too_large", close::TOO_LARGE))
+                Err(Ending::told(reason, code))
             }
         }
     }
@@ -493,23 +504,18 @@ impl Socket {
                     })))
                     .await
             };
-            let told = matches!(timeout(GOODBYE, rest).await, Ok(Ok(())));
+            let told = matches!(timeout(CLOSE_TIMEOUT, rest).await, Ok(Ok(())));
             // A socket that is dropped with unread bytes resets the connection, and the client may never see why.
-            if told && ending.reason == "frame_too_large" {
+            if told && self.unreadable {
                 sleep(Duration::from_millis(200)).await;
             } else if told {
-                let _ = timeout(GOODBYE, async { while let Some(Ok(_)) = self.stream.next().await {} }).await;
+                finish_close(&mut self.stream).await;
             }
+        } else if ending == Ending::CLIENT_CLOSED {
+            finish_close(&mut self.stream).await;
         }
         metrics::outbound_pending_bytes(-(self.reported_bytes as i64));
     }
-}
-
-fn is_too_large(error: axum::Error) -> bool {
-    error
-        .into_inner()
-        .downcast::<tungstenite::Error>()
-        .is_ok_and(|error| matches!(*error, tungstenite::Error::Capacity(_)))
 }
 
 /// Writes what waits, and flushes. May be dropped at any point and begun anew.

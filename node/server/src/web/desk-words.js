@@ -91,6 +91,8 @@ const en = {
   read: "read",
   delivered: "delivered",
   sent: "sent",
+  not_delivered: "not delivered",
+  needs_attention: "A conversation needs your attention",
   quoted: "Quoted text",
   answer_until: (at) => `to be answered until ${at}`,
   too_late_to_answer: "the service lets you answer only when they write again",
@@ -167,6 +169,7 @@ const en = {
 
   events: {
     joined: (who) => `${who} joined`,
+    took_over: (who) => `${who} took over`,
     left: (who, why) => `${who} left${why ? ` (${why})` : ""}`,
     moved: (queue) => `Moved to ${queue}`,
     paused: () => "Paused",
@@ -271,6 +274,8 @@ const ja = {
   read: "既読",
   delivered: "配信済み",
   sent: "送信済み",
+  not_delivered: "未達",
+  needs_attention: "確認が必要な会話があります",
   quoted: "引用部分",
   answer_until: (at) => `返信期限：${at}`,
   too_late_to_answer: "お客様から次の連絡があるまで返信できません",
@@ -347,6 +352,7 @@ const ja = {
 
   events: {
     joined: (who) => `${who}が参加しました`,
+    took_over: (who) => `${who}が引き継ぎました`,
     left: (who, why) => `${who}が退出しました${why ? `（${why}）` : ""}`,
     moved: (queue) => `${queue}に移りました`,
     paused: () => "一時停止しました",

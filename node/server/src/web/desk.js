@@ -8,7 +8,7 @@ import { Columns } from "/web/columns.js";
 import { Composer } from "/web/composer.js";
 import { Connection } from "/web/connection.js";
 import { deskWords } from "/web/desk-words.js";
-import { cameTo, Entries, writerOf } from "/web/entries.js";
+import { cameTo, noteFailure, Entries, writerOf } from "/web/entries.js";
 import { $, ask, banner, credentials, renewal, signedIn, waits } from "/web/page.js";
 import { Palette } from "/web/palette.js";
 import { Past } from "/web/past.js";
@@ -113,6 +113,7 @@ function begin({ token }) {
     changed: (conversation, entry) => {
       const chat = chats.get(conversation);
       if (chat && entry.content.author?.role === "customer") chat.typingUntil = 0;
+      if (chat) noteFailure(chat, entry);
       show();
     },
     settled: (command, answer) => {
@@ -222,7 +223,8 @@ const HANDLERS = {
     changed(now, at_ms);
   },
   mentioned({ by, conversation }) {
-    alerts.tell(say.asks_to_look(agentName(by)), "", conversation);
+    // A delivery failure arrives as a mention by the agent themself.
+    alerts.tell(by === me ? say.needs_attention : say.asks_to_look(agentName(by)), "", conversation);
     findMentions();
   },
   targets(page) {
@@ -333,7 +335,9 @@ function showNews() {
   $("news").hidden = !news.length && !mentions.length;
   const asked = mentions.map((mention) => {
     const { at_ms, by, by_name, entry, conversation } = mention;
-    const text = `${clock(at_ms, say.code)} ${say.asks_to_look(by_name ?? agentName(by))}${entry ? `: ${entry.content.body.text}` : ""}`;
+    const { kind, why, body } = entry?.content ?? {};
+    const asks = by === me ? say.needs_attention : say.asks_to_look(by_name ?? agentName(by));
+    const text = `${clock(at_ms, say.code)} ${kind === "undelivered" ? say.events.undelivered(why) : `${asks}${body ? `: ${body.text}` : ""}`}`;
     const open = () => past.read(conversation, { answer: (note) => answerTo(mention, note) });
     const look = () => (chats.has(conversation.conversation) ? choose(conversation.conversation) : open());
     return make("li", {}, `${text} `, ...(conversation ? [make("button", { type: "button", onclick: look }, say.look)] : []));

@@ -12,6 +12,11 @@ export function cameTo(known, { role }, seq) {
   if (how) known[how] = Math.max(known[how] ?? 0, seq);
 }
 
+/** Remembers the message that an `undelivered` entry is about. Other entries are ignored. */
+export function noteFailure(known, { content }) {
+  if (content.kind === "undelivered") (known.undelivered ??= new Set()).add(content.of);
+}
+
 export const writerOf = ({ kind, author, agent }) => (["note", "whisper"].includes(kind) ? agent : author?.agent);
 
 export class Entries {
@@ -24,6 +29,7 @@ export class Entries {
     const withRole = (text, role) => `${text} (${roles[role] ?? role})`;
     this.events = {
       joined: (one) => events.joined(agent(one.agent)),
+      took_over: (one) => events.took_over(agent(one.agent)),
       left: (one) => events.left(agent(one.agent), plainly(one.reason)),
       moved: (one) => events.moved(queue(one.queue)),
       paused: events.paused,
@@ -43,6 +49,8 @@ export class Entries {
 
   /** How far a message of an agent came. */
   came({ seq, content }, known = {}) {
+    // The cursors only move forward, so a later success would make a failed message look sent.
+    if (known.undelivered?.has(seq)) return "not_delivered";
     if (["note", "whisper"].includes(content.kind) || !writerOf(content)) return undefined;
     return Object.values(CURSORS).find((how) => known[how] >= seq);
   }

@@ -4,17 +4,19 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::stream;
+use protocol::frames::close;
 use protocol::limits::PAGE_MAX;
 use routing::ids::TenantId;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -26,6 +28,7 @@ use crate::api::input::{Asked, At};
 use crate::api::problem::Problem;
 use crate::feed::{Feed, FeedEvent, wants};
 use crate::query::{Answer, FeedPage, Query};
+use crate::websocket::{CLOSE_TIMEOUT, Shutdown, ShutdownSignal, close_for, finish_close};
 
 /// Between two looks for something new, for those who wait.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -172,6 +175,7 @@ pub async fn feed(
     At(tenant): At<TenantId>,
     Asked(asked): Asked<FeedAsked>,
     headers: HeaderMap,
+    shutdown: Option<Extension<Shutdown>>,
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     if asked.wait_s > WAIT_MAX_S {
@@ -184,7 +188,8 @@ pub async fn feed(
     let after = text(LAST_EVENT_ID).or(asked.after.as_deref());
     let mut reader = Reader::new(state, tenant, &asked, after).await?;
     if let Ok(socket) = socket {
-        return Ok(socket.on_upgrade(|socket| tell(socket, reader)));
+        let shutdown = ShutdownSignal::new(shutdown.as_deref());
+        return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));
     }
     if text(header::ACCEPT).is_some_and(|accept| accept.contains("text/event-stream")) {
         return Ok(Sse::new(events(reader))
@@ -211,25 +216,42 @@ fn events(reader: Reader) -> impl stream::Stream<Item = Result<Event, Infallible
     stream::StreamExt::flat_map(pages, move |events| stream::iter(events.into_iter().map(event)))
 }
 
-/// Until the reader goes, or the node cannot say what comes next.
-async fn tell(mut socket: WebSocket, mut reader: Reader) {
+/// Streams the feed over a WebSocket, then completes the closing handshake.
+async fn serve_socket(mut socket: WebSocket, reader: Reader, mut shutdown: ShutdownSignal) {
+    let closing = tokio::select! {
+        closing = tell(&mut socket, reader) => closing,
+        () = shutdown.fired() => Some((close::GOING_AWAY, "draining")),
+    };
+    if let Some((code, reason)) = closing {
+        let reason = reason.into();
+        let frame = Message::Close(Some(CloseFrame { code, reason }));
+        let _ = timeout(CLOSE_TIMEOUT, socket.send(frame)).await;
+    }
+    finish_close(&mut socket).await;
+}
+
+/// Sends events until the client leaves (`None`) or the node has to close the socket (the close code and reason).
+async fn tell(socket: &mut WebSocket, mut reader: Reader) -> Option<(u16, &'static str)> {
     loop {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S) / 4;
         let events = tokio::select! {
             events = reader.next(until) => events,
             said = socket.recv() => match said {
-                Some(Ok(Message::Close(_)) | Err(_)) | None => return,
+                Some(Ok(Message::Close(_))) | None => return None,
+                Some(Err(error)) => return close_for(error),
                 Some(Ok(_)) => continue,
             },
         };
-        let Ok(events) = events else { return };
+        let events = match events {
+            Ok(events) => events,
+            Err(problem) if problem.status < 500 => return Some((close::POLICY, problem.code)),
+            Err(_) => return Some((close::TRY_AGAIN, "unavailable")),
+        };
         // Whoever is gone without a word is noticed by a write.
         let sign = events.is_empty().then(|| Message::Ping(Default::default()));
         let texts = events.iter().filter_map(|event| serde_json::to_string(event).ok());
         for message in texts.map(|text| Message::Text(text.into())).chain(sign) {
-            if socket.send(message).await.is_err() {
-                return;
-            }
+            socket.send(message).await.ok()?;
         }
     }
 }

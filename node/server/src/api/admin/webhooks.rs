@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 use policy::documents::{ChannelAccount, Document, Webhook, id_of};
+use policy::lint::{Shown, Thing};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::documents::{Checkpoint, DocumentVersion};
@@ -13,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::documents::asked;
 use super::feed::read;
+use super::policy::{channel_findings, setting};
 use crate::api::caller::{Administrator, RequestKey};
 use crate::api::conversations::page_limit;
 use crate::api::input::{Asked, At, Given};
@@ -46,6 +48,8 @@ pub enum WebhookState {
     Paused,
     /// Nothing is sent until somebody asks for a replay: it said 410, or nothing for three days.
     Stopped,
+    /// Channels only: messages are accepted and queued, but no agent takes the channel. See `warnings`.
+    NoAgents,
 }
 
 /// A webhook, and how far it is.
@@ -69,6 +73,10 @@ pub struct WebhookStatus {
     pub parked: usize,
     /// Events that were no longer kept when their turn came.
     pub missed: u64,
+    /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub warnings: Vec<Shown>,
 }
 
 /// Webhooks.
@@ -231,7 +239,17 @@ pub async fn channels(
     _: Administrator,
     At(tenant): At<TenantId>,
 ) -> Reply<ChannelStatuses> {
-    let channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
+    let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
+    let (policy, agents) = setting(&state, tenant).await?;
+    for finding in channel_findings(&state, tenant, &policy, &agents).await? {
+        let is_about = |name: &str| matches!(&finding.spot.thing, Thing::Channel(_, account) if account == name);
+        if let Some(status) = channels.iter_mut().find(|status| is_about(&status.name)) {
+            status.warnings.push(finding.shown());
+            if status.state == WebhookState::Running {
+                status.state = WebhookState::NoAgents;
+            }
+        }
+    }
     Ok(axum::Json(ChannelStatuses { channels }))
 }
 
@@ -263,6 +281,7 @@ pub(crate) async fn statuses(state: &ApiState, tenant: TenantId, kind: &str) -> 
             open: progress.open.len(),
             parked: progress.parked.len(),
             missed: progress.missed,
+            warnings: Vec::new(),
         });
     }
     Ok(webhooks)
@@ -343,8 +362,8 @@ pub async fn replay(
     again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
 }
 
-/// Lets an account go on that has stopped, because its service said nothing for three days. What was parked is sent: customers who have it get it twice
-/// unless the service drops repeats.
+/// Lets an account go on that has stopped, because its service said nothing for three days. Messages that are still unsent are tried again.
+/// Messages that were already sent or marked as failed are not.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = Replay,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),

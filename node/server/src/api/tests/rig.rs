@@ -101,7 +101,7 @@ pub(crate) type Rows = BTreeMap<(u8, Vec<u8>), Bytes>;
 
 /// The state, as if it were replicated.
 pub(crate) struct OneNode {
-    state: SharedState,
+    pub state: SharedState,
     rows: KeptRows,
     directory: Mutex<DirectoryState>,
     /// Keys that this node has not heard of yet.
@@ -269,8 +269,8 @@ impl Core for OneNode {
         }
         // What only a queue manager knows.
         match &query {
-            Query::Newcomer { queues } => {
-                let prospect = self.state.read().prospect(tenant, queues, 0);
+            Query::Outlook { classification, .. } => {
+                let prospect = self.state.read().prospect(tenant, &classification.queues, 0);
                 let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
                 let is_open = prospect.queue.is_some() && prospect.open;
                 return Ok(Answer::Newcomer(Newcomer {
@@ -468,6 +468,7 @@ impl Got {
 
 /// Both routers over one state.
 pub(crate) struct Rig {
+    pub state: ApiState,
     pub node: Arc<OneNode>,
     pub authority: Arc<dyn Authority>,
     pub public: Router,
@@ -542,6 +543,7 @@ impl Rig {
         let rig = Self {
             node,
             authority,
+            state: state.clone(),
             public: public_router(state.clone()),
             admin: admin_router(state),
             ready,
@@ -583,6 +585,7 @@ impl Rig {
                     total: 5,
                     channels: BTreeMap::from([(Channel("web_chat".to_owned()), chat)]),
                     interruptible: 0,
+                    other_channels: false,
                 },
                 supervisor: agent == SUE,
                 lease_hold_ms: 30_000,

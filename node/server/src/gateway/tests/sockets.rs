@@ -8,6 +8,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
 use super::world::{World, serve, serve_behind};
@@ -120,6 +123,33 @@ async fn a_greeting_that_is_none_ends_the_connection() {
         raw.send(hello).await;
         assert_eq!(raw.frame("error").await["code"], code);
         assert_eq!(raw.closed().await, (1008, reason.to_owned()));
+    }
+}
+
+#[tokio::test]
+async fn a_close_frame_is_answered_before_and_after_authentication() {
+    let world = World::new(1);
+    let node = serve(&world, 1, GatewaySettings::default()).await;
+    for mut raw in [Raw::open(node).await, Raw::greeted(node, "customer:ann", 1).await] {
+        let (code, reason) = (4000.into(), "done".into());
+        raw.0.close(Some(CloseFrame { code, reason })).await.unwrap();
+        assert_eq!(raw.closed().await, (4000, "done".to_owned()));
+        assert!(timeout(PATIENCE, raw.0.next()).await.unwrap().is_none());
+    }
+}
+
+#[tokio::test]
+async fn a_protocol_violation_gets_a_close_frame() {
+    let world = World::new(1);
+    let node = serve(&world, 1, GatewaySettings::default()).await;
+    for (kind, code, reason) in [
+        (Data::Text, 1007, "invalid_utf8"),
+        (Data::Continue, 1002, "protocol_error"),
+    ] {
+        let mut raw = Raw::greeted(node, "customer:ann", 1).await;
+        let frame = Frame::message(vec![0xff], OpCode::Data(kind), true);
+        raw.0.send(Message::Frame(frame)).await.unwrap();
+        assert_eq!(raw.closed().await, (code, reason.to_owned()));
     }
 }
 

@@ -1,0 +1,217 @@
+//! Finds the channel account and the address for a conversation that staff start.
+
+use std::collections::BTreeSet;
+
+use axum::http::StatusCode;
+use policy::documents::{ChannelAccount, Document};
+use protocol::access::Identity;
+use protocol::attribute::origin::for_rules;
+use protocol::frames::web_chat;
+use routing::channels::{EMAIL, Reach, SUBJECT};
+use routing::command::{Command, Value};
+use routing::customers::Known;
+use routing::ids::TenantId;
+use routing::limits::ADDRESS_MAX_BYTES;
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::caller::RequestKey;
+use super::problem::Problem;
+use super::{ApiState, campaigns, files};
+use crate::channels::{mail, named};
+use crate::customers::Profile;
+use crate::query::{Answer, Query};
+use crate::requests::{Start, documents_of};
+
+/// The attribute, and the customer field, with a phone number.
+const PHONE: &str = "phone";
+
+/// How the messages of a conversation that staff start reach the customer.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Destination {
+    /// The channel account to send from. Required if the channel has several active accounts.
+    #[schema(min_length = 1, max_length = 64, example = "support")]
+    pub account: Option<String>,
+    /// The customer's address. Defaults to the attribute `email` (mailboxes) or `phone` (accounts that use phone numbers), then to the
+    /// address in the customer's profile.
+    #[schema(min_length = 1, max_length = 254, example = "hana@example.org")]
+    pub address: Option<String>,
+    /// Set this if your own application or webhook delivers the messages of this channel. kaiwa then sends nothing and needs no account.
+    pub external: bool,
+}
+
+/// The account and address that a new conversation's messages are sent to.
+pub(super) struct Recipient {
+    reach: Reach,
+    /// No customer has this address yet.
+    is_new: bool,
+}
+
+impl Recipient {
+    /// Resolves `to` for `start`. Returns `None` if the conversation needs no channel account: a web chat, a callback, or `to.external`.
+    ///
+    /// Also replaces a merged customer ID in `start` with the main one, and copies the subject to where the mailer reads it.
+    ///
+    /// # Errors
+    /// `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address` and `invalid_value` (422).
+    /// `channel_paused` and `address_in_use` (409).
+    pub(super) async fn resolve(
+        state: &ApiState,
+        tenant: TenantId,
+        start: &mut Start,
+        to: Destination,
+    ) -> Result<Option<Self>, Problem> {
+        let is_explicit = to.account.is_some() || to.address.is_some();
+        if to.external && is_explicit {
+            let detail = "`external` cannot be combined with `account` or `address`";
+            return Err(Problem::invalid("invalid_value", "/to/external", detail));
+        }
+        let is_callback = start.channel.is_spoken() && start.callback.is_some();
+        if to.external || (!is_explicit && (start.channel == web_chat() || is_callback)) {
+            return Ok(None);
+        }
+        let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
+        let profile = customers(state, tenant, Query::Customer(start.customer.clone()))
+            .await?
+            .pop();
+        let address = match to.address {
+            Some(address) => address,
+            None => known_address(start, &account, profile.as_ref())?,
+        };
+        let (channel, address) = campaigns::reached(state, tenant, &name, address.trim().to_owned()).await?;
+        let is_wellformed = account.mail.is_none() || mail::reachable(&address).is_some();
+        if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !is_wellformed {
+            let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
+            return Err(Problem::invalid("invalid_address", "/to/address", detail));
+        }
+        if let Some(profile) = profile {
+            start.customer = profile.customer;
+        }
+        let question = Query::CustomerAt {
+            channel,
+            address: address.clone(),
+        };
+        let owners = customers(state, tenant, question).await?;
+        // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
+        let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
+        if is_foreign && account.mail.is_none() {
+            let detail =
+                "this address belongs to another customer: start the conversation for that customer, or merge the two";
+            return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
+        }
+        let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
+        if let Some(subject) = subject.filter(|_| account.mail.is_some()) {
+            start.attributes.insert(SUBJECT.to_owned(), subject);
+        }
+        let reach = Reach {
+            account: name.into(),
+            address: address.into(),
+        };
+        let is_new = owners.is_empty();
+        Ok(Some(Self { reach, is_new }))
+    }
+
+    /// Prepares for sending. A new address is saved to the customer's profile first, so that replies and receipts find the conversation.
+    pub(super) async fn register(self, state: &ApiState, by: &Identity, start: &Start) -> Result<Reach, Problem> {
+        files::can_be_told(state, by.tenant).await?;
+        if self.is_new {
+            let known = Known::Address {
+                channel: start.channel.clone(),
+                address: self.reach.address.to_string(),
+                theirs: true,
+            };
+            let command = Command::LearnOfCustomers {
+                news: vec![(start.customer.clone(), known)],
+                by: by.principal(),
+            };
+            state.act(by, RequestKey::own(), command).await.map(drop)?;
+        }
+        Ok(self.reach)
+    }
+}
+
+async fn customers(state: &ApiState, tenant: TenantId, question: Query) -> Result<Vec<Profile>, Problem> {
+    match state.ask(tenant, question).await? {
+        Answer::Customers(found) => Ok(found),
+        _ => Err(Problem::internal()),
+    }
+}
+
+/// Returns the one active account of the conversation's channel, or the one that the caller named.
+async fn choose_account(
+    state: &ApiState,
+    tenant: TenantId,
+    start: &Start,
+    wanted: Option<&str>,
+) -> Result<(String, ChannelAccount), Problem> {
+    let channel = &start.channel.0;
+    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = documents.into_iter().filter_map(|document| {
+        let account: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
+        let name = document.document.name;
+        let fits = account.channel == *channel && account.push.is_none() && wanted.is_none_or(|wanted| wanted == name);
+        fits.then_some((name, account))
+    });
+    let (paused, mut active): (Vec<_>, Vec<_>) = accounts.partition(|(_, account)| account.paused);
+    if active.len() > 1 {
+        let names: Vec<&str> = active.iter().map(|(name, _)| name.as_str()).collect();
+        let detail = format!("set `to.account` to one of these accounts: {}", names.join(", "));
+        return Err(Problem::invalid("ambiguous_channel_account", "/to/account", detail));
+    }
+    active.pop().ok_or_else(|| match (paused.first(), wanted) {
+        (Some((name, _)), _) => {
+            let detail = format!("the channel account `{name}` is paused and sends nothing");
+            Problem::new(StatusCode::CONFLICT, "channel_paused", detail)
+        }
+        (None, Some(name)) => {
+            let detail = format!("the channel `{channel}` has no account `{name}`");
+            Problem::invalid("no_channel_account", "/to/account", detail)
+        }
+        (None, None) => {
+            let detail = format!(
+                "no account can send on the channel `{channel}`: add one, or set `to.external` if you deliver the messages yourself"
+            );
+            Problem::invalid("no_channel_account", "/channel", detail)
+        }
+    })
+}
+
+/// Returns the address from the conversation's attributes, the customer's profile or the customer ID, in this order.
+fn known_address(start: &Start, account: &ChannelAccount, profile: Option<&Profile>) -> Result<String, Problem> {
+    let uses_numbers = (account.http.as_ref()).is_some_and(|http| http.country.is_some() || http.send.text_messages);
+    let field = match account.mail {
+        Some(_) => Some(EMAIL),
+        None => uses_numbers.then_some(PHONE),
+    };
+    let text = |value: Option<&Value>| match value {
+        Some(Value::Text(text)) if !text.trim().is_empty() => Some(text.clone()),
+        _ => None,
+    };
+    let (attributes, _) = for_rules(&start.attributes);
+    if let Some(address) = field.and_then(|field| text(attributes.get(field).copied())) {
+        return Ok(address);
+    }
+    let addresses = profile.iter().flat_map(|profile| &profile.addresses);
+    let addresses = addresses.filter(|(channel, _)| *channel == start.channel);
+    let mut addresses: BTreeSet<String> = addresses.map(|(_, address)| address.clone()).collect();
+    if addresses.len() > 1 {
+        let detail = "the customer has several addresses on this channel: set `to.address`";
+        return Err(Problem::invalid("ambiguous_address", "/to/address", detail));
+    }
+    let from_field = || text(profile?.fields.get(field?));
+    let from_id = || {
+        let id = start.customer.0.as_str();
+        let generated = id.strip_prefix(named(&start.channel.0, "").0.as_str());
+        let address = generated.or((account.mail.is_some() && id.contains('@')).then_some(id));
+        address.map(str::to_owned)
+    };
+    let address = addresses.pop_first().or_else(from_field).or_else(from_id);
+    address.ok_or_else(|| {
+        let detail = format!(
+            "the customer has no address on the channel `{}`: set `to.address`",
+            start.channel.0
+        );
+        Problem::invalid("no_address", "/to/address", detail)
+    })
+}

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use reqwest::Method;
 use routing::ids::{ConversationId, Millis, Seq};
 use serde_json::Value;
 use tokio::sync::Mutex;
 
 use crate::client_log::ClientLog;
+use crate::deliveries::Deliveries;
 use crate::history::History;
 use crate::invariants::{self, Verdict};
 use crate::platform::Found;
-use crate::rest::Rest;
+use crate::rest::{self, Rest};
 use crate::watch::Watched;
 use crate::world::{TENANT, World};
 
@@ -67,7 +67,7 @@ fn for_customer(content: &Value) -> bool {
         Some("participant_joined" | "participant_left") => {
             matches!(content["as_role"].as_str(), Some("conference" | "barge"))
         }
-        kind => !matches!(kind, Some("note" | "moved" | "whisper" | "rated")),
+        kind => !matches!(kind, Some("note" | "moved" | "whisper" | "rated" | "took_over")),
     }
 }
 
@@ -143,10 +143,13 @@ pub struct FeedLine {
 
 /// Reads the whole feed from a node.
 async fn feed(world: &World, node: u64) -> Result<Vec<FeedLine>> {
+    let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;
+    let url = world.cluster.admin_url(node)?;
     let (mut feed, mut after) = (Vec::new(), String::new());
     loop {
-        let path = format!("/v1/admin/tenants/{TENANT}/feed?limit=500{after}");
-        let page = world.cluster.admin(node, Method::GET, &path, None).await?;
+        let request = http.get(format!("{url}/v1/admin/tenants/{TENANT}/feed?limit=500{after}"));
+        let response = rest::read(request.bearer_auth(world.cluster.admin_key())).await?;
+        let page: Value = response.error_for_status()?.json().await?;
         let events = page["events"].as_array().context("a page has events")?;
         for event in events {
             let number = event["id"].as_str().and_then(|id| id.rsplit('-').next());
@@ -190,6 +193,8 @@ pub struct Evidence {
     pub files: Option<Found>,
     /// What was found of messages by channels; `None`: there were none.
     pub channels: Option<Found>,
+    /// Acknowledgements and receptions; `None` in runs that leave conversations waiting on purpose.
+    pub deliveries: Option<Deliveries>,
     /// Who owns what in the end, as the nodes say.
     pub owners: BTreeMap<ConversationId, String>,
     /// The longest that deadlines could not fire.
@@ -241,6 +246,7 @@ impl Evidence {
             received: None,
             files: None,
             channels: None,
+            deliveries: None,
             owners,
             outage,
             watched: None,

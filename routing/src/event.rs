@@ -268,6 +268,8 @@ pub enum EntryKind {
     Undelivered { of: Seq, why: String },
     /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer. Since version 3.
     Outsider { name: String, joined: bool },
+    /// A participant whom the customer already sees became the owner. Not for customers. Since version 4.
+    TookOver { agent: AgentId },
 }
 
 impl Role {
@@ -304,6 +306,14 @@ impl Role {
 }
 
 impl EntryKind {
+    /// Returns the agent who becomes the conversation's owner with this entry, if any.
+    pub fn new_owner(&self) -> Option<AgentId> {
+        match *self {
+            Self::Joined { agent } | Self::TookOver { agent } => Some(agent),
+            _ => None,
+        }
+    }
+
     /// Whether customers may see it.
     pub fn for_customer(&self) -> bool {
         match self {
@@ -312,6 +322,7 @@ impl EntryKind {
             | Self::Whisper { .. }
             | Self::Rated { .. }
             | Self::Identified { .. }
+            | Self::TookOver { .. }
             | Self::Undelivered { .. } => false,
             Self::ParticipantJoined { role, .. } | Self::ParticipantLeft { role, .. } => role.for_customer(),
             _ => true,

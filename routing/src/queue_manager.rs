@@ -43,10 +43,11 @@ use self::sharing::Sharing;
 use self::timers::Timers;
 use self::waiting::Remembered;
 use crate::command::{Command, Explanation, WaitEstimate};
-use crate::event::{AgentItemKind, Event};
-use crate::ids::{AgentId, ConversationId, Millis, QueueId};
+use crate::event::{AgentItemKind, Event, OfferOutcome};
+use crate::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use crate::known_bugs;
 use crate::rejection::Rejection;
+use crate::settings::Classification;
 use crate::view::{NoRoom, Presence, Views};
 
 /// Names a decision of one queue manager until it is settled; numbers start again with the next queue manager.
@@ -342,8 +343,13 @@ impl QueueManager {
                     AgentItemKind::Offered { conversation, .. } => self.pending.land(*conversation, item.agent),
                     AgentItemKind::Assigned { conversation, .. } => {
                         self.pending.land(*conversation, item.agent);
-                        self.index.answered.push((*conversation, item.at_ms));
+                        self.index.answered.push((*conversation, None));
                     }
+                    AgentItemKind::OfferEnded {
+                        conversation,
+                        outcome: OfferOutcome::Accepted,
+                        ..
+                    } => self.index.answered.push((*conversation, Some(item.at_ms))),
                     _ => {}
                 }
             }
@@ -559,7 +565,7 @@ impl QueueManager {
     }
 
     /// How long it will wait from now until somebody has it; `None`: it does not wait, nobody is there to serve it, or nothing
-    /// has been observed of its queue yet.
+    /// has been observed of its queue yet. Also `None` if the wait would exceed [`crate::limits::ESTIMATE_MAX_MS`].
     pub fn estimate(&self, conversation: ConversationId) -> Option<WaitEstimate> {
         self.index.estimate(conversation, self.now_ms, &self.timers)
     }
@@ -567,20 +573,16 @@ impl QueueManager {
     /// How long somebody would wait who came to this queue now, at the end of it and without asking for skills; `None` as for
     /// [`Self::estimate`], or when there is no such queue.
     pub fn estimate_for_newcomer(&self, queue: QueueId) -> Option<WaitEstimate> {
-        let &handle = self.index.queue_of.get(&queue)?;
-        let queue = &self.index.queues[handle as usize];
-        queue
-            .known
-            .then(|| self.index.estimate_for_newcomer(handle, queue.rings, self.now_ms))?
+        self.outlook(queue, None).1
     }
 
-    /// Whether somebody is there who serves this queue now, busy or not.
-    pub fn is_staffed(&self, queue: QueueId) -> bool {
-        let handle = self.index.queue_of.get(&queue);
-        handle.is_some_and(|&handle| {
-            let rings = self.index.queues[handle as usize].rings;
-            self.index.facts_for_newcomer(handle, rings).slots_milli > 0
-        })
+    /// Returns whether an available agent, busy or not, could serve a conversation that joined this queue now, and its estimated
+    /// wait (see [`Self::estimate`]). With `asked`, only agents who have that channel and meet those requirements count.
+    pub fn outlook(&self, queue: QueueId, asked: Option<(&Channel, &Classification)>) -> (bool, Option<WaitEstimate>) {
+        match self.index.queue_of.get(&queue) {
+            Some(&handle) if self.index.queues[handle as usize].known => self.index.outlook(handle, asked, self.now_ms),
+            _ => (false, None),
+        }
     }
 
     /// Why a conversation still waits, and why `agent` does not get it; `None` when it does not wait.

@@ -78,6 +78,9 @@ pub enum Rejection {
     UnknownFile(FileId),
     #[error("the file has {received} bytes so far, not {given}")]
     WrongOffset { given: u64, received: u64 },
+    /// The conversation can be reopened after [`crate::command::Command::Reroute`]. Since version 4.
+    #[error("the queue of conversation {0} was deleted, and the conversation has not been routed to another queue")]
+    QueueDeleted(ConversationId),
 }
 
 impl Rejection {
@@ -116,6 +119,7 @@ impl Rejection {
             Self::StaleDocument { .. } => "stale_version",
             Self::UnknownFile(_) => "unknown_file",
             Self::WrongOffset { .. } => "wrong_offset",
+            Self::QueueDeleted(_) => "queue_deleted",
         }
     }
 }

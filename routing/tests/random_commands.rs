@@ -168,6 +168,7 @@ fn agent_settings() -> impl Strategy<Value = (AgentId, AgentSettings)> {
                     total,
                     channels,
                     interruptible: 0,
+                    other_channels: false,
                 },
                 may_pull,
                 supervisor,
@@ -253,6 +254,8 @@ fn of_conversation() -> impl Strategy<Value = Command> {
             3 => (c(), author()).prop_map(|(conversation, by)| Command::Close { conversation, by, disposition: None, resolved: None,
     }),
             3 => (c(), author()).prop_map(|(conversation, by)| Command::Reopen { conversation, by }),
+            1 => (c(), proptest::option::of(classification()))
+                .prop_map(|(conversation, classification)| Command::Reroute { conversation, classification }),
             2 => c().prop_map(|conversation| Command::CustomerLeft { conversation }),
             2 => c().prop_map(|conversation| Command::CustomerReturned { conversation }),
             2 => (c(), principal(), queue(), 0u8..10, 0..3).prop_map(|(conversation, by, to, priority, which)| {

@@ -303,7 +303,7 @@ fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
 /// Who had a conversation at the end of these entries (`Some(None)`: nobody any more); `None`: they do not tell.
 pub fn had_last(entries: &[Entry]) -> Option<Option<AgentId>> {
     entries.iter().rev().find_map(|entry| match entry.kind {
-        EntryKind::Joined { agent } => Some(Some(agent)),
+        EntryKind::Joined { agent } | EntryKind::TookOver { agent } => Some(Some(agent)),
         EntryKind::Left { .. } => Some(None),
         _ => None,
     })

@@ -223,6 +223,11 @@ pub enum EntryContent {
         /// Whether they take part now.
         joined: bool,
     },
+    /// A participant whom the customer already sees (`conference` or `barge`) became the owner. Only staff receive this entry.
+    TookOver {
+        /// The new owner.
+        agent: AgentId,
+    },
     /// Of a later version.
     #[serde(other)]
     Unknown,
@@ -251,6 +256,7 @@ impl TranscriptEntry {
                 agent: *agent,
                 reason: eyes.why_left(reason).cloned(),
             },
+            EntryKind::TookOver { agent } => EntryContent::TookOver { agent: *agent },
             EntryKind::Moved { queue } => EntryContent::Moved { queue: *queue },
             EntryKind::Paused => EntryContent::Paused,
             EntryKind::Resumed => EntryContent::Resumed,

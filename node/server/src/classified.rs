@@ -62,13 +62,18 @@ pub async fn classify(
 
 /// Gives the classification; the rules that failed are counted and told to the log, by the tenant's name in `directory`.
 fn report(classified: Classified, tenant: TenantId, directory: &DirectoryState) -> Classification {
-    for (rule, why) in &classified.failed {
-        tracing::warn!(%tenant, %rule, %why, "a rule failed and was passed over");
-    }
+    log_failed_rules(&classified, tenant);
     if !classified.failed.is_empty() {
         let place = directory.tenants.get(&tenant);
         let name = place.map_or_else(|| tenant.to_string(), |place| place.name.clone());
         metrics::rule_failures(&name, classified.failed.len() as u64);
     }
     classified.classification
+}
+
+/// Logs a warning for each rule that could not be evaluated.
+pub(crate) fn log_failed_rules(classified: &Classified, tenant: TenantId) {
+    for (rule, why) in &classified.failed {
+        tracing::warn!(%tenant, %rule, %why, "a rule failed and was passed over");
+    }
 }

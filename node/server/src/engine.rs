@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec;
-use cluster::error::{ProposeError, ReadError};
+use cluster::error::{InvalidCommand, ProposeError, ReadError};
 use cluster::limits::COMMAND_MAX_BYTES;
 use cluster::shards::{Lane, Service, Shards};
 use cluster::state_machine::ShardId;
@@ -17,9 +17,9 @@ use cluster::transport::NodeId;
 use futures::TryFutureExt;
 use routing::command::{Command, IdempotencyKey, VERSION};
 use routing::event::{ConversationView, Receipt};
-use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
 use routing::rejection::Rejection;
-use routing::settings::AgentSettings;
+use routing::settings::{AgentSettings, Classification};
 use routing::state::Tenant;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -80,6 +80,14 @@ pub(crate) fn encoded(
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
     Ok(bytes)
+}
+
+/// The rejection that a caller gets for a command that failed the leader's validation.
+pub(crate) fn invalid_command(why: &InvalidCommand) -> Rejection {
+    Rejection::Invalid {
+        what: "command".to_owned(),
+        why: why.to_string(),
+    }
 }
 
 fn too_large(what: &str, is: usize, max: usize) -> EngineError {
@@ -170,6 +178,7 @@ impl Engine {
     /// Proposes until an answer is certain or the deadline has passed. What may have been done is tried again only when
     /// a repeat does no harm.
     async fn propose(&self, shard: ShardId, group: u64, bytes: Bytes, repeatable: bool) -> Result<Bytes, EngineError> {
+        let bytes = crate::next_format::encode(bytes, || self.inner.shards.version(shard));
         let until = Instant::now() + COMMAND_DEADLINE;
         loop {
             let left = until.saturating_duration_since(Instant::now());
@@ -191,6 +200,11 @@ impl Engine {
                     return Err(too_large("the command, in bytes,", bytes.len(), COMMAND_MAX_BYTES));
                 }
                 Err(ProposeError::DiskFull) => return Err(EngineError::DiskFull),
+                // This node has seen the version switched on, so the leader is about to apply the switch too.
+                Err(ProposeError::Invalid(InvalidCommand::VersionNotOn { needs, on })) => {
+                    EngineError::NotSwitchedOn { needs, on }
+                }
+                Err(ProposeError::Invalid(why)) => return Err(EngineError::Rejected(invalid_command(&why))),
                 Err(ProposeError::Stopped) => return Err(EngineError::Stopping),
             };
             if until.saturating_duration_since(Instant::now()) <= RETRY_PAUSE {
@@ -289,9 +303,16 @@ impl Engine {
     pub async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
         let shard = self.shard_of(tenant).await?;
         let until = Instant::now() + QUERY_DEADLINE;
+        let query = match query {
+            // The leader may run a build that cannot decode this query.
+            Query::Outlook { classification, .. } if self.inner.shards.version(shard) < 4 => Query::Newcomer {
+                queues: classification.queues,
+            },
+            query => query,
+        };
         let for_leader = matches!(
             query,
-            Query::Why { .. } | Query::Waiting { .. } | Query::Newcomer { .. } | Query::Room(_)
+            Query::Why { .. } | Query::Waiting { .. } | Query::Newcomer { .. } | Query::Outlook { .. } | Query::Room(_)
         );
         loop {
             // Who leads is known without a replica, too.
@@ -347,22 +368,13 @@ impl Engine {
                 let ask = |reply| QueueManagerMessage::Waiting(conversation, reply);
                 return self.ask_manager(tenant, shard, ask).await.map(Answer::Waiting);
             }
-            Query::Newcomer { queues } => {
-                let now_ms = self.inner.shards.now_ms(shard);
-                let prospect = state.read().prospect(tenant, &queues, now_ms);
-                let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
-                let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
-                    Some(queue) => {
-                        let ask = |reply| QueueManagerMessage::Newcomer(queue, reply);
-                        self.ask_manager(tenant, shard, ask).await?
-                    }
-                    None => (false, None),
-                };
-                return Ok(Answer::Newcomer(Newcomer {
-                    prospect,
-                    staffed,
-                    estimate,
-                }));
+            Query::Newcomer { queues } => return self.outlook((tenant, shard), &state, &queues, None).await,
+            Query::Outlook {
+                channel,
+                classification,
+            } => {
+                let (queues, asked) = (classification.queues.clone(), Some((channel, classification)));
+                return self.outlook((tenant, shard), &state, &queues, asked).await;
             }
             Query::Room(queue) => {
                 let room = {
@@ -408,6 +420,31 @@ impl Engine {
             .post(SupervisorMessage::Ask(tenant, ask(reply)))
             .map_err(|_| EngineError::Overloaded { retry_after_ms: 100 })?;
         answer.await.map_err(|_| EngineError::NoLeader)
+    }
+
+    /// Answers what a conversation that started now would find. Only the leader can answer.
+    async fn outlook(
+        &self,
+        (tenant, shard): (TenantId, ShardId),
+        state: &crate::shard_host::SharedState,
+        queues: &[QueueId],
+        asked: Option<(Channel, Box<Classification>)>,
+    ) -> Result<Answer, EngineError> {
+        let now_ms = self.inner.shards.now_ms(shard);
+        let prospect = state.read().prospect(tenant, queues, now_ms);
+        let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
+        let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
+            Some(queue) => {
+                let ask = |reply| QueueManagerMessage::Newcomer(queue, asked, reply);
+                self.ask_manager(tenant, shard, ask).await?
+            }
+            None => (false, None),
+        };
+        Ok(Answer::Newcomer(Newcomer {
+            prospect,
+            staffed,
+            estimate,
+        }))
     }
 
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {

@@ -139,6 +139,12 @@ pub enum Query {
     Board { now_ms: Millis },
     /// → [`Answer::Feedback`]: from a position on, of the conversations before `until`.
     Feedback { from: Position, until: ConversationId },
+    /// → [`Answer::Newcomer`]. Like [`Query::Newcomer`], but counts only agents who serve the channel and meet the classification's
+    /// requirements. The engine sends that query instead until log version 4 is on.
+    Outlook {
+        channel: Channel,
+        classification: Box<Classification>,
+    },
 }
 
 /// Words that are looked for in everything that was said.

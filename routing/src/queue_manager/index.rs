@@ -93,8 +93,8 @@ pub(super) struct Index {
     pub(super) waiting: Slab<Waiting>,
     /// Began to wait since the last decision.
     pub(super) newcomers: Vec<ConversationId>,
-    /// Were assigned since then, and when.
-    pub(super) answered: Vec<(ConversationId, Millis)>,
+    /// Conversations assigned since then, with the time if an offer was accepted. Only that measures how fast agents answer.
+    pub(super) answered: Vec<(ConversationId, Option<Millis>)>,
     /// When what was last heard of agents happened.
     pub(super) heard_ms: Millis,
     /// Of conversations that wait no longer, but may again after an offer that came to nothing.

@@ -7,7 +7,7 @@ use super::slab::NONE;
 use super::waiting::SpecKey;
 use crate::command::Value;
 use crate::ids::{Channel, QueueId, SkillName};
-use crate::settings::{AgentSettings, Membership, Rings};
+use crate::settings::{AgentSettings, BOT, Membership, OTHER_CHANNEL, Rings};
 
 /// What makes agents interchangeable.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +23,8 @@ pub(super) struct ProfileKey {
 /// A channel of a profile's capacity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ChannelShape {
-    pub(super) channel: Channel,
+    /// `None`: all text channels that the profile does not list. They share the last slot.
+    pub(super) channel: Option<Channel>,
     pub(super) concurrent_max: u16,
     pub(super) cost: u32,
     pub(super) exclusive: bool,
@@ -48,8 +49,10 @@ impl ProfileKey {
             total: settings.capacity.total,
             interruptible: settings.capacity.interruptible,
             channels: (settings.capacity.channels.iter())
+                .map(|(channel, limits)| (Some(channel.clone()), limits))
+                .chain(settings.capacity.other_channels.then_some((None, &OTHER_CHANNEL)))
                 .map(|(channel, c)| ChannelShape {
-                    channel: channel.clone(),
+                    channel,
                     concurrent_max: c.concurrent_max,
                     cost: c.cost,
                     exclusive: c.exclusive,
@@ -72,6 +75,10 @@ pub(super) struct Profile {
 }
 
 impl Profile {
+    pub(super) fn is_bot(&self) -> bool {
+        self.key.attributes.get(BOT) == Some(&Value::Bool(true))
+    }
+
     pub(super) fn total(&self) -> u32 {
         self.key.total
     }
@@ -89,7 +96,10 @@ impl Profile {
     }
 
     pub(super) fn channel(&self, channel: &Channel) -> Option<usize> {
-        self.key.channels.iter().position(|shape| shape.channel == *channel)
+        self.key.channels.iter().position(|shape| match &shape.channel {
+            Some(listed) => listed == channel,
+            None => !channel.is_spoken(),
+        })
     }
 
     pub(super) fn membership(&self, queue: QueueId) -> Option<Membership> {

@@ -17,6 +17,8 @@
 //! - Whose pace allows nothing more, and when it will: a known moment, not a stage.
 //! - How long agents take to answer an offer.
 //!
+//! There is no estimate while the conversation waits for its queue to open, or beyond [`limits::ESTIMATE_MAX_MS`].
+//!
 //! What it takes for granted: service goes on as it was observed, and agents stay.
 //! All in integers: stages in 2⁻²⁰ ms, ratios in 2⁻³², rates in 2⁻⁶⁴ per ms.
 
@@ -26,11 +28,11 @@ use super::index::Index;
 use super::order::Place;
 use super::profile::Profile;
 use super::timers::Timers;
-use super::waiting::{Remembered, Spec};
+use super::waiting::{Remembered, Spec, SpecKey};
 use crate::command::{Timer, WaitEstimate};
-use crate::ids::{AgentId, ConversationId, Millis};
+use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::limits::{self, PRIORITY_MAX};
-use crate::settings::Rings;
+use crate::settings::{Classification, Rings};
 
 /// Fraction bits of a stage's mean.
 const STAGE_BITS: u32 = 20;
@@ -110,6 +112,11 @@ fn stage(facts: &Facts, from: u64, block: u64) -> (u128, u128) {
     (mean, mean * mean / 1_024 * spread.min(SPREAD_MAX * 1_024))
 }
 
+/// Returns whether an estimate is short enough to be reported.
+fn is_plausible(estimate: &WaitEstimate) -> bool {
+    estimate.p90_ms <= limits::ESTIMATE_MAX_MS
+}
+
 /// Up to a moment the wait is `first`, after it one that begins anew as `later`.
 fn first_or_later(
     first: Option<WaitEstimate>,
@@ -174,6 +181,9 @@ impl Index {
 
     fn estimate_slot(&self, slot: u32, now_ms: Millis, timers: &Timers) -> Option<WaitEstimate> {
         let waiting = &self.waiting[slot];
+        if waiting.for_opening {
+            return None;
+        }
         let class = &self.classes[waiting.class];
         let spec = &self.specs[class.key.spec];
         let ahead = self.rivals(spec, self.ahead(slot, now_ms));
@@ -186,19 +196,35 @@ impl Index {
         let in_ms = |timer| Some(timers.due_ms(timer)?.saturating_sub(now_ms));
         let conversation = waiting.conversation;
         let mut estimate = among(&class.key.excluded);
-        if !class.key.excluded.is_empty() {
-            estimate = first_or_later(estimate, in_ms(Timer::ExclusionEnd { conversation }), among(&[]));
+        // A bot that has given up the conversation is not expected to take it back when the next exclusion ends.
+        let is_bot = |id: &AgentId| {
+            let agent = self.agent_of.get(id);
+            agent.is_some_and(|&agent| self.profiles[self.agents[agent].profile].is_bot())
+        };
+        let bots: Vec<AgentId> = class.key.excluded.iter().copied().filter(is_bot).collect();
+        if bots.len() < class.key.excluded.len() {
+            estimate = first_or_later(estimate, in_ms(Timer::ExclusionEnd { conversation }), among(&bots));
         }
         if let Some(only) = class.key.only {
             let alone = self.wait_for_one(spec, only);
             estimate = first_or_later(alone, in_ms(Timer::PreferenceEnd { conversation }), estimate);
         }
-        estimate
+        estimate.filter(is_plausible)
     }
 
-    /// Of somebody who would come to the queue's end now and ask for no skill. `rings` serve them.
-    pub(super) fn estimate_for_newcomer(&self, queue: u32, rings: Rings, now_ms: Millis) -> Option<WaitEstimate> {
-        let staff = self.staff(queue, &self.serving_newcomers(queue, rings), &[]);
+    /// Returns whether any available agent could serve a conversation that joined the end of the queue now, and its estimated wait.
+    /// Without `asked`, the conversation has no requirements and any channel counts.
+    pub(super) fn outlook(
+        &self,
+        queue: u32,
+        asked: Option<(&Channel, &Classification)>,
+        now_ms: Millis,
+    ) -> (bool, Option<WaitEstimate>) {
+        let served = match asked {
+            Some((channel, classification)) => self.able_to_serve(queue, channel, classification),
+            None => self.serving_newcomers(queue, self.queues[queue as usize].rings),
+        };
+        let staff = self.staff(queue, &served, &[]);
         let place = Place {
             expedited: false,
             priority: PRIORITY_MAX / 2 + 1,
@@ -206,7 +232,27 @@ impl Index {
             arrival: u64::MAX,
         };
         let ahead = self.queues[queue as usize].lanes.len();
-        self.wait_for(queue, &place, ahead, &staff, now_ms)
+        let estimate = self.wait_for(queue, &place, ahead, &staff, now_ms);
+        (staff.slots_milli > 0, estimate.filter(is_plausible))
+    }
+
+    /// Returns the queue's profiles that meet a new conversation's requirements, each with the position of its channel.
+    fn able_to_serve(&self, handle: u32, channel: &Channel, asked: &Classification) -> Vec<(u32, usize)> {
+        let queue = &self.queues[handle as usize];
+        let spec = SpecKey {
+            queue: handle,
+            channel: channel.clone().into(),
+            required: asked.required.as_slice().into(),
+            preferred: [].into(),
+            selectors: asked.selectors.as_slice().into(),
+            rings: 0,
+        };
+        let able = |&handle: &u32| {
+            let profile = &self.profiles[handle];
+            let relation = profile.relation(handle, &spec, queue.id, queue.rings);
+            relation.compatible().then_some((handle, profile.channel(channel)?))
+        };
+        queue.profiles.iter().filter_map(able).collect()
     }
 
     /// What the wait of a newcomer until an offer follows from, nobody overtaking.
@@ -369,8 +415,8 @@ impl Index {
     /// What has begun to wait since the last time, and has not been offered at once, gets the estimate that it will be measured by.
     pub(super) fn remember_estimates(&mut self, now_ms: Millis, explained: bool, timers: &Timers) {
         // Who was answered waits for somebody else, if ever again.
-        for (conversation, at_ms) in std::mem::take(&mut self.answered) {
-            let Some((_, queue, offered_ms)) = self.estimates.take(conversation) else {
+        for (conversation, accepted_ms) in std::mem::take(&mut self.answered) {
+            let (Some((_, queue, offered_ms)), Some(at_ms)) = (self.estimates.take(conversation), accepted_ms) else {
                 continue;
             };
             let answer_ms = &mut self.queues[queue as usize].answer_ms;

@@ -104,6 +104,14 @@ impl SelectorTest {
 }
 
 impl Selector {
+    /// Returns the selector that only human agents pass.
+    pub fn not_a_bot() -> Self {
+        Self {
+            attribute: super::BOT.to_owned(),
+            test: SelectorTest::NotEquals(Value::Bool(true)),
+        }
+    }
+
     /// Whether an agent with these attributes passes.
     pub fn holds(&self, attributes: &BTreeMap<String, Value>) -> bool {
         let is = attributes.get(&self.attribute);

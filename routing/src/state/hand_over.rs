@@ -2,7 +2,7 @@
 
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
-use super::{admission, arrive, escalate, offers, returns, valid};
+use super::{admission, arrive, escalate, offers, participants, returns, transfer_exclusion, valid};
 use crate::command::{Author, Override, Principal, TransferTarget};
 use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
@@ -74,6 +74,12 @@ pub(crate) fn transfer(
     };
     let exclude_ms = d.queue(old_queue)?.settings.decline_exclude_ms;
     match *target {
+        // The customer is already talking to this agent, so there is nothing to offer or wait for.
+        TransferTarget::Agent { agent, .. } if d.since(4) && participants::is_in_conference(d, id, agent)? => {
+            let how = format!("transferred by {} during a conference", offers::name_of(d, by));
+            offers::explain(d, id, agent, how)?;
+            participants::hand_to(d, id, agent, UnassignReason::Transferred)?;
+        }
         TransferTarget::Agent { agent, wait_ms } => {
             d.agent(agent)?;
             valid::duration("wait_ms", wait_ms)?;
@@ -83,7 +89,7 @@ pub(crate) fn transfer(
                 });
             }
             arrive::unassign(d, id, UnassignReason::Transferred)?;
-            offers::keep_from(d, id, from, exclude_ms)?;
+            transfer_exclusion::begin(d, id, from, exclude_ms)?;
             arrive::prefer(d, id, Some((agent, wait_ms)))?;
             // A decline of long ago does not stand against being asked for by name.
             let row = d.conversation_mut(id)?;
@@ -97,7 +103,7 @@ pub(crate) fn transfer(
                 false => admission::instead(d, queue)?,
             };
             arrive::unassign(d, id, UnassignReason::Transferred)?;
-            offers::keep_from(d, id, from, exclude_ms)?;
+            transfer_exclusion::begin(d, id, from, exclude_ms)?;
             let at_ms = d.at_ms;
             d.conversation_mut(id)?.waiting_since_ms = at_ms;
             arrive::ask_as_before(d, id)?;

@@ -141,11 +141,15 @@ pub(crate) struct Index {
     /// Who is waited for alone, and by whom.
     pub awaited: BTreeSet<(AgentId, ConversationId)>,
     pub wanting: Wanting,
+    /// Conversations that exclude an agent because of a transfer.
+    pub transferred: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
     pub agent_names: BTreeMap<String, AgentId>,
     pub queue_names: BTreeMap<String, QueueId>,
     /// Channels that agents serve, and how many of them.
     pub served: BTreeMap<Channel, u32>,
+    /// The number of agents that also take channels they do not list.
+    pub serving_other_channels: u32,
     pub channels: Interned<Channel>,
     pub needs: Interned<Needs>,
     pub rules: Interned<String>,
@@ -195,6 +199,12 @@ impl Index {
             let gone = before.map(of).unwrap_or_default();
             gone.iter().for_each(|place| _ = self.outsiders.remove(place));
             self.outsiders.extend(after.map(of).unwrap_or_default());
+        }
+        let is_transferred = |row: &&Conversation| !row.transferred_by().is_empty();
+        match (before.filter(is_transferred), after.filter(is_transferred)) {
+            (None, Some(row)) => _ = self.transferred.insert(row.id),
+            (Some(row), None) => _ = self.transferred.remove(&row.id),
+            _ => {}
         }
         // All that goes before all that comes: parts of a row may stand in both.
         if let Some(row) = before {
@@ -298,6 +308,9 @@ impl Index {
                 agent.settings.capacity.channels.keys().cloned().collect()
             })
         };
+        let takes_others = |agent: Option<&Agent>| agent.is_some_and(|agent| agent.settings.capacity.other_channels);
+        self.serving_other_channels += u32::from(takes_others(after));
+        self.serving_other_channels -= u32::from(takes_others(before));
         for channel in channels(after) {
             *self.served.entry(channel).or_default() += 1;
         }

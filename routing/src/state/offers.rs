@@ -17,7 +17,7 @@ use super::queue::Queue;
 use super::since_3::Turn;
 use super::{participants, presence, silence, valid};
 use crate::command::{Explanation, Principal};
-use crate::event::{AgentItemKind, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
 use crate::known_bugs;
 use crate::limits;
@@ -193,33 +193,38 @@ fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_m
         Some(only) if only != agent => return no("another agent is waited for"),
         // Named in person: neither queue nor skills are asked of them.
         Some(_) => {}
-        None => {
-            let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
-                return no("does not serve the queue");
-            };
-            if !queue.rings_serving(row.rings).serve(membership.tier) {
-                return no(&format!("ring {} is not open", membership.tier));
-            }
-            let able = |asked: &crate::settings::Requirement| {
-                who.settings
-                    .skills
-                    .get(&asked.skill)
-                    .is_some_and(|level| *level >= asked.level)
-            };
-            let attributes = &who.settings.attributes;
-            if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
-                return no(&format!("fails the selector on attribute {}", failed.attribute));
-            }
-            if let Some(lacking) = row.needs.required.iter().find(|asked| !able(asked)) {
-                return no(&format!("lacks skill {} at level {}", lacking.skill.0, lacking.level));
-            }
-        }
+        None => must_qualify(who, row, queue)?,
     }
     // The rate is for what comes of itself.
     match row.offers.only {
         Some(_) => must_have_room(who, agent, &row.channel),
         None => no_capacity(who.supply(agent).no_room_at(&row.channel, at_ms)),
     }
+}
+
+/// Checks the agent's queue membership, ring, attributes and skills against the conversation.
+pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
+    let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
+    let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
+        return no("does not serve the queue");
+    };
+    if !queue.rings_serving(row.rings).serve(membership.tier) {
+        return no(&format!("ring {} is not open", membership.tier));
+    }
+    let able = |asked: &crate::settings::Requirement| {
+        who.settings
+            .skills
+            .get(&asked.skill)
+            .is_some_and(|level| *level >= asked.level)
+    };
+    let attributes = &who.settings.attributes;
+    if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
+        return no(&format!("fails the selector on attribute {}", failed.attribute));
+    }
+    if let Some(lacking) = row.needs.required.iter().find(|asked| !able(asked)) {
+        return no(&format!("lacks skill {} at level {}", lacking.skill.0, lacking.level));
+    }
+    Ok(())
 }
 
 /// No command raises a load above its capacity.
@@ -286,7 +291,7 @@ pub(crate) fn name_of(d: &Draft<'_>, agent: AgentId) -> String {
 
 /// It is the agent's, under the current epoch.
 pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
-    participants::becomes_owner(d, id, agent)?;
+    let announcement = participants::becomes_owner(d, id, agent)?;
     let (at_ms, versioned) = (d.at_ms, d.since(3));
     let row = d.enter(
         id,
@@ -320,9 +325,13 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         let due_ms = at_ms.saturating_add(no_reply.after_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
     }
+    if awaiting && d.since(4) && d.agent(agent)?.settings.is_bot() {
+        // The bot's reply clears `awaiting_reply`. If it then hands off, a person must still see the message.
+        d.conversation_mut(id)?.rare_mut().promised = true;
+    }
     silence::broken(d, id)?;
     d.agent_mut(agent)?.idle_since_ms = at_ms;
-    d.entry(id, EntryKind::Joined { agent })?;
+    d.entry(id, announcement)?;
     d.tell(Event::Assigned {
         conversation: id,
         queue,
@@ -558,6 +567,7 @@ pub(crate) fn assign_by_hand(
         return Err(valid::wrong_state(row, "with another agent"));
     }
     must_be_here(d.agent(agent)?)?;
+    let stays = d.since(4) && participants::is_in_conference(d, id, agent)?;
     match stage {
         Stage::Offered { .. } => end(
             d,
@@ -567,15 +577,18 @@ pub(crate) fn assign_by_hand(
             },
         )?,
         Stage::Assigned { .. } | Stage::Paused { .. } => {
-            arrive::unassign(d, id, UnassignReason::Reassigned)?;
+            participants::guests_leave(d, id, &UnassignReason::Reassigned, stays.then_some(agent))?;
+            arrive::lose_owner(d, id, UnassignReason::Reassigned)?;
             let at_ms = d.at_ms;
             d.conversation_mut(id)?.waiting_since_ms = at_ms;
         }
         _ => {}
     }
-    // Asked after the offer's end: it may have been to them.
-    let channel = d.conversation(id)?.channel.clone();
-    must_have_room(d.agent(agent)?, agent, &channel)?;
+    // Asked after the offer's end: it may have been to them. An agent in the conference already holds a slot for it.
+    if !stays {
+        let channel = d.conversation(id)?.channel.clone();
+        must_have_room(d.agent(agent)?, agent, &channel)?;
+    }
     let by = match by {
         Principal::Agent(by) => name_of(d, *by),
         Principal::Admin(name) => name.clone(),

@@ -9,6 +9,8 @@
 //! - A warm transfer hands everything over but the invitations; the other participants stay.
 //! - When the owner is lost (lease ended, signed out), the agent who has conferred for longest and is here becomes the owner: the
 //!   customer is talking to them. Without one it is requeued.
+//! - From version 4 on, an agent whom the customer already sees becomes the owner without leaving and joining. The transcript records
+//!   [`EntryKind::TookOver`] instead, which only staff see.
 //! - A suspect's part is kept, like their conversations; the end of the lease ends it.
 //! - A conferring agent's message is an agent's answer (first reply); a supervisor's is not: the owner still owes one.
 
@@ -234,7 +236,12 @@ pub(crate) fn complete_transfer(
 }
 
 /// From its owner to one who takes part.
-fn hand_to(d: &mut Draft<'_>, id: ConversationId, to: AgentId, reason: UnassignReason) -> Result<(), Rejection> {
+pub(crate) fn hand_to(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    to: AgentId,
+    reason: UnassignReason,
+) -> Result<(), Rejection> {
     end_invitations(d, id, &format!("the owner has left ({})", reason_word(&reason)))?;
     arrive::lose_owner(d, id, reason)?;
     let at_ms = d.at_ms;
@@ -354,12 +361,17 @@ pub(crate) fn may_speak(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Re
 
 // ---- when something happens to the conversation or to them
 
-/// The owner's guests leave with the owner.
-pub(crate) fn guests_leave(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
+/// The owner's guests leave with the owner, except for `next_owner`.
+pub(crate) fn guests_leave(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    reason: &UnassignReason,
+    next_owner: Option<AgentId>,
+) -> Result<(), Rejection> {
     let why = reason_word(reason);
     end_invitations(d, id, why)?;
     for (agent, role) in d.conversation(id)?.participants() {
-        if !role.supervises() {
+        if !role.supervises() && Some(agent) != next_owner {
             go(d, id, agent, why)?;
         }
     }
@@ -390,9 +402,24 @@ pub(crate) fn succeed(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignRe
     Ok(next.is_some())
 }
 
-/// Who takes part gets it for their own: their part is over.
-pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
-    go(d, id, agent, "owns it now")
+/// Returns whether the agent is connected and takes part in the conversation's conference.
+pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
+    Ok(d.conversation(id)?.role_of(agent) == Some(Role::Conference) && d.agent(agent)?.here())
+}
+
+/// Ends the new owner's role as a participant, if they have one. Returns the transcript entry that announces the new owner.
+pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
+    const WHY: &str = "owns it now";
+    match d.conversation(id)?.role_of(agent) {
+        Some(role) if d.since(4) && role.for_customer() => {
+            end_role(d, id, (agent, role), WHY)?;
+            Ok(EntryKind::TookOver { agent })
+        }
+        _ => {
+            go(d, id, agent, WHY)?;
+            Ok(EntryKind::Joined { agent })
+        }
+    }
 }
 
 /// They are gone, by their own wish or not: from a part, or from an invitation.
@@ -454,11 +481,16 @@ fn go(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, why: &str) -> Resul
     let Some(role) = d.conversation(id)?.role_of(agent) else {
         return Ok(());
     };
+    d.entry(id, EntryKind::ParticipantLeft { agent, role })?;
+    end_role(d, id, (agent, role), why)
+}
+
+/// Removes a participant without a transcript entry.
+fn end_role(d: &mut Draft<'_>, id: ConversationId, (agent, role): (AgentId, Role), why: &str) -> Result<(), Rejection> {
     d.occupying(id, |row| {
         row.rare_mut().participants.retain(|(who, _)| *who != agent);
         row.tidy();
     })?;
-    d.entry(id, EntryKind::ParticipantLeft { agent, role })?;
     d.tell(Event::Participant {
         conversation: id,
         agent,

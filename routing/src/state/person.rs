@@ -12,7 +12,7 @@ use crate::command::Value;
 use crate::event::{OfferOutcome, Receipt, UnassignReason};
 use crate::ids::ConversationId;
 use crate::rejection::Rejection;
-use crate::settings::{BOT, Selector, SelectorTest};
+use crate::settings::Selector;
 
 /// Rules and agents see it by this name.
 const WANTED: &str = "wants_person";
@@ -53,10 +53,7 @@ pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rej
 /// What it asks for changes with this; an offer that stands is not taken back.
 fn only_people(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
-    let is_none = Selector {
-        attribute: BOT.to_owned(),
-        test: SelectorTest::NotEquals(Value::Bool(true)),
-    };
+    let is_none = Selector::not_a_bot();
     if !row.needs.selectors.contains(&is_none) {
         let mut selectors = row.needs.selectors.to_vec();
         selectors.push(is_none);

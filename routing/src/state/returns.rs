@@ -6,11 +6,12 @@
 //!   makes the room, before anything else can take it, the oldest first.
 //! - An owner who is offline is not waited for: it waits in its old place, for anybody. Since version 3 this goes for every owner who is
 //!   away, or serves its channel no more: nothing is given back to them, and nothing waits for their room.
+//! - From version 4 on, a colleague in the conference takes over from such an owner instead.
 
 use super::agent::Agent;
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
-use super::{arrive, offers, schedule, silence};
+use super::{arrive, offers, participants, schedule, silence};
 use crate::event::{AgentItemKind, EntryKind, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId};
 use crate::rejection::Rejection;
@@ -43,6 +44,9 @@ pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         true => UnassignReason::OwnerFull,
         false => UnassignReason::Reassigned,
     };
+    if gone && d.since(4) && participants::succeed(d, id, &reason)? {
+        return Ok(());
+    }
     arrive::unassign(d, id, reason)?;
     arrive::prefer(d, id, Some((agent, wait_ms)))?;
     arrive::wait_anew(d, id)
@@ -137,6 +141,9 @@ pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &Unassign
 
 fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
     d.entry(id, EntryKind::Resumed)?;
+    if d.since(4) && participants::succeed(d, id, reason)? {
+        return Ok(());
+    }
     arrive::unassign(d, id, reason.clone())?;
     d.conversation_mut(id)?.expedited = true;
     arrive::wait_anew(d, id)

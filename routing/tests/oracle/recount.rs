@@ -142,8 +142,9 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
                     r.tallies(|tally| tally.cold += 1);
                 }
             }
-            EntryKind::Joined { agent } => {
-                if std::mem::take(&mut handed_over) && gone == Some(*agent) {
+            EntryKind::Joined { agent } | EntryKind::TookOver { agent } => {
+                let was_there = r.confer.remove(agent) || gone == Some(*agent);
+                if std::mem::take(&mut handed_over) && was_there {
                     r.tallies(|tally| (tally.cold, tally.warm) = (tally.cold - 1, tally.warm + 1));
                 }
                 (r.owner, r.met_ms, r.alone_ms) = (Some(*agent), at_ms, None);

@@ -98,7 +98,7 @@ impl Teller<'_> {
     fn tell(&mut self, at: usize, entry: &Entry) {
         let at_ms = entry.at_ms;
         match &entry.kind {
-            EntryKind::Joined { .. } => {
+            EntryKind::Joined { .. } | EntryKind::TookOver { .. } => {
                 self.since_ms = Some(at_ms);
                 if self.told.answered_at_ms.is_none() {
                     self.told.answered_at_ms = Some(at_ms);
@@ -175,6 +175,7 @@ impl Teller<'_> {
         for entry in next {
             match entry.kind {
                 EntryKind::Moved { queue } => return Act::Transfers(TransferTarget::Queue(queue)),
+                EntryKind::TookOver { agent } => return Act::HandsOver { agent },
                 EntryKind::ParticipantLeft { agent, .. } if self.next_joined(at) == Some((agent, at_ms)) => {
                     return Act::HandsOver { agent };
                 }
@@ -187,10 +188,8 @@ impl Teller<'_> {
     }
 
     fn next_joined(&self, at: usize) -> Option<(AgentId, Millis)> {
-        self.entries[at + 1..].iter().find_map(|entry| match entry.kind {
-            EntryKind::Joined { agent } => Some((agent, entry.at_ms)),
-            _ => None,
-        })
+        let mut later = self.entries[at + 1..].iter();
+        later.find_map(|entry| Some((entry.kind.new_owner()?, entry.at_ms)))
     }
 
     /// Whether who joins took part until that moment.

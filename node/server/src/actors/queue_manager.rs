@@ -9,9 +9,10 @@ use cluster::error::ProposeError;
 use cluster::shards::Lane;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, WaitEstimate};
-use routing::ids::{AgentId, ConversationId, QueueId, TenantId};
+use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
 use routing::queue_manager::{Decision, DecisionId, QueueManager as Decider, Settled, WhyNot};
 use routing::rejection::Rejection;
+use routing::settings::Classification;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -49,7 +50,11 @@ pub enum QueueManagerMessage {
     /// Where it stands in its queue.
     Waiting(ConversationId, oneshot::Sender<Option<WaitingPlace>>),
     /// Whether somebody serves the queue, and how long who came now would wait.
-    Newcomer(QueueId, oneshot::Sender<(bool, Option<WaitEstimate>)>),
+    Newcomer(
+        QueueId,
+        Option<(Channel, Box<Classification>)>,
+        oneshot::Sender<(bool, Option<WaitEstimate>)>,
+    ),
     /// How many more conversations those who are available in a queue could take.
     Room(QueueId, oneshot::Sender<u32>),
 }
@@ -323,9 +328,11 @@ impl Actor for QueueManager {
                 let _ = reply.send(place(&state.decider, conversation));
                 return Ok(());
             }
-            QueueManagerMessage::Newcomer(queue, reply) => {
-                let decider = &state.decider;
-                let _ = reply.send((decider.is_staffed(queue), decider.estimate_for_newcomer(queue)));
+            QueueManagerMessage::Newcomer(queue, asked, reply) => {
+                let asked = asked
+                    .as_ref()
+                    .map(|(channel, classification)| (channel, &**classification));
+                let _ = reply.send(state.decider.outlook(queue, asked));
                 return Ok(());
             }
             QueueManagerMessage::Room(queue, reply) => {

@@ -258,6 +258,7 @@ impl Export {
                 EntryContent::Left { agent, .. } | EntryContent::ParticipantLeft { agent, .. } => {
                     format!("* {} left", who(agent))
                 }
+                EntryContent::TookOver { agent } => format!("* {} took over", who(agent)),
                 EntryContent::Moved { .. } => "* moved to another queue".to_owned(),
                 EntryContent::Paused => "* paused".to_owned(),
                 EntryContent::Resumed => "* resumed".to_owned(),

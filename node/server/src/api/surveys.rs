@@ -8,7 +8,7 @@ use protocol::access::{Action, Identity, Who};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
 use routing::customers::{Feedback, Known, Verdict};
-use routing::event::{ConversationView, EntryKind};
+use routing::event::ConversationView;
 use routing::ids::ConversationId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -196,10 +196,7 @@ pub(super) async fn record(
 ) -> Reply<ReceiptBody> {
     let conversation = view.conversation;
     let entries = transcript(state, identity.tenant, conversation).await?;
-    let agent = entries.iter().rev().find_map(|entry| match entry.kind {
-        EntryKind::Joined { agent } => Some(agent),
-        _ => None,
-    });
+    let agent = entries.iter().rev().find_map(|entry| entry.kind.new_owner());
     let feedback = Box::new(Feedback {
         conversation,
         agent,

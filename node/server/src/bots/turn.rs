@@ -13,6 +13,7 @@ use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{AgentId, ConversationId, QueueId, Seq, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use routing::rejection::Rejection;
+use routing::settings::{Classification, Selector};
 use routing::turn::{Moves, PLACE, Then, Turn};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -194,8 +195,7 @@ fn place_of(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Option<
         return None;
     };
     let place: Place = serde_json::from_str(text).ok()?;
-    let by_another =
-        |entry: &Entry| entry.seq > place.read && matches!(entry.kind, EntryKind::Joined { agent } if agent != bot);
+    let by_another = |entry: &Entry| entry.seq > place.read && entry.kind.new_owner().is_some_and(|agent| agent != bot);
     (place.bot == bot && !entries.iter().any(by_another)).then_some(place)
 }
 
@@ -271,7 +271,7 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
     } else if bot.url.is_some() {
         failed = webhook::ask(state, &bot, (view, &entries), &mut talk).await?.err();
     } else {
-        failed = follow(state, &bot, &mut place, &mut talk).await?.err();
+        failed = follow(state, &bot, view, &mut place, &mut talk).await?.err();
     }
     place.read = view.last_seq;
     talk.attributes
@@ -289,6 +289,7 @@ pub(crate) fn wants_person(talk: &Talk) -> bool {
 async fn follow(
     state: &ApiState,
     bot: &Bot,
+    view: &ConversationView,
     place: &mut Place,
     talk: &mut Talk,
 ) -> Result<Result<(), String>, Problem> {
@@ -296,9 +297,19 @@ async fn follow(
         Some((name, version, at)) => (name, Some(version), Some(at)),
         None => (bot.flow.clone().unwrap_or_default(), None, None),
     };
-    let (document, queues) = (id_of::<Flow>(&name), vec![bot.people]);
+    let document = id_of::<Flow>(&name);
     let found = state.ask(talk.tenant, Query::Document { document, version }).await?;
-    let people = state.ask(talk.tenant, Query::Newcomer { queues }).await?;
+    // The bot may be a member of the same queue, and must not count as its staff.
+    let question = Query::Outlook {
+        channel: view.channel.clone(),
+        classification: Box::new(Classification {
+            queues: vec![bot.people],
+            required: view.required.clone(),
+            selectors: view.selectors.iter().cloned().chain([Selector::not_a_bot()]).collect(),
+            ..Classification::default()
+        }),
+    };
+    let people = state.ask(talk.tenant, question).await?;
     let (Answer::Documents(found), Answer::Newcomer(people)) = (found, people) else {
         return Err(Problem::internal());
     };

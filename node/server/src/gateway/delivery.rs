@@ -124,7 +124,7 @@ impl EntryCursor {
         // Without an end in a page that is whole, there is nothing to pass on: it closed before, or will have in the next page.
         let until = end.or(more.then_some(read)).unwrap_or(self.have);
         for entry in rest.range(..=until).map(|(_, entry)| entry) {
-            let theirs = matches!(entry.kind, EntryKind::Joined { agent } if agent == me);
+            let theirs = entry.kind.new_owner() == Some(me);
             if entry.seq > self.have + 1 {
                 break;
             }

@@ -115,12 +115,16 @@ export class Talk {
     }, home ? { home, place } : {});
     this.api = new Api(() => this.connection);
     this.current = sessionStorage.getItem(`${this.connection.key}:current`);
+    // Not keyed by the token: the draft outlives a visitor who signs in, or whose token is replaced.
+    this.draftKey = `kaiwa:${place ?? location.pathname}:draft`;
+    this.loadDraft();
     this.listen();
     if (widget.articles) import("/web/answers.js").then((answers) => answers.default(this));
     this.banner(say.connecting);
     this.looking = setInterval(() => this.look(), 5000);
     this.connection.start().then(() => {
       this.starting = this.connection.pending().some(({ type }) => type === "start");
+      this.moveDraft();
       this.show();
     });
   }
@@ -147,6 +151,47 @@ export class Talk {
     this.readSent = 0;
     if (conversation) sessionStorage.setItem(`${this.connection.key}:current`, conversation);
     else sessionStorage.removeItem(`${this.connection.key}:current`);
+    this.moveDraft();
+  }
+
+  // ---- the draft: text that the customer typed and the server has not accepted
+
+  /** Returns the text box that is on screen. */
+  box() {
+    return this.$(this.current === null ? "start-text" : "text");
+  }
+
+  /** Stores the draft and the pre-chat answers for the lifetime of the tab. */
+  saveDraft() {
+    const draft = { first: this.$("start-text").value, next: this.$("text").value, answers: this.current ? {} : answersOf(this.$("start-form")) };
+    sessionStorage.setItem(this.draftKey, JSON.stringify(draft));
+  }
+
+  loadDraft() {
+    const { first = "", next = "", answers = {} } = JSON.parse(sessionStorage.getItem(this.draftKey)) ?? {};
+    this.$("start-text").value = first;
+    this.$("text").value = next;
+    for (const field of this.$("start-form").querySelectorAll("[name]")) field.value = answers[field.name] ?? "";
+  }
+
+  /** Puts messages that were not sent back into the text box, in front of what was typed since. */
+  restore(...texts) {
+    this.box().value = [...texts, this.box().value].filter(Boolean).join("\n");
+    this.saveDraft();
+  }
+
+  /** Moves text out of the box that is not on screen. A first message stays where it is until the server has answered. */
+  moveDraft() {
+    const hidden = this.$(this.current === null ? "text" : "start-text");
+    const text = hidden.value;
+    if (this.starting || !text) return;
+    hidden.value = "";
+    this.restore(text);
+  }
+
+  /** Restores unacknowledged messages. Call it when this connection's identity is given up, because they are never retried then. */
+  recall() {
+    this.restore(...this.connection.withdraw("message").map(({ body }) => body.text));
   }
 
   /** Whether a conversation goes on. */
@@ -166,13 +211,26 @@ export class Talk {
   settled(command, answer) {
     const { say } = this;
     if (command.type === "start") this.starting = false;
-    if (command.type === "start" && answer.type === "ack") this.choose(answer.conversation);
+    if (command.type === "start" && answer.type === "ack") {
+      const first = this.$("start-text");
+      const [typed, sent] = [first.value.trim(), command.message?.text ?? ""];
+      if (typed.startsWith(sent)) first.value = typed.slice(sent.length).trim();
+      this.banner(null);
+      this.choose(answer.conversation);
+      this.saveDraft();
+    }
     if (command.type === "start" && answer.type === "error") {
       const detail = answer.detail.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
       this.banner(say.not_started(detail));
+      this.moveDraft();
     }
     if (command.type === "message" && answer.type === "error") {
       this.refused.push({ conversation: command.conversation, text: command.body.text, why: answer.detail });
+      this.restore(command.body.text);
+      if (answer.code === "unknown_conversation") {
+        this.choose(null);
+        this.banner(say.not_sent(answer.detail));
+      }
     }
     this.show();
   }
@@ -262,7 +320,7 @@ export class Talk {
     const set = (id, properties) => Object.assign(this.$(id), properties);
     set("begin", { hidden: current !== null });
     set("talk", { hidden: current === null });
-    set("compose", { hidden: closed });
+    set("compose", { hidden: closed && !this.$("text").value }); // sending it reopens the conversation
     set("closed", { hidden: !closed });
     set("end", { hidden: !view || closed });
     set("save", { hidden: !view });
@@ -276,7 +334,7 @@ export class Talk {
     set("typing", { textContent: this.typingUntil > performance.now() ? say.writes : "\u00a0" });
     if (current === null) return;
     const entries = this.connection.entriesOf(current);
-    const answered = entries.some(({ content }) => content.kind === "joined");
+    const answered = entries.some(({ content }) => content.kind === "joined" || content.kind === "participant_joined");
     set("rating", { hidden: !closed || !answered || Boolean(view.rating) });
     set("thanks", { hidden: !closed || !view.rating });
     const ended = closed && answered && current;
@@ -397,8 +455,10 @@ export class Talk {
     });
     const send = () => {
       const text = $("text").value.trim();
-      if (!text || this.current === null) return;
+      if (!text || this.current === null || connection.ended) return;
       $("text").value = "";
+      this.saveDraft();
+      this.refused = this.refused.filter((refused) => !text.includes(refused.text));
       stopTyping();
       this.speak(text);
     };
@@ -408,13 +468,14 @@ export class Talk {
         work(event);
       };
     };
+    this.root.addEventListener("input", () => this.saveDraft());
     sendOnEnter($("text"), send);
     submitted("compose", send);
     submitted("start-form", () => {
-      if (this.starting) return;
+      if (this.starting || connection.ended) return;
       this.starting = true;
       const text = $("start-text").value.trim();
-      $("start-text").value = "";
+      this.saveDraft();
       const message = text ? { message: { text } } : {};
       connection.command({ type: "start", attributes: this.beginning(), ...message }).catch(() => {}); // shown by `settled`
       this.show();

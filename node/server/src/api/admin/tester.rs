@@ -102,9 +102,12 @@ pub async fn try_out(
     let found = found.map_err(|error| Problem::unprocessable("no_queue", error.to_string()))?;
     let asks = &found.classification;
     let (mut queue, mut availability) = (asks.queues.first().copied(), None);
-    let queues = asks.queues.clone();
-    if queues.iter().all(|queue| in_force.queues.contains_key(queue))
-        && let Answer::Newcomer(newcomer) = state.ask(tenant, Query::Newcomer { queues }).await?
+    let question = Query::Outlook {
+        channel: wanted.channel.clone(),
+        classification: Box::new(asks.clone()),
+    };
+    if asks.queues.iter().all(|queue| in_force.queues.contains_key(queue))
+        && let Answer::Newcomer(newcomer) = state.ask(tenant, question).await?
     {
         queue = newcomer.prospect.queue.or(queue);
         availability = Some(newcomer.into());
@@ -112,7 +115,7 @@ pub async fn try_out(
     let could = |agent: &AgentSettings| {
         let level = |skill| agent.skills.get(skill).copied().unwrap_or(0);
         queue.is_some_and(|queue| agent.queues.contains_key(&queue))
-            && agent.capacity.channels.contains_key(&wanted.channel)
+            && agent.capacity.of(&wanted.channel).is_some()
             && asks.required.iter().all(|one| level(&one.skill) >= one.level)
             && asks.selectors.iter().all(|one| one.holds(&agent.attributes))
     };

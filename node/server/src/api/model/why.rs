@@ -110,7 +110,7 @@ pub struct Availability {
     pub opens_at_ms: Option<u64>,
     /// A conversation that began now would wait for an agent, or for the opening. If not, it would be refused, or end with `text`.
     pub can_wait: bool,
-    /// It is open, and somebody is there who serves the queue, busy or not.
+    /// The queue is open, and an available agent (busy or not) has the channel and the skills that the conversation would need.
     pub staffed: bool,
     /// Half of those who come now wait no longer than this; absent: not known.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -16,7 +16,7 @@ impl Rig {
         self.admin("PUT", &path, Some(said)).await
     }
 
-    async fn with_pigeons(&self) {
+    pub(super) async fn with_pigeons(&self) {
         self.document("secret", "key", json!({"value": "ours"})).await.ok();
         let pigeon = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"}, "country": "81",
@@ -27,7 +27,7 @@ impl Rig {
         self.document("channel", "pigeon", pigeon).await.ok();
     }
 
-    async fn writes(&self, id: u32, from: &str, text: &str) {
+    pub(super) async fn writes(&self, id: u32, from: &str, text: &str) {
         let path = format!("/v1/channels/{OURS}/pigeon?key=ours&id={id}&from={from}&text={text}");
         let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
         assert_eq!(got.status, 200, "{got:?}");

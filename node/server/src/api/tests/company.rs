@@ -60,6 +60,33 @@ async fn an_agent_is_consulted_and_gets_it() {
 }
 
 #[tokio::test]
+async fn the_customer_sees_only_the_first_agent_leave_when_a_colleague_takes_over() {
+    let rig = Rig::new().await;
+    let (id, epoch) = rig.anns_with_aiko().await;
+    sign_in(&rig, BERT);
+    let (aiko, bert, ann) = (agent("aiko"), agent("bert"), customer("ann"));
+    let path = |act: &str| format!("/v1/conversations/{id}{act}");
+    let ask = json!({"epoch": epoch, "agent": BERT, "role": "conference"});
+    rig.post(&path("/invitations"), &aiko, ask).await.ok();
+    rig.post(&path("/invitation/accept"), &bert, json!({})).await.ok();
+    rig.post("/v1/me/sign-out", &aiko, json!({})).await.ok();
+
+    let kinds = async |token| {
+        let page = rig.get(&path("/entries"), token).await.ok();
+        let entries = page["entries"].as_array().unwrap().iter();
+        entries
+            .map(|entry| entry["content"]["kind"].clone())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(kinds(&ann).await, ["joined", "participant_joined", "left"]);
+    assert_eq!(
+        kinds(&bert).await,
+        ["joined", "participant_joined", "left", "took_over"]
+    );
+    assert_eq!(rig.get(&path(""), &ann).await.ok()["agent"], json!(BERT));
+}
+
+#[tokio::test]
 async fn a_conferring_agent_speaks_and_is_let_go() {
     let rig = Rig::new().await;
     let (id, epoch) = rig.anns_with_aiko().await;

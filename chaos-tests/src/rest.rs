@@ -5,9 +5,24 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use protocol::token::Role;
 use reqwest::{Method, StatusCode};
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use crate::world::{SUPERVISOR, World};
+
+/// Sends a read request, and repeats it for at most 20 s while the node answers 503. A busy machine can cause an election at any time.
+///
+/// # Errors
+/// The node was not reached.
+pub(crate) async fn read(request: reqwest::RequestBuilder) -> Result<reqwest::Response> {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        let response = request.try_clone().context("a read has no body")?.send().await?;
+        if response.status() != StatusCode::SERVICE_UNAVAILABLE || Instant::now() > deadline {
+            return Ok(response);
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
 
 /// Who calls, and where.
 #[derive(Clone)]
@@ -62,7 +77,7 @@ impl Rest {
     pub async fn get(&self, path: &str) -> Result<Value> {
         let (status, body) = self.call(Method::GET, path, None).await?;
         ensure!(status.is_success(), "GET {path}: {status}: {body}");
-        Ok(as_shown_today(body))
+        Ok(body)
     }
 
     /// Does something.
@@ -70,72 +85,5 @@ impl Rest {
         let (status, answer) = self.call(Method::POST, path, Some(body)).await?;
         ensure!(status.is_success(), "POST {path}: {status}: {answer}");
         Ok(answer)
-    }
-}
-
-/// Conversations and entries in the form that they have now: rolling upgrades begin with a build that shows them otherwise.
-pub fn as_shown_today(mut shown: Value) -> Value {
-    match &mut shown {
-        Value::Array(items) => items.iter_mut().for_each(|item| *item = as_shown_today(item.take())),
-        Value::Object(fields) => {
-            let old_entry = fields.contains_key("seq") && fields.contains_key("kind");
-            if let Some(kind) = old_entry.then(|| fields.remove("kind")).flatten() {
-                fields.insert("content".to_owned(), content_of(kind));
-            }
-            if let Some(Value::Object(staff)) = fields.remove("staff") {
-                fields.extend(staff);
-            }
-            if let Some(id) = fields
-                .get("id")
-                .filter(|id| id.as_str().is_some_and(|id| id.starts_with("conv_")))
-            {
-                fields.insert("conversation".to_owned(), id.clone());
-            }
-            fields
-                .values_mut()
-                .for_each(|value| *value = as_shown_today(value.take()));
-        }
-        _ => {}
-    }
-    shown
-}
-
-/// `"paused"` or `{"joined": {"agent": …}}`, as it was.
-fn content_of(kind: Value) -> Value {
-    let (name, mut fields) = match kind {
-        Value::Object(only) => match only.into_iter().next() {
-            Some((name, Value::Object(fields))) => (name, fields),
-            Some((name, _)) => (name, Map::new()),
-            None => return Value::Null,
-        },
-        kind => (kind.as_str().unwrap_or_default().to_owned(), Map::new()),
-    };
-    if let Some(role) = fields.remove("role") {
-        fields.insert("as_role".to_owned(), role);
-    }
-    if let Some(Value::String(role)) = fields.get("author") {
-        fields.insert("author".to_owned(), json!({"role": role}));
-    }
-    fields.insert("kind".to_owned(), name.into());
-    fields.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_an_older_build_shows_reads_like_todays() {
-        let entry =
-            json!({"seq": 2, "prev": 1, "at_ms": 5, "kind": {"message": {"author": "system", "body": {"text": "x"}}}});
-        let today = json!({"seq": 2, "prev": 1, "at_ms": 5, "content": {"kind": "message", "author": {"role": "system"}, "body": {"text": "x"}}});
-        assert_eq!(
-            as_shown_today(json!({"entries": [entry]})),
-            json!({"entries": [today.clone()]})
-        );
-        assert_eq!(as_shown_today(today.clone()), today);
-        let old = json!({"id": "conv_1", "phase": "waiting", "staff": {"epoch": 3}});
-        let got = as_shown_today(old);
-        assert_eq!((&got["conversation"], &got["epoch"]), (&json!("conv_1"), &json!(3)));
     }
 }

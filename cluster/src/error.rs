@@ -18,7 +18,7 @@ pub enum StartError {
     /// The configuration contradicts itself.
     #[error("configuration refused: {0}")]
     Config(String),
-    /// The log is of a version that this build does not read.
+    /// This build cannot read an entry of the log or a snapshot.
     #[error(transparent)]
     Unreadable(Unreadable),
     /// A replica must be filled anew before it opens.
@@ -75,9 +75,28 @@ pub enum ProposeError {
     /// The leader's disk is nearly full, and no other node can lead; not proposed.
     #[error("no room on the disks of the cluster")]
     DiskFull,
+    /// The command failed the leader's validation and was not proposed.
+    #[error(transparent)]
+    Invalid(InvalidCommand),
     /// This node stops.
     #[error("node stops")]
     Stopped,
+}
+
+/// The reason why a leader kept a command out of the log. Once committed, such a command would stop replicas.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
+pub enum InvalidCommand {
+    /// The leader's build cannot decode the command. Holds the decoder's error.
+    #[error("the leader cannot decode the command ({0})")]
+    Undecodable(String),
+    /// The command belongs to a version that the leader has not switched on.
+    #[error("the command needs version {needs}, and version {on} is on")]
+    VersionNotOn {
+        /// The first version that has the command.
+        needs: u16,
+        /// The version in force on the leader.
+        on: u16,
+    },
 }
 
 /// Why a linearizable read is not possible now. Nothing was changed; it may be tried again.

@@ -14,7 +14,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::clock::{ShardClock, WallClock};
 use crate::environment::{Blocking, SnapshotFiles};
-use crate::error::StartError;
+use crate::error::{InvalidCommand, StartError};
+use crate::limits::COMMAND_MAX_BYTES;
 use crate::proposer::{Answer, Lane, Proposer, answer_within};
 use crate::raft::digests::Digests;
 use crate::raft::frames::ProposeAnswer;
@@ -26,7 +27,7 @@ use crate::raft::transfer::Receiver;
 use crate::raft::trouble::{Cause, Trouble};
 use crate::raft::{Raft, StoredMembership};
 use crate::shards::Rounds;
-use crate::state_machine::{ShardId, StateMachine};
+use crate::state_machine::{ShardId, StateMachine, Validator};
 use crate::status::{Leadership, PeerProgress, Role, ShardStatus};
 use crate::storage::flush_times::FlushTimes;
 use crate::storage::{LogEngine, RowStore};
@@ -96,6 +97,7 @@ pub(crate) struct Replica {
     pub(crate) raft: Raft,
     pub(crate) inbound: Inbound,
     pub(crate) proposer: Arc<Proposer>,
+    validator: Validator,
     pub(crate) clock: Arc<ShardClock>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) mark: watch::Sender<AppliedMark>,
@@ -159,6 +161,7 @@ impl Replica {
         let log_engine = Arc::downgrade(&parts.engine);
         let log = LogStore::new(parts.engine, trouble.clone(), flush_times.clone())?;
         let promised = log.promised();
+        let validator = parts.user.validator();
         let machine = Machine::new(stores, parts.user, mark.clone());
         let raft = Raft::new(node.0, parts.settings, links.clone(), log, machine)
             .await
@@ -175,6 +178,7 @@ impl Replica {
             raft: raft.clone(),
             inbound,
             proposer: Arc::new(Proposer::new(shard)),
+            validator,
             clock: Arc::new(ShardClock::new(parts.wall_clock)),
             leadership: parts.leadership,
             mark,
@@ -328,10 +332,31 @@ impl Replica {
         if leader == Some(self.node) && lane == Lane::Client && self.refuses_clients.load(Ordering::Relaxed) {
             answer.send(ProposeAnswer::DiskFull);
         } else if leader == Some(self.node) {
-            self.proposer.offer(group, lane, command, deadline, answer);
+            match self.validate(&command) {
+                Ok(()) => self.proposer.offer(group, lane, command, deadline, answer),
+                Err(why) => answer.send(ProposeAnswer::Invalid(why)),
+            }
         } else {
             answer.send(ProposeAnswer::NotLeader(leader));
         }
+    }
+
+    /// Checks that every build of the version in force can decode a command. Local and forwarded commands both pass here.
+    fn validate(&self, command: &[u8]) -> Result<(), InvalidCommand> {
+        // The proposer refuses it for its size.
+        if command.len() > COMMAND_MAX_BYTES {
+            return Ok(());
+        }
+        let needs = (self.validator)(command).map_err(|error| {
+            tracing::error!(shard = %self.shard, %error, "refused a command that this build cannot decode");
+            InvalidCommand::Undecodable(error.to_string())
+        })?;
+        // The version never decreases, so the entry that will hold the command has at least this one.
+        let on = self.version();
+        if needs > on {
+            return Err(InvalidCommand::VersionNotOn { needs, on });
+        }
+        Ok(())
     }
 
     /// Waits until `index` is applied here.

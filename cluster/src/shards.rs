@@ -97,12 +97,12 @@ pub trait Service: Send + Sync + 'static {
 /// struct Counter(u64);
 ///
 /// impl StateMachine for Counter {
-///     fn apply(&mut self, batch: Batch<'_>) -> Applied {
+///     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, cluster::codec::CodecError> {
 ///         let count = |_| {
 ///             self.0 += 1;
 ///             Bytes::from(self.0.to_string())
 ///         };
-///         Applied { replies: batch.commands.iter().map(count).collect(), rows: Vec::new() }
+///         Ok(Applied { replies: batch.commands.iter().map(count).collect(), rows: Vec::new() })
 ///     }
 ///     fn digest(&self) -> u64 {
 ///         self.0
@@ -133,7 +133,7 @@ pub trait Service: Send + Sync + 'static {
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let folder = tempfile::tempdir()?;
-/// # let free = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+/// # let free = cluster::ports::reserve()?;
 /// let config = Config {
 ///     node: NodeId(1),
 ///     data_dir: folder.path().to_owned(),
@@ -152,8 +152,7 @@ pub trait Service: Send + Sync + 'static {
 /// let shards = Shards::start(config, Arc::new(|_| Box::new(Counter::default())), Arc::new(Nothing)).await?;
 /// shards.init(BTreeMap::from([(NodeId(1), free.into())]), 1).await?;
 /// // Answered when it is on disk at a majority, and applied.
-/// let deadline = Duration::from_secs(10);
-/// let done = shards.propose(ShardId(1), 0, Lane::Client, Bytes::from("one more"), deadline).await?;
+/// let done = shards.propose(ShardId(1), 0, Lane::Client, Bytes::from("one more"), Duration::from_secs(10)).await?;
 /// assert_eq!(done.reply, "1");
 /// shards.stop().await;
 /// # Ok(())
@@ -252,7 +251,7 @@ impl Inner {
         };
         tracing::error!(%shard, %why, "the replica stays closed");
         self.leaderships.lock().entry(shard).or_default();
-        self.closed.lock().insert(shard, ShardStatus::closed(shard, why));
+        self.closed.lock().insert(shard, ShardStatus::closed(shard, why.clone()));
         if why == Closed::Refill {
             self.fill_later(shard);
         }
@@ -543,6 +542,7 @@ impl Shards {
                 ProposeAnswer::Unknown => return Err(ProposeError::OutcomeUnknown),
                 ProposeAnswer::TooLarge => return Err(ProposeError::TooLarge),
                 ProposeAnswer::DiskFull => return Err(ProposeError::DiskFull),
+                ProposeAnswer::Invalid(why) => return Err(ProposeError::Invalid(why)),
                 // Certainly not proposed: try again where the leader is, or when there is one.
                 ProposeAnswer::NotLeader(leader) => hint = leader,
             }
@@ -647,7 +647,7 @@ impl Shards {
         let closed = self.inner.closed.lock();
         closed
             .iter()
-            .filter_map(|(shard, status)| Some((*shard, status.closed?)))
+            .filter_map(|(shard, status)| Some((*shard, status.closed.clone()?)))
             .collect()
     }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::codec::CodecError;
+
 /// Which shard (Raft group). Shard 0 is the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct ShardId(pub u32);
@@ -58,17 +60,31 @@ pub struct Applied {
 /// Writes a captured state; runs beside `apply`, on a blocking thread.
 pub type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
+/// Decodes a command without applying it. Returns the first version that has the command, or the decoder's error.
+pub type Validator = Arc<dyn Fn(&[u8]) -> Result<u16, CodecError> + Send + Sync>;
+
 /// One replica's state. Calls come one at a time, from the shard's apply task; equal batches must give equal states.
 pub trait StateMachine: Send + 'static {
-    /// Applies one committed batch. What no build of `batch.version` can read is answered with a reply that says so: all
-    /// replicas do the same then, whatever build they run. A command that only a newer version has is such a one.
-    fn apply(&mut self, batch: Batch<'_>) -> Applied;
+    /// Applies one committed batch.
+    ///
+    /// # Errors
+    /// A command does not decode. The state must be unchanged, so decode the whole batch before applying any of it. The replica
+    /// stops at this entry, because skipping a command that other builds apply would make replicas diverge.
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError>;
+    /// Returns the check that the leader runs on every command before proposing it. It must fail for every command that
+    /// [`Self::apply`] fails on. The default accepts all commands.
+    fn validator(&self) -> Validator {
+        Arc::new(|_| Ok(crate::version::FIRST))
+    }
     /// A digest of the state, comparable between replicas at equal index. Cheap: called after every batch.
     fn digest(&self) -> u64;
     /// Captures the state quickly; the returned writer serialises it later, as builds of the version in force read it. Equal
     /// states must give equal bytes: replicas are compared by them.
     fn snapshot(&mut self) -> SnapshotWriter;
     /// Replaces the state by one that a snapshot writer wrote.
+    ///
+    /// # Errors
+    /// `from` fails, or the state does not decode. The state must be unchanged in both cases.
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()>;
     /// Told after a restore or a start: the index that the state stands at (0 = empty).
     fn restored_at(&mut self, _index: u64) {}

@@ -67,7 +67,7 @@ pub enum Role {
 }
 
 /// Why a replica is closed. Clients of its node are served by way of the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Closed {
     /// It opens again when there is room.
     #[error("there is no room on the disk, or too many files are open")]
@@ -88,7 +88,7 @@ impl Closed {
     pub(crate) const REASONS: [&str; 4] = ["no_room", "unreadable", "refill", "fault"];
 
     /// As metrics have it.
-    pub(crate) fn reason(self) -> &'static str {
+    pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::NoRoom => "no_room",
             Self::Unreadable(_) => "unreadable",

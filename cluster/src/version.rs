@@ -58,13 +58,8 @@ impl Versions {
         if self.include(version) {
             return Ok(());
         }
-        Err(io::Error::new(
-            io::ErrorKind::Unsupported,
-            Unreadable {
-                needs: version,
-                reads: self,
-            },
-        ))
+        let (needs, reads) = (version, self);
+        Err(Unreadable::Version { needs, reads }.into())
     }
 }
 
@@ -77,22 +72,53 @@ impl std::fmt::Display for Versions {
     }
 }
 
-/// A log or a snapshot is of a version that this build does not read. Nothing is damaged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error(
-    "the log is of version {needs} and this build reads {reads}: run a build that reads {needs}, the data are kept"
-)]
-pub struct Unreadable {
-    /// The version.
-    pub needs: u16,
-    /// What this build reads.
-    pub reads: Versions,
+/// The part of a log or a snapshot that this build cannot read. The replica stops before it and keeps its data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Unreadable {
+    /// An entry or a snapshot has a version that this build does not support.
+    #[error(
+        "the log is of version {needs} and this build reads {reads}: run a build that reads {needs}, the data are kept"
+    )]
+    Version {
+        /// The version of the entry or snapshot.
+        needs: u16,
+        /// The versions that this build supports.
+        reads: Versions,
+    },
+    /// A committed entry has a supported version, but one of its commands does not decode.
+    #[error(
+        "this build cannot decode a command in log entry {index} ({reason}): the entry was not applied and the data is kept; \
+         run the build that wrote it or a newer one"
+    )]
+    Entry {
+        /// The log index of the entry.
+        index: u64,
+        /// The decoder's error.
+        reason: String,
+    },
+    /// An intact snapshot has a supported version, but its state does not decode.
+    #[error(
+        "this build cannot decode the snapshot at log index {index} ({reason}): the data is kept; \
+         run the build that wrote it or a newer one"
+    )]
+    Snapshot {
+        /// The last log index that the snapshot covers.
+        index: u64,
+        /// The decoder's error.
+        reason: String,
+    },
 }
 
 impl Unreadable {
     /// Found in an error of storage.
     pub(crate) fn within(error: &io::Error) -> Option<Self> {
-        error.get_ref()?.downcast_ref().copied()
+        error.get_ref()?.downcast_ref().cloned()
+    }
+}
+
+impl From<Unreadable> for io::Error {
+    fn from(unreadable: Unreadable) -> Self {
+        Self::new(io::ErrorKind::Unsupported, unreadable)
     }
 }
 
@@ -105,7 +131,10 @@ mod tests {
         let reads = Versions::up_to(2);
         assert!(reads.must_include(1).is_ok() && reads.must_include(2).is_ok());
         let error = reads.must_include(3).unwrap_err();
-        assert_eq!(Unreadable::within(&error), Some(Unreadable { needs: 3, reads }));
+        assert_eq!(
+            Unreadable::within(&error),
+            Some(Unreadable::Version { needs: 3, reads })
+        );
         assert_eq!(
             error.to_string(),
             "the log is of version 3 and this build reads 1–2: run a build that reads 3, the data are kept"

@@ -14,6 +14,8 @@ mod placing;
 mod slow_disk;
 #[path = "three_nodes/slow_line.rs"]
 mod slow_line;
+#[path = "three_nodes/undecodable.rs"]
+mod undecodable;
 #[path = "three_nodes/versions.rs"]
 mod versions;
 

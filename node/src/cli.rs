@@ -213,6 +213,8 @@ impl CliError {
 /// Runs the command of this process's arguments.
 pub(crate) fn main() -> ExitCode {
     ::cluster::private::from_now_on();
+    // For every command, because `restore` and `cluster recover` also depend on `server::next_format`.
+    let _failpoints = fail::has_failpoints().then(fail::FailScenario::setup);
     match run(Cli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -280,11 +282,9 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
 fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
     server::logging::install(&config.log).map_err(anyhow::Error::from)?;
-    // Gone, and every fail point with it, when the node has stopped.
-    let _failpoints = fail::has_failpoints().then(|| {
+    if fail::has_failpoints() {
         tracing::warn!("this build has fail points: faults can be put into it. It is for tests alone");
-        fail::FailScenario::setup()
-    });
+    }
     let until = Until {
         stdin_closes: args.until_stdin_closes,
     };

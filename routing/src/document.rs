@@ -1,11 +1,11 @@
-//! Settings are kept as documents: JSON with the names of their fields, so that a field can be added with a default, and removed
-//! again, and what was written before is still read.
+//! Settings are kept as documents: JSON with the names of their fields, so that a field can be added with a default
+//! and what was written before is still read.
 //!
 //! Version 1 of the log wrote them in binary, field after field, like everything else. Its logs and snapshots are read for ever, and
 //! written as long as that version is in force, so a struct of settings has two forms:
 //!
-//! - **In documents** all fields are there by name. One that is missing has its default; one that is not known any more is passed
-//!   over. A build never meets one that it does not know *yet*: that would be of a version that it does not read.
+//! - **In documents** all fields are there by name. A missing field has its default. An unknown field is an error, because a
+//!   replica that dropped it would diverge from the replicas that know it.
 //! - **In binary** there are the fields that version 1 had, in its order, and none may be moved, removed or put between. A field that
 //!   came later is marked so that binary neither has nor wants it:
 //!
@@ -21,11 +21,11 @@
 //! let settings: Settings = bincode::deserialize(&old).unwrap();
 //! assert_eq!(settings, Settings { name: "support".to_owned(), came_later: 0 });
 //! assert_eq!(bincode::serialize(&settings).unwrap(), old);
-//! assert_eq!(document::read::<Settings>(br#"{"name":"support","gone":true}"#).unwrap(), settings);
+//! assert_eq!(document::read::<Settings>(br#"{"name":"support"}"#).unwrap(), settings);
+//! assert!(document::read::<Settings>(br#"{"name":"support","unknown":true}"#).is_err());
 //! ```
 //!
-//! A field that is not used any more is written, with its default, until a version drops it: replicas of two builds compare the bytes of
-//! their states. Only then may it leave the struct, and, if version 1 had it, never: binary wants its place.
+//! A field that is no longer used stays in the struct, because older logs and snapshots contain it.
 //!
 //! A new field needs a version of its own ([`crate::command::Command::since`]): it may be used once that version is switched on. What
 //! it holds is in the state's documents, and so in the hash of the whole state; the digest of what happened does not have it.
@@ -120,7 +120,16 @@ pub fn write<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
 /// From a document.
 ///
 /// # Errors
-/// Not JSON, or not of this type: says where.
+/// The document is not JSON, does not match the type, or has a field that the type lacks. The error says where.
 pub fn read<T: DeserializeOwned>(document: &[u8]) -> Result<T, serde_json::Error> {
-    serde_json::from_slice(document)
+    let mut json = serde_json::Deserializer::from_slice(document);
+    let mut unknown = None;
+    let value = serde_ignored::deserialize(&mut json, |path| {
+        unknown.get_or_insert_with(|| path.to_string());
+    })?;
+    json.end()?;
+    match unknown {
+        Some(path) => Err(serde::de::Error::custom(format_args!("unknown field `{path}`"))),
+        None => Ok(value),
+    }
 }

@@ -1,11 +1,11 @@
 //! Decoders of what comes from outside: none may panic, hang, or take memory for bytes that are not there.
 //!
-//! `cargo xtask fuzz` runs each for a minute; `KAIWA_FUZZ` names the one that this process tries. To add one: a line in [`DECODERS`], and what
+//! `cargo xtask suite fuzz` runs each for a minute; `KAIWA_FUZZ` names the one that this process tries. To add one: a line in [`DECODERS`], and what
 //! it should begin with in [`seeds`].
 
 #![cfg_attr(feature = "libfuzzer", no_main)]
 #![allow(unsafe_code, reason = "libFuzzer calls a function without a mangled name")]
-#![allow(clippy::print_stdout, reason = "the names are for `cargo xtask fuzz`")]
+#![allow(clippy::print_stdout, reason = "the names are for `cargo xtask suite fuzz`")]
 #![cfg_attr(not(feature = "libfuzzer"), allow(dead_code, reason = "only libFuzzer calls it"))]
 
 use std::fs;
@@ -41,7 +41,9 @@ const DECODERS: [(&str, Decoder); 8] = [
     ("node-frames", |_| {}),
     ("commands", |bytes| {
         for version in 1..=VERSION {
-            if let Ok(envelope) = log_format::decode(bytes, version) {
+            if let Ok((envelope, since)) = log_format::decode(bytes)
+                && since <= version
+            {
                 let mut state = state(version);
                 let _ = state.apply(state.index() + 1, 1_000_000, &envelope, &mut Vec::new());
             }
@@ -87,7 +89,9 @@ fn state(version: u16) -> State {
     let mut state = State::new();
     state.enter(version);
     for (index, bytes) in (1..).zip(golden_commands().take(BEFORE)) {
-        if let Ok(envelope) = log_format::decode(&bytes, version) {
+        if let Ok((envelope, since)) = log_format::decode(&bytes)
+            && since <= version
+        {
             let _ = state.apply(index, 1_000, &envelope, &mut Vec::new());
         }
     }
@@ -157,5 +161,5 @@ mod fuzzing {
 
 #[cfg(not(feature = "libfuzzer"))]
 fn main() {
-    eprintln!("cargo xtask fuzz");
+    eprintln!("cargo xtask suite fuzz");
 }

@@ -15,7 +15,6 @@ use super::{Subjects, ask};
 use crate::client_log::SharedClientLog;
 use crate::history::{Held, Input, Name, Output, Phase, Presence, Recorder, Shown};
 use crate::oracle::Line;
-use crate::rest::as_shown_today;
 use crate::world::{SUPERVISOR, World};
 
 /// Between two readings.
@@ -88,7 +87,7 @@ impl Reader {
     async fn get(&self, path: &str, token: &str) -> Option<Value> {
         let request = |url: &str| self.http.get(format!("{url}{path}")).bearer_auth(token);
         let response = ask(self.urls.iter(), request).await?.ok()?;
-        response.error_for_status().ok()?.json().await.ok().map(as_shown_today)
+        response.error_for_status().ok()?.json().await.ok()
     }
 
     async fn entries(&self, id: &str) {

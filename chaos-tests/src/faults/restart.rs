@@ -4,16 +4,16 @@ use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use reqwest::Method;
 use routing::command::VERSION;
-use routing::ids::QueueId;
 use serde_json::json;
 
-use super::{Dice, Fault, Kind, Met, Takes};
-use crate::rest::Rest;
+use super::{Dice, Fault, Kind, Met, Takes, any};
 use crate::testbed::{PATIENCE, Testbed};
-use crate::world::{self, TENANT};
 
-/// A queue of its own: nobody else comes to it.
-const GREETING: QueueId = QueueId(0x0193_0000_0000_7000_8000_0000_0000_0777);
+/// The fail point that makes a node run as the next build (`node/server/src/next_format.rs`).
+const NEXT_BUILD: &str = "format::next_build=return";
+/// The log version that only the next build reads.
+const NEXT_VERSION: u16 = VERSION + 1;
+const VERSION_PATH: &str = "/v1/admin/cluster/version";
 
 pub(super) const KINDS: &[Kind] = &[
     Kind {
@@ -27,8 +27,8 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "upgrade-rolling",
-        about: "every node is replaced by the newer build, one after the other, back, and forth again; then the newer version is \
-                switched on, and what came with it is used at once",
+        about: "every node is upgraded to the next build, rolled back and upgraded again; the next version is switched on; \
+                then one node runs the previous build, stops, and resumes with the next build",
         holds: "ABCDEFGHMN",
         takes: Takes::Nothing,
         lasts_ms: (50, 200),
@@ -70,29 +70,39 @@ struct Upgrade {
     replaced: u64,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Build {
+    Current,
+    Next,
+}
+
 #[async_trait(?Send)]
 impl Fault for Upgrade {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
-        let Some(old) = testbed.options.old_binary.clone() else {
-            return Ok(None);
-        };
-        // Once: after the switch there is no way back.
-        let first = testbed.members().first().copied().context("a node")?;
-        if testbed.world.cluster.place_mut(first)?.binary.is_none() {
-            return Ok(None);
-        }
-        for build in [None, Some(old), None] {
-            for node in testbed.members() {
-                testbed.world.cluster.place_mut(node)?.binary = build.clone();
-                restart(testbed, node).await?;
-                self.replaced += 1;
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+        let members = testbed.members();
+        let mut report = String::new();
+        // Finalization cannot be undone, so later strikes only repeat the last step.
+        if !is_finalized(testbed).await {
+            for build in [Build::Next, Build::Current, Build::Next] {
+                for (done, &node) in members.iter().enumerate() {
+                    self.replace(testbed, node, build).await?;
+                    if done + 1 < members.len() {
+                        finalization_is_refused(testbed, node).await?;
+                    }
+                }
             }
+            let to = Some(json!({"to": NEXT_VERSION}));
+            testbed.operate(Method::POST, VERSION_PATH, to, &[]).await?;
+            let finalized = async |testbed: &mut Testbed| is_finalized(testbed).await;
+            testbed.until("the next version is on", PATIENCE, finalized).await?;
+            serves(testbed).await?;
+            report = format!("upgraded, rolled back, upgraded again, and switched version {NEXT_VERSION} on; ");
         }
-        use_what_is_new(testbed).await?;
+        let node = any(&members, dice).context("the cluster has no members")?;
+        outdated_node_stops(testbed, node).await?;
+        self.replace(testbed, node, Build::Next).await?;
         Ok(Some(format!(
-            "{} replacements: by {}, back, and forth again; then version {VERSION} was switched on, and a queue greets",
-            self.replaced,
-            world::kaiwa().display()
+            "{report}node {node} stopped with the previous build and resumed with the next"
         )))
     }
 
@@ -101,48 +111,73 @@ impl Fault for Upgrade {
     }
 }
 
-/// A setting and a command that came with the newer version: refused before it is on, and taken right after.
-async fn use_what_is_new(testbed: &mut Testbed) -> Result<()> {
-    let supervisor = Rest::supervisor(&testbed.world, testbed.world.urls.clone());
-    let queue = json!({"name": "greeting", "greeting": "Good day."});
-    let path = format!("/v1/admin/tenants/{TENANT}/queues/{GREETING}");
-    let node = testbed.members()[0];
-    let before = testbed
-        .world
-        .cluster
-        .admin(node, Method::PUT, &path, Some(&queue))
-        .await;
-    let refused = before.err().map(|error| format!("{error:#}")).unwrap_or_default();
-    ensure!(
-        refused.contains("version_not_on"),
-        "before the switch a new setting was answered by: {refused:?}"
-    );
-    testbed
-        .operate(
-            Method::POST,
-            "/v1/admin/cluster/version",
-            Some(json!({"to": VERSION})),
-            &[],
-        )
-        .await?;
-    testbed.operate(Method::PUT, &path, Some(queue), &[]).await?;
-    let start = json!({"channel": "web_chat", "queues": [GREETING], "customer": "greeted"});
-    let started = supervisor.post("/v1/conversations", &start).await?;
-    let conversation = started["receipt"]["conversation"].as_str().context("a conversation")?;
-    let change = json!({"change": {"skills": {"required": []}}});
-    supervisor
-        .post(&format!("/v1/conversations/{conversation}/override"), &change)
-        .await?;
-    let entries = supervisor
-        .get(&format!("/v1/conversations/{conversation}/entries"))
-        .await?;
-    ensure!(
-        entries.to_string().contains("Good day."),
-        "nobody was greeted: {entries}"
-    );
-    let end = json!({});
-    supervisor
-        .post(&format!("/v1/conversations/{conversation}/close"), &end)
-        .await?;
+impl Upgrade {
+    /// Restarts a node with another build, and waits until the cluster serves clients in that mix of builds.
+    async fn replace(&mut self, testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
+        select_build(testbed, node, build)?;
+        restart(testbed, node).await?;
+        self.replaced += 1;
+        serves(testbed).await
+    }
+}
+
+/// Selects the build for the node's next start, and keeps the fail points of the run.
+fn select_build(testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
+    let mut failpoints: Vec<&str> = testbed.options.failpoints.as_deref().into_iter().collect();
+    if build == Build::Next {
+        failpoints.push(NEXT_BUILD);
+    }
+    let failpoints = failpoints.join(";").into();
+    let place = testbed.world.cluster.place_mut(node)?;
+    place.environment.insert("FAILPOINTS".to_owned(), failpoints);
     Ok(())
+}
+
+/// Waits until clients get another acknowledgment.
+async fn serves(testbed: &mut Testbed) -> Result<()> {
+    let before = testbed.clients.acknowledged().await;
+    let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
+    testbed.until("clients are served", PATIENCE, served).await.map(drop)
+}
+
+/// Returns whether every replica on every node has applied the switch to the next version.
+async fn is_finalized(testbed: &Testbed) -> bool {
+    for node in testbed.members() {
+        let status = testbed.world.cluster.status(node).await;
+        if !status.is_ok_and(|status| status.shards.iter().all(|shard| shard.version == NEXT_VERSION)) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Checks that a cluster with both builds refuses the next version.
+async fn finalization_is_refused(testbed: &mut Testbed, node: u64) -> Result<()> {
+    let (cluster, to) = (&testbed.world.cluster, json!({"to": NEXT_VERSION}));
+    let answer = cluster.admin(node, Method::POST, VERSION_PATH, Some(&to)).await;
+    ensure!(
+        answer.is_err(),
+        "version {NEXT_VERSION} was switched on while a node ran the previous build"
+    );
+    Ok(())
+}
+
+/// Starts the previous build after finalization. All of its replicas must stop and name the version that they need.
+async fn outdated_node_stops(testbed: &mut Testbed, node: u64) -> Result<()> {
+    select_build(testbed, node, Build::Current)?;
+    testbed.stop(node).await?;
+    testbed.start_node(node)?;
+    let advice = format!("run a build that reads {NEXT_VERSION}");
+    let stopped = async |testbed: &mut Testbed| {
+        let status = testbed.world.cluster.status(node).await;
+        let shards = status.map(|status| status.shards).unwrap_or_default();
+        let mut reasons = shards.iter().map(|shard| shard.closed.as_deref().unwrap_or_default());
+        !shards.is_empty() && reasons.all(|reason| reason.contains(&advice))
+    };
+    let what = format!("the replicas of node {node} stop and say `{advice}`");
+    testbed.until(&what, PATIENCE, stopped).await?;
+    let unready = async |testbed: &mut Testbed| !testbed.is_ready(node).await;
+    let what = format!("node {node} reports that it is not ready");
+    testbed.until(&what, PATIENCE, unready).await?;
+    serves(testbed).await
 }

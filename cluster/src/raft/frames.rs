@@ -120,6 +120,8 @@ pub(crate) enum ProposeAnswer {
     TooLarge,
     /// Not proposed: the leader's disk is nearly full, and nobody else can lead.
     DiskFull,
+    /// Not proposed: the command failed validation. A build without this variant treats the answer as an unknown outcome.
+    Invalid(crate::error::InvalidCommand),
 }
 
 /// The leader's answer to a ReadIndex.

@@ -25,7 +25,7 @@ use crate::known_bugs::put_in;
 use crate::limits;
 use crate::state_machine::{Batch, ShardId, SnapshotWriter, StateMachine};
 use crate::storage::{LogPosition, RowStore};
-use crate::version::{self, Versions};
+use crate::version::{self, Unreadable, Versions};
 
 /// A membership of some hundred nodes fits many times.
 const HEAD_MAX_BYTES: usize = 256 << 10;
@@ -166,6 +166,10 @@ impl Machine {
         // openraft would go on without its state machine and tell nobody. What a panic leaves behind is never looked at again.
         let user = self.user.get_mut();
         let applied = catch_unwind(AssertUnwindSafe(|| user.apply(batch))).map_err(|_| io::Error::other(Panicked))?;
+        let applied = applied.map_err(|error| Unreadable::Entry {
+            index: id.index,
+            reason: error.to_string(),
+        })?;
         self.measures.apply_seconds.record(started.elapsed().as_secs_f64());
         self.measures.batch_commands.record(commands.len() as f64);
         if applied.replies.len() != commands.len() {
@@ -225,7 +229,16 @@ impl Machine {
                 ),
             ));
         }
-        self.user.get_mut().restore(content)?;
+        let mut source = Source { content, failed: false };
+        if let Err(error) = self.user.get_mut().restore(&mut source) {
+            if source.failed {
+                return Err(error);
+            }
+            // The checksum is verified at the end of the file. It tells a damaged snapshot from an unknown format.
+            io::copy(&mut source, &mut io::sink())?;
+            let (index, reason) = (index_of(meta), error.to_string());
+            return Err(Unreadable::Snapshot { index, reason }.into());
+        }
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.at_ms = at_ms;
@@ -268,6 +281,19 @@ pub(crate) fn read_head(content: &mut dyn Read, reads: Versions) -> io::Result<H
     // The codec writes a small number in one byte; what follows it is for a build that reads that version.
     reads.must_include(bytes.first().copied().unwrap_or_default().into())?;
     codec::decode(&bytes, HEAD_MAX_BYTES).map_err(|error| malformed(error.to_string()))
+}
+
+/// A snapshot reader that records whether the storage failed, as opposed to the decoder that reads from it.
+struct Source<'a> {
+    content: &'a mut dyn Read,
+    failed: bool,
+}
+
+impl Read for Source<'_> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        let read = self.content.read(to);
+        read.inspect_err(|error| self.failed |= error.kind() != io::ErrorKind::Interrupted)
+    }
 }
 
 /// Counts what is written.

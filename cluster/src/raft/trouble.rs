@@ -17,7 +17,7 @@ pub(crate) struct Trouble(Arc<Mutex<Option<Cause>>>);
 pub(crate) enum Cause {
     /// No room: as good as before once there is room again.
     Full,
-    /// It is of a version that this build does not read: as good as before once a newer one runs.
+    /// This build cannot read an entry or a snapshot. A build that can read it resumes from there.
     Unreadable(Unreadable),
     /// A fault of this program, and none of the disk.
     Fault,

@@ -28,7 +28,7 @@ pub(super) fn report(inner: &Inner) {
         .closed
         .lock()
         .values()
-        .filter_map(|status| status.closed.map(Closed::reason))
+        .filter_map(|status| status.closed.as_ref().map(Closed::reason))
         .collect();
     for reason in Closed::REASONS {
         let count = closed.iter().filter(|why| **why == reason).count();

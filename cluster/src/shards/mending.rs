@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   no room              ──► closed ──► there is room ──► rows, then replicas, opened again as after a crash
-//!   a newer version      ──► closed ──► a newer build runs
+//!   unreadable data      ──► closed ──► a newer build runs
 //!   any other failure    ──► the node stops: what is on its disk is known only when everything is read again
 //!   no failure at all    ──► a fault of this program: closed until the node is started again
 //! ```
@@ -97,7 +97,7 @@ impl Inner {
 
     fn closed_for(&self, why: Closed) -> Vec<ShardId> {
         let closed = self.closed.lock();
-        let found = closed.iter().filter(|(_, status)| status.closed == Some(why));
+        let found = closed.iter().filter(|(_, status)| status.closed.as_ref() == Some(&why));
         found.map(|(shard, _)| *shard).collect()
     }
 

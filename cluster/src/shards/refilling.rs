@@ -151,6 +151,7 @@ impl Inner {
                     return;
                 }
                 Err(StartError::Unreadable(unreadable)) => {
+                    tracing::error!(%shard, why = %unreadable, "the replica stays closed");
                     let closed = ShardStatus::closed(shard, Closed::Unreadable(unreadable));
                     self.closed.lock().insert(shard, closed);
                     return;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use super::oracle::{CommandId, Oracle};
+use cluster::codec::CodecError;
 use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine};
 
 /// So many bytes of nothing make a snapshot travel in three chunks.
@@ -43,7 +44,7 @@ impl Ledger {
 }
 
 impl StateMachine for Ledger {
-    fn apply(&mut self, batch: Batch<'_>) -> Applied {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut applied = Applied::default();
         let mut ids = Vec::new();
         for command in batch.commands {
@@ -69,7 +70,7 @@ impl StateMachine for Ledger {
                 .applied(self.node, batch.index, batch.term, self.digest, &ids);
         }
         self.at_ms = batch.at_ms;
-        applied
+        Ok(applied)
     }
 
     fn digest(&self) -> u64 {

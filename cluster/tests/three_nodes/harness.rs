@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster::codec::CodecError;
 use cluster::config::{Config, RaftTimes};
 use cluster::environment::Environment;
 use cluster::error::ProposeError;
 use cluster::shards::{Lane, Proposed, Service, Shards};
-use cluster::state_machine::{Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine, StateMachineFactory};
+use cluster::state_machine::{
+    Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine, StateMachineFactory, Validator,
+};
 use cluster::status::ShardStatus;
 use cluster::transport::{NodeId, PeerAddress, certificates};
 use cluster::version::Versions;
@@ -27,6 +30,15 @@ pub(crate) struct Ledger {
     digest: u64,
     at_ms: u64,
     spoil: Arc<Mutex<Option<Spoil>>>,
+    lacks_new_commands: bool,
+}
+
+/// Returns the first version that has a ledger command. `garbage` never decodes, and `new…` decodes only in some builds.
+fn decode(command: &[u8], lacks_new_commands: bool) -> Result<u16, CodecError> {
+    if command == b"garbage" || (lacks_new_commands && command.starts_with(b"new")) {
+        return Err(CodecError::Malformed("unknown command".to_owned()));
+    }
+    Ok(if command == b"needs version 2" { 2 } else { 1 })
 }
 
 /// What becomes of one replica's state with the next command, as by a bad bit in memory.
@@ -41,7 +53,10 @@ pub(crate) enum Spoil {
 }
 
 impl StateMachine for Ledger {
-    fn apply(&mut self, batch: Batch<'_>) -> Applied {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        for command in batch.commands {
+            decode(command, self.lacks_new_commands)?;
+        }
         assert!(batch.at_ms >= self.at_ms, "the log's time went back");
         self.at_ms = batch.at_ms;
         match self.spoil.lock().take() {
@@ -64,7 +79,12 @@ impl StateMachine for Ledger {
                 value,
             });
         }
-        applied
+        Ok(applied)
+    }
+
+    fn validator(&self) -> Validator {
+        let lacks_new_commands = self.lacks_new_commands;
+        Arc::new(move |command| decode(command, lacks_new_commands))
     }
 
     fn digest(&self) -> u64 {
@@ -93,6 +113,7 @@ impl StateMachine for Ledger {
         self.seen.clear();
         while !rest.is_empty() {
             let length = u32::from_le_bytes(rest[..4].try_into().unwrap()) as usize;
+            decode(&rest[4..4 + length], self.lacks_new_commands).map_err(io::Error::other)?;
             self.seen.insert(rest[4..4 + length].to_vec());
             rest = &rest[4 + length..];
         }
@@ -113,7 +134,7 @@ impl Service for Echo {
 }
 
 pub(crate) fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    cluster::ports::reserve().unwrap()
 }
 
 pub(crate) struct Node {
@@ -121,11 +142,13 @@ pub(crate) struct Node {
     pub shards: Option<Shards>,
     /// Taken by the first shard that applies something.
     pub spoil: Arc<Mutex<Option<Spoil>>>,
+    /// From its next start, the node cannot decode commands that begin with `new`.
+    pub lacks_new_commands: bool,
 }
 
 impl Node {
     fn factory(&self) -> StateMachineFactory {
-        let spoil = self.spoil.clone();
+        let (spoil, lacks_new_commands) = (self.spoil.clone(), self.lacks_new_commands);
         Arc::new(move |shard| {
             let spoil = if shard == ShardId(0) {
                 Arc::default()
@@ -134,6 +157,7 @@ impl Node {
             };
             Box::new(Ledger {
                 spoil,
+                lacks_new_commands,
                 ..Ledger::default()
             }) as Box<dyn StateMachine>
         })
@@ -209,7 +233,15 @@ impl Cluster {
         };
         (self.change)(&mut config);
         let (shards, spoil) = (None, Arc::default());
-        self.nodes.insert(node, Node { config, shards, spoil });
+        self.nodes.insert(
+            node,
+            Node {
+                config,
+                shards,
+                spoil,
+                lacks_new_commands: false,
+            },
+        );
     }
 
     pub(crate) fn addresses(&self) -> BTreeMap<NodeId, PeerAddress> {

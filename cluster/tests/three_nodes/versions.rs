@@ -65,7 +65,7 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
     assert_eq!(cluster.status(1, SHARD).version, 2);
 
     // Now there is none: it stops, whether it finds that out by its log or by a snapshot; nothing of it is lost.
-    let unreadable = Unreadable {
+    let unreadable = Unreadable::Version {
         needs: 2,
         reads: Versions::UNTOLD,
     };
@@ -74,7 +74,7 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
         cluster
             .wait("the old build to stop", || {
                 let closed = cluster.shards(3).closed_shards();
-                (closed.get(&SHARD) == Some(&Closed::Unreadable(unreadable))).then_some(())
+                (closed.get(&SHARD) == Some(&Closed::Unreadable(unreadable.clone()))).then_some(())
             })
             .await;
         assert_eq!(cluster.status(3, SHARD).role, Role::Stopped);

@@ -3,15 +3,14 @@
 //! Each node is a real `kaiwa serve` with a configuration file, certificates, ports and a folder of its own. Dropping the
 //! [`LocalCluster`] ends the processes; should this process itself be killed, they see their standard input close and stop.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -20,7 +19,7 @@ use cluster::transport::certificates;
 use routing::ids::TenantId;
 use serde_json::{Value, json};
 
-use cluster::private;
+use cluster::{ports, private};
 use protocol::status::StatusBody;
 
 mod scrape;
@@ -47,7 +46,7 @@ pub struct LocalOptions {
     pub log: String,
     /// Further lines of configuration, for every node.
     pub more: String,
-    /// Nodes that do not run just here: elsewhere in the network, on another disk, by another binary.
+    /// Nodes that do not run just here: elsewhere in the network, or on another disk.
     pub places: BTreeMap<u64, Place>,
 }
 
@@ -79,8 +78,6 @@ pub struct Place {
     pub launcher: Vec<OsString>,
     /// Further environment.
     pub environment: BTreeMap<String, OsString>,
-    /// Its binary, unless it is the cluster's.
-    pub binary: Option<PathBuf>,
 }
 
 impl Default for Place {
@@ -90,7 +87,6 @@ impl Default for Place {
             data: None,
             launcher: Vec::new(),
             environment: BTreeMap::new(),
-            binary: None,
         }
     }
 }
@@ -203,7 +199,7 @@ impl LocalCluster {
             .with_context(|| format!("there is no node {id}"))?;
         ports.cluster = match place.is_elsewhere() {
             true => ports.cluster + 1,
-            false => free_ports()?.cluster,
+            false => ports::reserve()?.port(),
         };
         fs::write(self.config_file(id), self.config(id, ports, &place))?;
         let child = None;
@@ -267,7 +263,7 @@ filter = "{log}"
     pub fn start_node(&mut self, id: u64) -> Result<()> {
         let log = File::options().create(true).append(true).open(self.log_file(id))?;
         let place = self.node_mut(id)?.place.clone();
-        let binary = place.binary.as_ref().unwrap_or(&self.options.binary);
+        let binary = &self.options.binary;
         let mut words = place.launcher.iter().cloned().chain([binary.clone().into_os_string()]);
         let child = Command::new(words.next().context("there is always the binary")?)
             .args(words)
@@ -441,6 +437,8 @@ filter = "{log}"
         let mut command = Command::new(&self.options.binary);
         command.env("KAIWA_ADMIN_URL", self.admin_url(id)?);
         command.env("KAIWA_ADMIN_KEY", self.admin_key());
+        // Fail points can select the log format, which commands such as `restore` must share with the node.
+        command.envs(self.node(id)?.place.environment.get_key_value("FAILPOINTS"));
         Ok(command)
     }
 
@@ -583,22 +581,8 @@ fn said(output: Output) -> Result<String> {
 
 fn free_ports() -> io::Result<Ports> {
     Ok(Ports {
-        cluster: free_port()?,
-        api: free_port()?,
-        admin: free_port()?,
+        cluster: ports::reserve()?.port(),
+        api: ports::reserve()?.port(),
+        admin: ports::reserve()?.port(),
     })
-}
-
-/// None of the last thousand: their nodes may not have bound them yet, or be down for a while.
-fn free_port() -> io::Result<u16> {
-    static GIVEN: Mutex<VecDeque<u16>> = Mutex::new(VecDeque::new());
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
-    loop {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-        if !given.contains(&port) {
-            given.push_front(port);
-            given.truncate(1_000);
-            return Ok(port);
-        }
-    }
 }

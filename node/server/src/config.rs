@@ -17,9 +17,7 @@ use std::time::Duration;
 
 use cluster::config::{RaftTimes, TlsFiles};
 use cluster::transport::{NodeId, PeerAddress};
-use cluster::version::Versions;
 use ipnet::IpNet;
-use routing::command::VERSION;
 
 use policy::toml_input::{self, Item, Mistake, Mistakes, Place, Raw, Table};
 use settings::{SECTIONS, SETTINGS, Setting};
@@ -299,7 +297,7 @@ impl NodeConfig {
             raft: self.cluster.raft.clone(),
             snapshot_entries: self.cluster.snapshot_entries,
             keep_entries: self.cluster.keep_entries,
-            reads: Versions::up_to(VERSION),
+            reads: crate::next_format::supported_versions(),
             switch_after: unless_0(self.cluster.upgrade_after_s),
             checkpoint_every: unless_0(self.cluster.checkpoint_s),
             forgotten_within: unless_0(self.cluster.forgotten_within_s),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use cluster::codec;
-use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine};
+use cluster::codec::{self, CodecError};
+use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
@@ -134,6 +134,10 @@ pub enum DirectoryCommand {
 }
 
 impl DirectoryCommand {
+    fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
+        codec::decode(bytes, REQUEST_MAX_BYTES)
+    }
+
     /// The first version that has it, as for [`routing::command::Command::since`].
     pub fn since(&self) -> u16 {
         match self {
@@ -345,13 +349,16 @@ impl DirectoryHost {
 }
 
 impl StateMachine for DirectoryHost {
-    fn apply(&mut self, batch: Batch<'_>) -> Applied {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut next = DirectoryState::clone(&self.own);
         let mut applied = Applied::default();
-        for bytes in batch.commands {
-            let reply = match codec::decode::<DirectoryCommand>(bytes, REQUEST_MAX_BYTES) {
-                Ok(command) if command.since() <= batch.version => next.apply(command),
-                _ => DirectoryReply::Refused(Rejection::UnsupportedVersion(0)),
+        let decoded = batch.commands.iter().map(|bytes| DirectoryCommand::decode(bytes));
+        let decoded: Vec<_> = decoded.collect::<Result<_, _>>()?;
+        for (command, bytes) in decoded.into_iter().zip(batch.commands) {
+            // Leaders refuse a command of a later version, but older logs may hold one.
+            let reply = match command.since() <= batch.version {
+                true => next.apply(command),
+                false => DirectoryReply::Refused(Rejection::UnsupportedVersion(0)),
             };
             let reply = codec::encode(&reply);
             let mut chain = xxh3(&self.digest.to_le_bytes(), bytes);
@@ -360,7 +367,11 @@ impl StateMachine for DirectoryHost {
             applied.replies.push(reply);
         }
         self.show(next);
-        applied
+        Ok(applied)
+    }
+
+    fn validator(&self) -> Validator {
+        Arc::new(|bytes| DirectoryCommand::decode(bytes).map(|command| command.since()))
     }
 
     fn digest(&self) -> u64 {
@@ -505,7 +516,8 @@ mod tests {
                 at_ms: index,
                 version: 3,
                 commands: &[codec::encode(&command)],
-            });
+            })
+            .unwrap();
             rights.now() > before
         };
         let (tenant, kid) = (TenantId(1), "k".to_owned());

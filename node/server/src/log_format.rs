@@ -60,57 +60,48 @@ pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
     }
 }
 
-/// What [`pack`] gave, with the same `most`.
+/// Reads a reply that another node wrote with [`pack`], with the same `most`. Unknown fields are ignored, which is safe
+/// only because a reply never changes replicated state.
 ///
 /// # Errors
-/// It is not that.
+/// The bytes are not a deflated document of this type, or inflate to more than `most` bytes.
 pub fn unpack<T: DeserializeOwned>(packed: &[u8], most: usize) -> Result<T, CodecError> {
-    let malformed = |why: String| CodecError::Malformed(format!("a document: {why}"));
-    let document = miniz_oxide::inflate::decompress_to_vec_with_limit(packed, most);
-    let document = document.map_err(|error| malformed(error.to_string()))?;
-    document::read(&document).map_err(|error| malformed(error.to_string()))
+    serde_json::from_slice(&inflate(packed, most)?).map_err(malformed_document)
 }
 
-/// What [`encode`] gave, while `version` was on or before.
+fn inflate(packed: &[u8], most: usize) -> Result<Vec<u8>, CodecError> {
+    miniz_oxide::inflate::decompress_to_vec_with_limit(packed, most).map_err(malformed_document)
+}
+
+fn malformed_document(error: impl std::fmt::Display) -> CodecError {
+    CodecError::Malformed(format!("a document: {error}"))
+}
+
+/// Decodes the output of [`encode`]. Returns the envelope and the first version of the log that may hold these bytes.
 ///
 /// # Errors
-/// Not a command, or one that no build of that version reads: all replicas must refuse it.
-pub fn decode(bytes: &[u8], version: u16) -> Result<Envelope, CodecError> {
+/// The bytes are malformed, or have a schema, variant or field that this build does not know.
+pub fn decode(bytes: &[u8]) -> Result<(Envelope, u16), CodecError> {
     // The codec writes a small number in one byte.
-    let is_document = bytes.first() == Some(&(DOCUMENT_SCHEMA as u8));
-    let read = match is_document {
-        true => of_document(bytes),
-        false => codec::decode(bytes, COMMAND_MAX_BYTES),
+    let (envelope, since): (Envelope, u16) = match bytes.first().copied().map(u16::from) {
+        Some(COMMAND_SCHEMA) => (codec::decode(bytes, COMMAND_MAX_BYTES)?, 1),
+        Some(DOCUMENT_SCHEMA) => (of_document(bytes)?, DOCUMENTS_SINCE),
+        Some(schema) => return Err(CodecError::Malformed(format!("unknown command schema {schema}"))),
+        None => return Err(CodecError::Malformed("empty command".to_owned())),
     };
-    // Where it is: an envelope is large, and `?` would copy it.
-    if let Ok(envelope) = &read {
-        is_of_version(envelope, if is_document { DOCUMENTS_SINCE } else { 1 }, version)?;
-    }
-    read
+    let since = since.max(envelope.command.since());
+    Ok((envelope, since))
 }
 
 fn of_document(bytes: &[u8]) -> Result<Envelope, CodecError> {
     let (_, tenant, key, packed): Sealed = codec::decode(bytes, COMMAND_MAX_BYTES)?;
-    let command = unpack(&packed, DOCUMENT_MAX_BYTES)?;
+    let command = document::read(&inflate(&packed, DOCUMENT_MAX_BYTES)?).map_err(malformed_document)?;
     Ok(Envelope {
         schema: COMMAND_SCHEMA,
         tenant,
         key,
         command,
     })
-}
-
-fn is_of_version(envelope: &Envelope, since: u16, version: u16) -> Result<(), CodecError> {
-    let needs = since.max(envelope.command.since());
-    if needs > version {
-        let why = format!("a command of version {needs}, while {version} is on");
-        return Err(CodecError::Malformed(why));
-    }
-    if envelope.schema != COMMAND_SCHEMA {
-        let why = format!("a command of schema {}", envelope.schema);
-        return Err(CodecError::Malformed(why));
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -145,18 +136,14 @@ mod tests {
             });
             let bytes = encode(TenantId(5), key.clone(), command.clone(), version).unwrap();
             assert_eq!(bytes[0], begins_with);
-            assert_eq!(
-                decode(&bytes, 1).is_ok(),
-                begins_with == 2,
-                "what builds of version 1 cannot read"
-            );
-            let envelope = decode(&bytes, version).unwrap();
+            let (envelope, since) = decode(&bytes).unwrap();
+            assert_eq!(since == 1, begins_with == 2, "what builds of version 1 cannot read");
             assert_eq!(
                 (envelope.tenant, envelope.key, envelope.command),
                 (TenantId(5), key, command)
             );
             for cut in [0, 1, bytes.len() / 2, bytes.len() - 1] {
-                assert!(decode(&bytes[..cut], version).is_err(), "cut at {cut}");
+                assert!(decode(&bytes[..cut]).is_err(), "cut at {cut}");
             }
         }
     }
@@ -174,6 +161,6 @@ mod tests {
             EFFORT,
         ));
         let sealed: Sealed = (DOCUMENT_SCHEMA, TenantId(1), None, deflated);
-        assert!(decode(&codec::encode(&sealed), 2).is_err());
+        assert!(decode(&codec::encode(&sealed)).is_err());
     }
 }

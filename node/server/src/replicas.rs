@@ -60,7 +60,7 @@ impl Replicas {
     /// Makes the state machines that the cluster replicates.
     pub fn factory(&self) -> StateMachineFactory {
         let replicas = self.clone();
-        Arc::new(move |shard| replicas.open(shard))
+        Arc::new(move |shard| crate::next_format::wrap(replicas.open(shard)))
     }
 
     fn open(&self, shard: ShardId) -> Box<dyn StateMachine> {

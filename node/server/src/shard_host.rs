@@ -6,9 +6,9 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster::codec;
+use cluster::codec::{self, CodecError};
 use cluster::limits::ROW_VALUE_MAX_BYTES;
-use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine};
+use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use routing::command::Command;
 use routing::customers::{Feedback, Known, Verdict};
@@ -61,23 +61,26 @@ impl ShardHost {
 }
 
 impl StateMachine for ShardHost {
-    fn apply(&mut self, batch: Batch<'_>) -> Applied {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        let mut decoded = Vec::with_capacity(batch.commands.len());
+        for bytes in batch.commands {
+            decoded.push(log_format::decode(bytes)?);
+        }
         let mut events = Vec::with_capacity(batch.commands.len());
         let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
         let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
         let mut of_agents = false;
         let mut state = self.state.write();
         state.enter(batch.version);
-        for bytes in batch.commands {
-            results.push(match &log_format::decode(bytes, batch.version) {
-                Ok(envelope) => {
-                    *commands.entry(envelope.tenant).or_default() += 1;
-                    of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
-                    state.apply(batch.index, batch.at_ms, envelope, &mut events)
-                }
-                // By all replicas, whatever build they run.
-                Err(_) => Err(Rejection::UnsupportedVersion(0)),
-            });
+        for (envelope, since) in &decoded {
+            // Leaders refuse such a command, but older logs may hold one. Every replica rejected it then, and so must a replay.
+            if *since > batch.version {
+                results.push(Err(Rejection::UnsupportedVersion(0)));
+                continue;
+            }
+            *commands.entry(envelope.tenant).or_default() += 1;
+            of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
+            results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
         }
         for (id, count) in commands {
             if let Some(tenant) = state.tenant(id) {
@@ -92,7 +95,11 @@ impl StateMachine for ShardHost {
             self.rights.grow();
         }
         let replies = codec::encode_each(&results);
-        Applied { replies, rows }
+        Ok(Applied { replies, rows })
+    }
+
+    fn validator(&self) -> Validator {
+        Arc::new(|bytes| log_format::decode(bytes).map(|(_, since)| since))
     }
 
     fn digest(&self) -> u64 {
@@ -379,7 +386,8 @@ mod tests {
                 at_ms: index,
                 version,
                 commands: &[command],
-            });
+            })
+            .unwrap();
             assert_eq!(rights.now() > before, changes, "{index}");
         }
     }
@@ -453,6 +461,7 @@ mod tests {
                 version,
                 commands: &[command],
             });
+            let applied = applied.unwrap();
             let reply: Result<Receipt, Rejection> = codec::decode(&applied.replies[0], 1 << 20).unwrap();
             reply.expect("allowed");
             let sizes = applied.rows.iter().filter_map(|row| row.value.as_ref()).map(Bytes::len);

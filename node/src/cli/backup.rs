@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use ::cluster::backup::{About, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
 use ::cluster::state_machine::ShardId;
-use ::cluster::version::Versions;
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
 use reqwest::Method;
@@ -22,7 +21,6 @@ use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, say};
 use protocol::status::StatusBody;
-use routing::command::VERSION;
 use server::config::NodeConfig;
 use server::directory::{TenantPlace, read_state};
 use server::replicas::DIRECTORY;
@@ -297,7 +295,10 @@ async fn alone(place: &str, secret: Option<&[u8]>, wanted: &str) -> Result<Arc<d
     let files = some_files(&store, place).await?;
     let newest = files.get(&DIRECTORY).and_then(|files| files.last());
     let newest = newest.with_context(|| format!("{place}: the directory, shard 0, is not in the backup"))?;
-    let state = state_of(open(store.open(newest).await?, secret)?, Versions::up_to(VERSION));
+    let state = state_of(
+        open(store.open(newest).await?, secret)?,
+        server::next_format::supported_versions(),
+    );
     let state = state.map_err(anyhow::Error::from)?;
     let directory = read_state(&mut &state[..]).map_err(anyhow::Error::from)?;
     let is_it = |place: &&TenantPlace| place.name == wanted || place.tenant.to_string() == wanted;

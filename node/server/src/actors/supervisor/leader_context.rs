@@ -50,10 +50,13 @@ impl LeaderContext {
         let version = self.shards.version(self.shard);
         // Actors decide and keep time: nothing of theirs is large, or newer than what is on.
         let bytes = log_format::encode(tenant, None, command.clone(), version).map_err(|_| ProposeError::TooLarge)?;
-        let proposed = self
-            .shards
-            .propose(self.shard, tenant.0 as u64, lane, bytes, deadline)
-            .await?;
+        let bytes = crate::next_format::encode(bytes, || version);
+        let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
+        let proposed = match proposing.await {
+            // Callers retry errors, and a retry would fail in the same way.
+            Err(ProposeError::Invalid(why)) => return Ok(Err(crate::engine::invalid_command(&why))),
+            proposed => proposed?,
+        };
         codec::decode(&proposed.reply, cluster::limits::FRAME_MAX_BYTES).map_err(|_| ProposeError::OutcomeUnknown)
     }
 

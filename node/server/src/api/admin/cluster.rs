@@ -170,7 +170,7 @@ fn replica(from: &ShardStatus) -> ShardBody {
         digest_index: from.digest_index,
         digest: format!("{:016x}", from.digest),
         version: from.version,
-        closed: from.closed.map(|why| why.to_string()),
+        closed: from.closed.as_ref().map(ToString::to_string),
         pending: from.pending,
         lag: from
             .peers

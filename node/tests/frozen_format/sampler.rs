@@ -1,0 +1,358 @@
+//! A serde deserializer that invents values and records the shape of their types.
+//!
+//! The types' own `Deserialize` implementations drive it, so it reaches every variant and field without a list to maintain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::de::value::{Error, U32Deserializer};
+use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
+
+/// Descriptions of types, variants and fields by name, such as `Body.text` → `string`.
+pub(super) type Schema = BTreeMap<String, String>;
+
+/// An invented value and the parts of it that are not frozen.
+pub(super) struct Sample<T> {
+    pub value: T,
+    /// Whether the value has a new variant outside of any new field.
+    pub has_new_variant: bool,
+    /// The names of the new fields in the value's frozen structs, whether the sample sets them or not.
+    pub new_fields: BTreeSet<&'static str>,
+    /// The names of all frozen fields in the value, with repeats.
+    pub frozen_fields: Vec<&'static str>,
+}
+
+/// Returns the current schema of the frozen parts of `T`, and samples with every variant and every new field in every
+/// position where it can occur. `None` treats everything as frozen. All booleans in the samples equal `flag`.
+pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) -> (Schema, Vec<Sample<T>>) {
+    let mut walk = Walk {
+        frozen,
+        flag,
+        plans: vec![Plan::new()],
+        ..Walk::default()
+    };
+    let mut samples = Vec::new();
+    while let Some(plan) = walk.plans.pop() {
+        walk.plan = plan;
+        walk.has_new_variant = false;
+        walk.last_string = None;
+        let root = Node {
+            walk: &mut walk,
+            path: String::new(),
+            name: "root".to_owned(),
+            is_new: false,
+        };
+        let value = T::deserialize(root);
+        let new_fields = std::mem::take(&mut walk.new_fields);
+        let frozen_fields = std::mem::take(&mut walk.frozen_fields);
+        match value {
+            Ok(value) => samples.push(Sample {
+                value,
+                has_new_variant: walk.has_new_variant,
+                new_fields,
+                frozen_fields,
+            }),
+            // IDs parse their text form. Start over and give this one its binary form.
+            Err(error) => {
+                let is_id = walk.last_string.take().is_some_and(|path| walk.binary.insert(path));
+                let is_missing_field = error.to_string().starts_with("missing field");
+                assert!(is_id && !is_missing_field, "stored commands no longer decode: {error}");
+                walk.plans.push(std::mem::take(&mut walk.plan));
+            }
+        }
+    }
+    (walk.schema, samples)
+}
+
+/// The variant to choose at a path, or 1 to set the new field at a path. The default is 0.
+type Plan = BTreeMap<String, usize>;
+
+#[derive(Default)]
+struct Walk<'a> {
+    frozen: Option<&'a Schema>,
+    flag: bool,
+    schema: Schema,
+    plans: Vec<Plan>,
+    explored: BTreeSet<String>,
+    /// Paths whose values are requested in their binary form.
+    binary: BTreeSet<String>,
+    last_string: Option<String>,
+    plan: Plan,
+    has_new_variant: bool,
+    new_fields: BTreeSet<&'static str>,
+    frozen_fields: Vec<&'static str>,
+}
+
+impl Walk<'_> {
+    fn is_frozen(&self, name: &str) -> bool {
+        self.frozen.is_none_or(|frozen| frozen.contains_key(name))
+    }
+
+    /// Returns the planned choice at `path`. The first visit schedules a sample for each other choice.
+    fn choose(&mut self, path: &str, choices: usize) -> usize {
+        if self.explored.insert(path.to_owned()) {
+            for choice in 1..choices {
+                let mut plan = self.plan.clone();
+                plan.insert(path.to_owned(), choice);
+                self.plans.push(plan);
+            }
+        }
+        self.plan.get(path).copied().unwrap_or(0)
+    }
+}
+
+/// One position in the value under construction.
+struct Node<'w, 'a> {
+    walk: &'w mut Walk<'a>,
+    /// The position relative to the root.
+    path: String,
+    /// The position relative to the nearest named type. It is the key in the schema.
+    name: String,
+    /// Whether the position is inside a variant or field that is not frozen.
+    is_new: bool,
+}
+
+impl<'a> Node<'_, 'a> {
+    fn record(&mut self, description: &str) {
+        if !self.is_new {
+            self.walk.schema.insert(self.name.clone(), description.to_owned());
+        }
+    }
+
+    /// Records that this position holds a named type, and continues under that name.
+    fn enter(mut self, name: &str) -> Self {
+        self.record(name);
+        self.name = name.to_owned();
+        self
+    }
+
+    fn child(&mut self, step: &str) -> Node<'_, 'a> {
+        assert!(
+            self.path.len() < 1_000,
+            "recursive types are not supported: {}",
+            self.path
+        );
+        Node {
+            path: format!("{}.{step}", self.path),
+            name: format!("{}.{step}", self.name),
+            is_new: self.is_new,
+            walk: self.walk,
+        }
+    }
+
+    fn tuple<'de, V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(Items(self, 0..length))
+    }
+
+    /// Offers the frozen fields, as a stored document would, plus the new field that the plan asks for.
+    fn fields<'de, V: Visitor<'de>>(mut self, all: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
+        let (mut frozen, mut offered) = (Vec::new(), Vec::new());
+        for &field in all {
+            let Node { path, name, .. } = self.child(field);
+            if self.is_new {
+                offered.push((field, true));
+            } else if self.walk.is_frozen(&name) {
+                frozen.push(field);
+                offered.push((field, false));
+            } else {
+                self.walk.new_fields.insert(field);
+                if self.walk.choose(&format!("{path}?"), 2) == 1 {
+                    offered.push((field, true));
+                }
+            }
+        }
+        if !self.is_new {
+            self.walk.schema.insert(format!("{}{{}}", self.name), frozen.join(", "));
+        }
+        self.walk.frozen_fields.extend(frozen);
+        offered.reverse();
+        visitor.visit_map(Fields(self, offered))
+    }
+}
+
+macro_rules! primitives {
+    ($($method:ident $visit:ident $name:literal $value:expr;)*) => {$(
+        fn $method<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+            self.record($name);
+            visitor.$visit($value)
+        }
+    )*};
+}
+
+impl<'de> de::Deserializer<'de> for Node<'_, '_> {
+    type Error = Error;
+
+    primitives! {
+        deserialize_u8 visit_u8 "u8" 1;
+        deserialize_u16 visit_u16 "u16" 1;
+        deserialize_u32 visit_u32 "u32" 1;
+        deserialize_u64 visit_u64 "u64" 1;
+        deserialize_u128 visit_u128 "u128" 1;
+        deserialize_i8 visit_i8 "i8" 1;
+        deserialize_i16 visit_i16 "i16" 1;
+        deserialize_i32 visit_i32 "i32" 1;
+        deserialize_i64 visit_i64 "i64" 1;
+        deserialize_i128 visit_i128 "i128" 1;
+        deserialize_bytes visit_bytes "bytes" b"x";
+        deserialize_byte_buf visit_bytes "bytes" b"x";
+    }
+
+    serde::forward_to_deserialize_any! { f32 f64 char unit unit_struct identifier ignored_any }
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
+        panic!("the sampler does not support the type of {}", self.name)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        !self.walk.binary.contains(&self.path)
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+        self.record("bool");
+        visitor.visit_bool(self.walk.flag)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+        self.record("string");
+        self.walk.last_string = Some(self.path);
+        visitor.visit_str("x")
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+        self.record("option");
+        visitor.visit_some(self.child("some"))
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+        self.record("list");
+        self.tuple(1, visitor)
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(mut self, length: usize, visitor: V) -> Result<V::Value, Error> {
+        self.record(&format!("tuple of {length}"));
+        self.tuple(length, visitor)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+        self.record("map");
+        visitor.visit_map(Items(self, 0..1))
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_newtype_struct(self.enter(name).child("0"))
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        length: usize,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.enter(name).tuple(length, visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.enter(name).fields(fields, visitor)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let mut node = self.enter(name);
+        let index = node.walk.choose(&node.path, variants.len());
+        let mut variant = node.child(variants[index]);
+        if !variant.is_new && !variant.walk.is_frozen(&variant.name) {
+            variant.is_new = true;
+            variant.walk.has_new_variant = true;
+        }
+        variant.record(&format!("variant {index}"));
+        visitor.visit_enum(Variant(variant, index as u32))
+    }
+}
+
+/// The elements of a list or tuple, or the entries of a map.
+struct Items<'w, 'a>(Node<'w, 'a>, std::ops::Range<usize>);
+
+impl<'de> de::SeqAccess<'de> for Items<'_, '_> {
+    type Error = Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        let element = |index: usize| seed.deserialize(self.0.child(&index.to_string()));
+        self.1.next().map(element).transpose()
+    }
+}
+
+impl<'de> de::MapAccess<'de> for Items<'_, '_> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        self.1.next().map(|_| seed.deserialize(self.0.child("key"))).transpose()
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        seed.deserialize(self.0.child("value"))
+    }
+}
+
+/// The remaining fields of a struct in reverse order, each with whether it is new.
+struct Fields<'w, 'a>(Node<'w, 'a>, Vec<(&'static str, bool)>);
+
+impl<'de> de::MapAccess<'de> for Fields<'_, '_> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        let key = |&(field, _): &(&str, bool)| seed.deserialize(field.into_deserializer());
+        self.1.last().map(key).transpose()
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        let (field, is_new) = self.1.pop().expect("a key precedes its value");
+        seed.deserialize(Node {
+            is_new,
+            ..self.0.child(field)
+        })
+    }
+}
+
+/// The chosen variant of an enum and its index.
+struct Variant<'w, 'a>(Node<'w, 'a>, u32);
+
+impl<'de, 'w, 'a> de::EnumAccess<'de> for Variant<'w, 'a> {
+    type Error = Error;
+    type Variant = Node<'w, 'a>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), Error> {
+        Ok((seed.deserialize(U32Deserializer::<Error>::new(self.1))?, self.0))
+    }
+}
+
+impl<'de> de::VariantAccess<'de> for Node<'_, '_> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(mut self, seed: S) -> Result<S::Value, Error> {
+        seed.deserialize(self.child("0"))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Error> {
+        self.tuple(length, visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
+        self.fields(fields, visitor)
+    }
+}

@@ -10,6 +10,7 @@ use routing::event::{OfferOutcome, Phase};
 use routing::ids::{ConversationId, Epoch, Millis, Seq};
 use tokio::sync::Mutex as AsyncMutex;
 
+use crate::deliveries::{Position, SharedDeliveries};
 use crate::history::Recorder;
 
 /// What one reader saw of one conversation: (seq, prev, text of a message).
@@ -55,6 +56,9 @@ pub struct ClientLog {
     pub last_acknowledged: Option<Instant>,
     /// The longest time without any acknowledgement since [`ClientLog::watch_pause`].
     pub longest_pause: Duration,
+    /// The longest time between two acknowledgements in the whole run, including stalls that no fault caused.
+    pub longest_outage: Duration,
+    pub(crate) previous_acknowledgement: Option<Instant>,
     /// Wrap-ups that ended.
     pub wrap_ups: u64,
     /// Wrap-ups that did not end yet, by agent.
@@ -64,6 +68,8 @@ pub struct ClientLog {
     pub(crate) open_offers: BTreeMap<String, BTreeSet<(ConversationId, Epoch)>>,
     /// What people asked for, and when it was answered.
     pub recorder: Recorder,
+    /// The record for invariants P and Q.
+    pub deliveries: SharedDeliveries,
 }
 
 impl ClientLog {
@@ -85,8 +91,18 @@ impl ClientLog {
         }
     }
 
+    /// Records the acknowledgement of a customer's message.
+    pub(crate) fn customer_message_acknowledged(&mut self, text: String, position: Position) {
+        self.acknowledged_now();
+        self.deliveries.lock().messages.insert(text.clone(), Some(position));
+        self.acknowledged.insert(text, position);
+    }
+
     pub(crate) fn acknowledged_now(&mut self) {
         let now = Instant::now();
+        if let Some(previous) = self.previous_acknowledgement.replace(now) {
+            self.longest_outage = self.longest_outage.max(now.duration_since(previous));
+        }
         if let Some(last) = self.last_acknowledged.replace(now) {
             self.longest_pause = self.longest_pause.max(now.duration_since(last));
         }
@@ -98,6 +114,7 @@ impl ClientLog {
     pub(crate) fn customer_told(&mut self, customer: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
+                self.deliveries.lock().customer_received(entry);
                 let seen = self.customers.entry(entry.conversation).or_default();
                 seen.push((entry.seq, entry.prev, text_of(entry)));
             }
@@ -126,6 +143,7 @@ impl ClientLog {
     pub(crate) fn agent_told(&mut self, name: &str, subject: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
+                self.deliveries.lock().agent_received(entry);
                 let seen = self.agents.entry((name.to_owned(), entry.conversation)).or_default();
                 seen.push((entry.seq, entry.prev, text_of(entry)));
             }

@@ -16,7 +16,8 @@ use rand_chacha::ChaCha8Rng;
 use routing::ids::ConversationId;
 use tokio::task::JoinHandle;
 
-use crate::client_log::SharedClientLog;
+use crate::client_log::{ClientLog, SharedClientLog};
+use crate::deliveries::SharedDeliveries;
 use crate::history::{Input, Name, Output, Pending, Presence, Recorder};
 use crate::world::World;
 
@@ -76,12 +77,18 @@ pub struct Clients {
 impl Clients {
     /// Signs the agents in and lets the customers come. They write until [`Clients::fall_silent`].
     pub fn start(world: &World, customers: usize) -> Self {
-        Self::start_at(world, customers, Pace::CHAT)
+        Self::start_at(world, customers, Pace::CHAT, SharedDeliveries::default())
     }
 
-    /// The same, at a pace.
-    pub fn start_at(world: &World, customers: usize, pace: Pace) -> Self {
-        let client_log = SharedClientLog::default();
+    /// The same, at a pace, recording acknowledgements and receptions in `deliveries`.
+    pub fn start_at(world: &World, customers: usize, pace: Pace, deliveries: SharedDeliveries) -> Self {
+        let client_log = SharedClientLog::new(
+            ClientLog {
+                deliveries,
+                ..ClientLog::default()
+            }
+            .into(),
+        );
         let recorder = client_log.try_lock().expect("nobody else has it yet").recorder.clone();
         let writing = Arc::new(AtomicBool::new(true));
         let subjects = Subjects::default();
@@ -182,6 +189,15 @@ impl Clients {
             }
         };
         tokio::time::timeout(within, settled).await.is_ok()
+    }
+
+    /// Signs every agent in again. An outage longer than an agent's lease signs the agent out, and the queue would never empty.
+    pub fn sign_agents_in(&self) {
+        for (name, client) in &self.agents {
+            if let Some(agent) = self.subjects.lock().get(name) {
+                tokio::spawn(record(sign_in(&self.recorder, agent.as_str().into()), client.sign_in()));
+            }
+        }
     }
 
     /// Acknowledgements so far.

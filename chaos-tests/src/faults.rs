@@ -123,11 +123,12 @@ pub fn named(name: &str) -> Option<&'static Kind> {
 
 /// The leader more often than not, else any node that is awake.
 async fn victim(testbed: &mut Testbed, dice: &mut Dice) -> Option<u64> {
-    let leader = testbed.leader().await.filter(|_| dice.random_bool(0.6));
+    // Drawn even if there is no leader, so that timing does not change the faults that follow.
+    let wants_leader = dice.random_bool(0.6);
+    let leader = testbed.leader().await.filter(|_| wants_leader);
     let awake = testbed.awake();
-    leader
-        .filter(|leader| awake.contains(leader))
-        .or_else(|| awake.choose(dice).copied())
+    let other = any(&awake, dice);
+    leader.filter(|leader| awake.contains(leader)).or(other)
 }
 
 /// One of these.

@@ -76,6 +76,18 @@ pub const ALL: &[Bug] = &[
         only: "kill-one,kill-all",
         seeds: 3,
     },
+    Bug {
+        name: "routing::unanswered_abandoned",
+        scenario: "kills",
+        only: "kill-leader",
+        seeds: 1,
+    },
+    Bug {
+        name: "routing::failure_not_shown",
+        scenario: "kills",
+        only: "kill-leader",
+        seeds: 1,
+    },
 ];
 
 #[cfg(test)]

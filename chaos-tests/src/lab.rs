@@ -53,6 +53,25 @@ pub fn enter() -> Result<()> {
     std::process::exit(status.code().or(signal).unwrap_or(1))
 }
 
+/// Gives this process, and the threads and processes that it starts later, priority over other work on the machine.
+///
+/// Unoptimized nodes that get half a core beside a build miss their 300 ms election timeout and elect without end. That would be a
+/// fault that no scenario asked for. Call this inside a lab, before starting threads.
+///
+/// # Errors
+/// The kernel refused, for example because the process lacks `CAP_SYS_NICE`.
+pub fn raise_priority() -> Result<()> {
+    const NICE: i32 = -15;
+    rustix::process::setpriority_process(None, NICE).context("cannot raise the scheduling priority")?;
+    // With autogroups, the kernel divides the CPU among sessions first. A session of its own leaves the caller's unchanged.
+    let autogroup = Path::new("/proc/self/autogroup");
+    if autogroup.exists() {
+        rustix::process::setsid().context("cannot start a session")?;
+        std::fs::write(autogroup, NICE.to_string()).context("cannot raise the priority of the session")?;
+    }
+    Ok(())
+}
+
 /// Whether this process is inside a lab.
 pub fn is_inside() -> Result<bool> {
     let here = own_name_space()?;

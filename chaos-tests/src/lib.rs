@@ -8,7 +8,7 @@
 //!                            └──────► oracle ◄────────┘
 //!                                       │ evidence
 //!                                       ▼
-//!                                   invariants A–O ─► report
+//!                                   invariants A–Q ─► report
 //! ```
 //!
 //! A run has people ([`people`]: customers and agents with real WebSocket connections, readers and posters by REST), who write
@@ -19,8 +19,10 @@
 //!
 //! [`lab`] is the machinery: namespaces that vanish with the run, a router of bad lines, disks that lose power, clocks that lie.
 
+pub mod backlog;
 pub mod client_log;
 pub mod clients;
+pub mod deliveries;
 pub mod faults;
 pub mod history;
 pub mod invariants;

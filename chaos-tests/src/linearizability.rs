@@ -11,6 +11,9 @@
 //! - A configuration is remembered as (operations with an answer that are placed, state), and with it the sets of unknown ones that
 //!   had been used. Who comes again having used more has nothing that the one before had not, and is turned away. So a thousand
 //!   unknown operations do not make 2^1000 configurations.
+//! - Of answered operations with equal input and outcome that may come next, only the one that returned first is tried. Any order that
+//!   starts with another can swap the two. An outage leaves dozens of an agent's sign-ins and sign-outs pending at once, and this
+//!   symmetry reduction makes their cost quadratic instead of exponential.
 //! - What only tells of the object ([`Model::observes`]) is placed without an alternative where it fits and changes nothing: to place
 //!   it later would hinder others, and help nobody.
 
@@ -36,7 +39,7 @@ pub trait Model {
     /// What is asked of it. Equal inputs with unknown outcome must be interchangeable.
     type Input: Eq + Hash;
     /// What it answers.
-    type Output;
+    type Output: Eq;
 
     /// Before the first operation.
     fn start(&self) -> Self::State;

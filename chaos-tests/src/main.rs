@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use chaos_tests::report::{self, Outcome};
 use chaos_tests::run::{RunOptions, run};
+use chaos_tests::scenarios::Scenario;
 use chaos_tests::{faults, known_bugs, lab, scenarios, world};
 use clap::{Args, Parser, Subcommand};
 
-/// Skipped: this machine does not allow it. Never taken for passed.
-const SKIPPED: u8 = 77;
+/// The seed of `smoke`. It is fixed so that every run of the gate injects the same faults.
+const SMOKE_SEED: u64 = 1;
 
 #[derive(Parser)]
 #[command(about = "Breaks clusters of real processes on purpose, and judges what they did")]
@@ -37,6 +38,11 @@ enum What {
         /// `FAILPOINTS` of every node: puts a known bug in.
         #[arg(long)]
         failpoints: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Runs the CI gate's scenario with a fixed seed: kill -9 of the leader and of all nodes, a partition and a power cut.
+    Smoke {
         #[command(flatten)]
         common: Common,
     },
@@ -70,15 +76,24 @@ enum What {
 
 #[derive(Args, Clone)]
 struct Common {
-    /// How long faults are put in, in seconds; longer when some have not had their turn.
-    #[arg(long = "for", default_value_t = 20)]
-    seconds: u64,
+    /// How long faults are injected, in seconds; longer until each has had an effect. Default: 0 for `smoke`, 12 for `suite`,
+    /// 100 for `soak`, otherwise 20.
+    #[arg(long = "for")]
+    seconds: Option<u64>,
     /// Where logs, histories and reports go.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
-    /// An older `kaiwa`, which the rolling upgrade begins with.
-    #[arg(long)]
-    old: Option<PathBuf>,
+}
+
+impl Common {
+    fn seconds(&self) -> u64 {
+        self.seconds.unwrap_or(20)
+    }
+
+    fn with_default_seconds(mut self, seconds: u64) -> Self {
+        self.seconds.get_or_insert(seconds);
+        self
+    }
 }
 
 fn main() -> ExitCode {
@@ -92,12 +107,6 @@ fn main() -> ExitCode {
 }
 
 fn act(cli: Cli) -> Result<ExitCode> {
-    if !matches!(cli.what, What::List)
-        && let Err(why) = lab::is_possible()
-    {
-        eprintln!("SKIPPED: chaos was not run on this machine. {why}");
-        return Ok(ExitCode::from(SKIPPED));
-    }
     match cli.what {
         What::List => {
             list();
@@ -110,8 +119,17 @@ fn act(cli: Cli) -> Result<ExitCode> {
             failpoints,
             common,
         } => one(&scenario, seed, only, failpoints, &common),
-        What::Suite { seed, common } => suite(seed, &common),
-        What::Soak { hours, seed, common } => soak(hours, seed, &common),
+        What::Smoke { common } => suite(
+            &[scenario(scenarios::SMOKE)?],
+            SMOKE_SEED,
+            &common.with_default_seconds(0),
+        ),
+        What::Suite { seed, common } => suite(
+            &Vec::from_iter(scenarios::suite()),
+            seed,
+            &common.with_default_seconds(12),
+        ),
+        What::Soak { hours, seed, common } => soak(hours, seed, &common.with_default_seconds(100)),
         What::Bugs { only, common } => bugs(&only, &common),
     }
 }
@@ -138,16 +156,21 @@ fn beside(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
+fn scenario(name: &str) -> Result<&'static Scenario> {
+    scenarios::named(name).with_context(|| format!("there is no scenario `{name}`; `kaiwa-chaos list` names them"))
+}
+
 fn one(scenario: &str, seed: u64, only: Vec<String>, failpoints: Option<String>, common: &Common) -> Result<ExitCode> {
-    let found = scenarios::named(scenario)
-        .with_context(|| format!("there is no scenario `{scenario}`; `kaiwa-chaos list` names them"))?;
+    let found = self::scenario(scenario)?;
     for name in &only {
         ensure!(
             faults::named(name).is_some(),
             "there is no fault `{name}`; `kaiwa-chaos list` names them"
         );
     }
+    found.check_prerequisites()?;
     lab::enter()?;
+    lab::raise_priority()?;
     world::use_kaiwa(beside("kaiwa")?);
     tracing_subscriber::fmt()
         .with_env_filter(
@@ -166,10 +189,9 @@ fn one(scenario: &str, seed: u64, only: Vec<String>, failpoints: Option<String>,
     std::fs::create_dir_all(&folder)?;
     let options = RunOptions {
         seed,
-        faults_for: Duration::from_secs(common.seconds),
+        faults_for: Duration::from_secs(common.seconds()),
         folder: folder.clone(),
         failpoints: failpoints.clone(),
-        old_binary: common.old.as_ref().map(std::path::absolute).transpose()?,
         only: only.clone(),
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -182,7 +204,7 @@ fn one(scenario: &str, seed: u64, only: Vec<String>, failpoints: Option<String>,
     }
     let mut again = format!(
         "cargo xtask chaos run {scenario} --seed {seed} --for {}",
-        common.seconds
+        common.seconds()
     );
     if !only.is_empty() {
         again.push_str(&format!(" --only {}", only.join(",")));
@@ -204,14 +226,15 @@ fn child(scenario: &str, seed: u64, common: &Common, more: &[&str]) -> Result<Op
         "--seed",
         &seed.to_string(),
         "--for",
-        &common.seconds.to_string(),
+        &common.seconds().to_string(),
     ]);
     command.arg("--out").arg(&common.out).args(more);
-    if let Some(old) = &common.old {
-        command.arg("--old").arg(old);
+    let path = common.out.join(format!("{scenario}-{seed}")).join("outcome.json");
+    // An earlier run's outcome must not stand in for a run that fails before it writes its own.
+    if path.exists() {
+        std::fs::remove_file(&path)?;
     }
     let status = command.status()?;
-    let path = common.out.join(format!("{scenario}-{seed}")).join("outcome.json");
     match Outcome::read(&path) {
         Ok(outcome) => Ok(Some(outcome)),
         Err(error) => {
@@ -221,23 +244,26 @@ fn child(scenario: &str, seed: u64, common: &Common, more: &[&str]) -> Result<Op
     }
 }
 
-fn suite(seed: u64, common: &Common) -> Result<ExitCode> {
+#[allow(clippy::print_stdout)]
+fn suite(all: &[&Scenario], seed: u64, common: &Common) -> Result<ExitCode> {
+    all.iter().try_for_each(|scenario| scenario.check_prerequisites())?;
+    std::fs::create_dir_all(&common.out)?;
     let mut outcomes = Vec::new();
-    let mut failed = 0;
-    for (scenario, seed) in scenarios::suite().zip(seed..) {
-        match child(scenario.name, seed, common, &[])? {
-            Some(outcome) => {
-                failed += usize::from(!outcome.is_good());
-                keep_little(&outcome, common)?;
-                outcomes.push(outcome);
-            }
-            None => failed += 1,
+    let mut failed = Vec::new();
+    for (scenario, offset) in all.iter().zip(0..) {
+        let seed = seed.wrapping_add(offset);
+        let outcome = child(scenario.name, seed, common, &[])?;
+        if !outcome.as_ref().is_some_and(Outcome::is_good) {
+            failed.push(format!("{} (seed {seed})", scenario.name));
+        }
+        if let Some(outcome) = outcome {
+            keep_little(&outcome, common)?;
+            outcomes.push(outcome);
         }
     }
     conclude(&outcomes, &common.out)?;
-    if failed > 0 {
-        bail!("{failed} scenarios failed");
-    }
+    ensure!(failed.is_empty(), "failed scenarios: {}", failed.join(", "));
+    println!("{0} of {0} scenarios passed (seed {seed})", all.len());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -283,6 +309,7 @@ fn soak(hours: f64, seed: u64, common: &Common) -> Result<ExitCode> {
         .iter()
         .filter(|s| s.name.starts_with("everything"))
         .collect();
+    all.iter().try_for_each(|scenario| scenario.check_prerequisites())?;
     for (round, seed) in (seed..).enumerate() {
         if Instant::now() >= end {
             break;
@@ -300,6 +327,12 @@ fn soak(hours: f64, seed: u64, common: &Common) -> Result<ExitCode> {
 
 #[allow(clippy::print_stdout)]
 fn bugs(only: &[String], common: &Common) -> Result<ExitCode> {
+    for name in only {
+        ensure!(
+            known_bugs::ALL.iter().any(|bug| bug.name == name),
+            "there is no known bug `{name}`"
+        );
+    }
     let mut missed = Vec::new();
     println!("| bug | scenario | seed | found by |\n|---|---|---|---|");
     for bug in known_bugs::ALL
@@ -334,6 +367,7 @@ fn find(bug: &known_bugs::Bug, common: &Common) -> Result<Option<(u64, char, Str
         out: common.out.join(format!("bug-{}", bug.name.replace("::", "-"))),
         ..common.clone()
     };
+    scenario(bug.scenario)?.check_prerequisites()?;
     let failpoints = format!("{}=return", bug.name);
     for seed in 1..=bug.seeds {
         let mut more = vec!["--failpoints", &failpoints];

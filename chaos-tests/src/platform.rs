@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::post;
@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use crate::lab::net::Host;
 use crate::oracle::FeedLine;
-use crate::rest::Rest;
+use crate::rest::{self, Rest};
 use crate::world::{SUPERVISOR, TENANT, World};
 
 /// Between two files.
@@ -83,8 +83,8 @@ async fn receive(State(received): State<Arc<Received>>, body: String) -> StatusC
 }
 
 impl Platform {
-    /// Inside a lab only. `None`: the cluster runs an older build, which knows of neither.
-    pub async fn start(world: &World) -> Result<Option<Self>> {
+    /// Inside a lab only.
+    pub async fn start(world: &World) -> Result<Self> {
         let received = Arc::new(Received::default());
         let listener = TcpListener::bind((Host::Clients.address(), 0)).await?;
         let hook = json!({
@@ -95,14 +95,7 @@ impl Platform {
             { "kind": "webhook", "name": "chaos", "document": hook },
         ]});
         let path = format!("/v1/admin/tenants/{TENANT}/documents");
-        if let Err(error) = world.cluster.admin(1, Method::POST, &path, Some(&changes)).await {
-            let text = format!("{error:#}");
-            ensure!(
-                text.contains("unknown_route") || text.contains("version_not_on"),
-                "{text}"
-            );
-            return Ok(None);
-        }
+        world.cluster.admin(1, Method::POST, &path, Some(&changes)).await?;
         let router = axum::Router::new()
             .route("/hook", post(receive))
             .with_state(received.clone());
@@ -113,11 +106,11 @@ impl Platform {
         });
         let sent = Arc::default();
         let sender = Sender::begin(world, Arc::clone(&sent)).await?;
-        Ok(Some(Self {
+        Ok(Self {
             received,
             sent,
             tasks: vec![serving, tokio::spawn(sender.send_all())],
-        }))
+        })
     }
 
     /// No more files. What is on its way is forgotten: nobody was told that it is there.
@@ -159,11 +152,7 @@ impl Platform {
         for node in world.cluster.running() {
             let url = world.cluster.api_url(node)?;
             for file in &sent {
-                let answer = http
-                    .get(format!("{url}{}", file.path))
-                    .bearer_auth(&token)
-                    .send()
-                    .await?;
+                let answer = rest::read(http.get(format!("{url}{}", file.path)).bearer_auth(&token)).await?;
                 let status = answer.status();
                 let bytes = answer.bytes().await?;
                 found.read += 1;

@@ -1,30 +1,42 @@
 //! A messaging service as such services are: it tells of messages twice, is slow or away for a while, and says now and then that it has failed when it has
 //! taken something. One account of it knows a repeat, the other does not. Its customers have a tenant of their own, whose supervisor answers them.
+//! The same tenant carries the [`crate::backlog`] workload.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use parking_lot::Mutex;
+use protocol::token::Role;
 use reqwest::Method;
 use routing::ids::{Seq, TenantId};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+use crate::backlog::{self, Backlog};
+use crate::deliveries::SharedDeliveries;
 use crate::lab::net::Host;
 use crate::platform::Found;
+use crate::rest;
 use crate::world::{SUPERVISOR, World, token_of};
 
 const TENANT: TenantId = TenantId(0xca11);
 const KID: &str = "pigeons";
 /// By name; the second does not know a repeat.
-const ACCOUNTS: [&str; 2] = ["knows", "forgets"];
+pub(crate) const ACCOUNTS: [&str; 2] = ["knows", "forgets"];
+/// A third account, and its channel. Its queue is outside business hours until the end of the run.
+pub(crate) const AFTER_HOURS: &str = "owl";
+/// A fourth account, which is deleted at the end of the run. Replies to its customers have no route.
+pub(crate) const RETIRED: &str = "retired";
+/// The provider refuses every reply to an address with this prefix.
+pub(crate) const BLOCKED: &str = "blocked-";
 const CUSTOMERS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(400);
 /// All answers must have come, or be told not to have, within this after people fell silent.
@@ -32,13 +44,13 @@ const ALL_WITHIN: Duration = Duration::from_secs(60);
 /// How it begins when an agent is told that nobody knows whether an answer has left.
 const IN_DOUBT: &str = "it may have been sent";
 
-fn document(address: &str) -> String {
-    let account = |name: &str| {
+fn document(address: &str, staffed: bool) -> String {
+    let account = |name: &str, channel: &str| {
         format!(
             r#"
 [[channel]]
 name = "{name}"
-channel = "pigeon"
+channel = "{channel}"
 [channel.http]
 secrets = {{ key = "pigeons" }}
 signature = {{ header = "x-key", by = "secret", secret = "key" }}
@@ -60,22 +72,24 @@ name = "pigeons"
 kid = "{KID}"
 algorithm = "HS256"
 secret = "{}"
-[[queue]]
-name = "pigeons"
-[fallback]
-queues = ["pigeons"]
 [[agent]]
 name = "{SUPERVISOR}"
 queues = []
 supervisor = true
-channels = {{ pigeon = {{ concurrent_max = 1 }} }}
+channels = {{ pigeon = {{ concurrent_max = 1 }}, web_chat = {{ concurrent_max = 1 }} }}
 [[secret]]
 name = "pigeons"
 value = "ours"
 "#,
         crate::world::SECRET
     );
-    tenant + &ACCOUNTS.map(account).concat()
+    let accounts = ACCOUNTS.map(|name| account(name, "pigeon")).concat() + &account(AFTER_HOURS, AFTER_HOURS);
+    let retired = if staffed {
+        String::new()
+    } else {
+        account(RETIRED, "pigeon")
+    };
+    tenant + &backlog::settings(staffed) + &accounts + &retired
 }
 
 /// In each of these rounds the service is away for the first seconds.
@@ -90,6 +104,7 @@ struct Taken {
     is_well: bool,
     /// By account and customer, with the key of each.
     texts: BTreeMap<(String, String), Vec<(String, String)>>,
+    deliveries: SharedDeliveries,
 }
 
 async fn take(
@@ -115,7 +130,11 @@ async fn take(
         if account == ACCOUNTS[0] && theirs.iter().any(|(known, _)| known == key) {
             return StatusCode::CONFLICT;
         }
+        if call == 35 || text("to").starts_with(BLOCKED) {
+            return StatusCode::BAD_REQUEST;
+        }
         theirs.push((key.to_owned(), text("text")));
+        taken.deliveries.lock().delivered.insert(text("text"));
         call
     };
     match call {
@@ -141,24 +160,26 @@ pub struct Provider {
     taken: Arc<Mutex<Taken>>,
     talks: Arc<Vec<Mutex<Talk>>>,
     tasks: Vec<JoinHandle<()>>,
-    http: reqwest::Client,
+    api: Api,
+    backlog: Backlog,
+    /// The tenant file that adds an agent and opens every queue.
+    staffed: PathBuf,
 }
 
 impl Provider {
-    /// Inside a lab only. `None`: the cluster runs an older build, which knows of no channels.
-    pub async fn start(world: &World) -> Result<Option<Self>> {
-        let taken = Arc::new(Mutex::new(Taken::default()));
+    /// Inside a lab only.
+    pub async fn start(world: &World, deliveries: SharedDeliveries) -> Result<Self> {
+        let taken = Arc::new(Mutex::new(Taken {
+            deliveries: deliveries.clone(),
+            ..Taken::default()
+        }));
         let listener = TcpListener::bind((Host::Clients.address(), 0)).await?;
         let file = world.cluster.config_file(1).with_file_name("pigeons.toml");
-        std::fs::write(&file, document(&format!("http://{}", listener.local_addr()?)))?;
-        if let Err(error) = world.cluster.load_tenant(&file, TENANT) {
-            let text = format!("{error:#}");
-            ensure!(
-                text.contains("unknown_kind") || text.contains("version_not_on"),
-                "{text}"
-            );
-            return Ok(None);
-        }
+        let staffed = file.with_file_name("pigeons-staffed.toml");
+        let address = format!("http://{}", listener.local_addr()?);
+        std::fs::write(&file, document(&address, false))?;
+        std::fs::write(&staffed, document(&address, true))?;
+        world.cluster.load_tenant(&file, TENANT)?;
         let router = axum::Router::new()
             .route("/{account}", post(take))
             .with_state((taken.clone(), Instant::now()));
@@ -167,29 +188,51 @@ impl Provider {
                 tracing::error!(%error, "the messaging service has ended");
             }
         });
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(10)).build()?;
+        let api = Api {
+            http: reqwest::Client::builder().timeout(Duration::from_secs(10)).build()?,
+            urls: world.urls.clone(),
+        };
+        let backlog = Backlog::start(api.clone(), deliveries.clone()).await?;
         let talks: Arc<Vec<Mutex<Talk>>> = Arc::new((0..CUSTOMERS).map(|_| Mutex::default()).collect());
         let mut tasks = vec![serving];
         for customer in 0..CUSTOMERS {
             let line = Line {
-                http: http.clone(),
-                urls: world.urls.clone(),
+                api: api.clone(),
+                deliveries: deliveries.clone(),
                 customer,
             };
             tasks.push(tokio::spawn(line.talk(Arc::clone(&talks))));
         }
-        Ok(Some(Self {
+        Ok(Self {
             taken,
             talks,
             tasks,
-            http,
-        }))
+            api,
+            backlog,
+            staffed,
+        })
     }
 
     /// Nobody says anything more.
     pub fn fall_silent(&self) {
         self.tasks.iter().skip(1).for_each(JoinHandle::abort);
         self.taken.lock().is_well = true;
+    }
+
+    /// Deletes an account, adds an agent to the tenant, opens its queues, and waits until the agent has been shown the backlog.
+    ///
+    /// # Errors
+    /// The settings were not loaded, or the agent could not sign in.
+    pub async fn serve_backlog(&mut self, world: &mut World) -> Result<()> {
+        let node = *world.cluster.running().first().context("a node runs")?;
+        let (file, tenant) = (self.staffed.display().to_string(), TENANT.to_string());
+        let staff = async {
+            let retired = format!("/v1/admin/tenants/{TENANT}/documents/channel/{RETIRED}");
+            world.cluster.admin(node, Method::DELETE, &retired, None).await?;
+            let load = ["tenant", "load", &file, "--tenant", &tenant];
+            world.cluster.kaiwa(node, &load).await.map(drop)
+        };
+        self.backlog.serve(staff).await
     }
 
     /// Once each answer has come or is told not to have, or after a while: what is not as it was said (invariant O).
@@ -218,12 +261,8 @@ impl Provider {
     async fn entries(&self, path: &str) -> Result<Vec<Value>> {
         let (mut all, mut after) = (Vec::new(), Some(0));
         while let Some(from) = after {
-            let answer = self
-                .http
-                .get(format!("{path}&after={from}"))
-                .bearer_auth(token())
-                .send()
-                .await?;
+            let request = self.api.http.get(format!("{path}&after={from}"));
+            let answer = rest::read(request.bearer_auth(token(Role::Supervisor, SUPERVISOR))).await?;
             let page: Value = answer.error_for_status()?.json().await?;
             all.extend(
                 page["entries"]
@@ -244,7 +283,7 @@ impl Provider {
             .filter(|content| content["author"]["role"] == "customer");
         let heard: Vec<_> = theirs.filter_map(|content| content["body"]["text"].as_str()).collect();
         // What was on its way when they fell silent may be there, too.
-        let right: Vec<_> = (0..heard.len()).map(|number| number.to_string()).collect();
+        let right: Vec<_> = (0..heard.len()).map(|number| message(customer, number)).collect();
         if heard.len() < talk.said || heard != right {
             return Some(format!(
                 "customer {customer} said 0 to {}, and {heard:?} is there",
@@ -267,10 +306,10 @@ impl Provider {
                 "{account}: answer {text} ({seq}) has not come, and nobody was told"
             ));
         }
-        let numbers: Vec<usize> = had.iter().filter_map(|text| text.parse().ok()).collect();
+        let numbers: Vec<usize> = had.iter().filter_map(|text| number_of_reply(text)).collect();
         let in_doubt: Vec<usize> = (talk.answers.iter())
             .filter(|(seq, _)| told.get(seq).is_some_and(|why| why.starts_with(IN_DOUBT)))
-            .filter_map(|(_, text)| text.parse().ok())
+            .filter_map(|(_, text)| number_of_reply(text))
             .collect();
         (!is_once_and_in_order(&numbers, &in_doubt))
             .then(|| format!("{account}: customer {customer} has had {numbers:?}, with {in_doubt:?} in doubt"))
@@ -293,45 +332,35 @@ impl Drop for Provider {
     }
 }
 
-fn token() -> String {
-    token_of(TENANT, KID, protocol::token::Role::Supervisor, SUPERVISOR)
+/// Returns a token of the provider's tenant.
+pub(crate) fn token(role: Role, subject: &str) -> String {
+    token_of(TENANT, KID, role, subject)
 }
 
-/// A customer and who answers them.
-struct Line {
+fn message(customer: usize, number: usize) -> String {
+    format!("P{customer} says {number}")
+}
+
+fn reply(customer: usize, number: usize) -> String {
+    format!("P{customer} is told {number}")
+}
+
+/// Returns the number that [`reply`] put into `text`, or `None` for any other text.
+fn number_of_reply(text: &str) -> Option<usize> {
+    text.split_once(" is told ")?.1.parse().ok()
+}
+
+/// The cluster's public API, called on one node after another.
+#[derive(Clone)]
+pub(crate) struct Api {
     http: reqwest::Client,
-    urls: Vec<String>,
-    customer: usize,
+    pub(crate) urls: Vec<String>,
 }
 
-impl Line {
-    async fn talk(self, talks: Arc<Vec<Mutex<Talk>>>) {
-        let talk = &talks[self.customer];
-        for number in 0.. {
-            self.tell(number).await;
-            if number % 3 == 0 {
-                self.tell(number).await;
-            }
-            talk.lock().said = number + 1;
-            if number == 0 {
-                talk.lock().conversation = self.conversation().await;
-            }
-            let conversation = talk.lock().conversation.clone();
-            let path = format!("/v1/conversations/{conversation}/messages");
-            let body = json!({ "body": { "text": number.to_string() } });
-            let key = format!("{}-{}", self.customer + 1, number + 1);
-            let sent = self.ask(Method::POST, &path, Some(&body), &key).await;
-            if let Some(seq) = sent["seq"].as_u64() {
-                talk.lock().answers.push((seq, number.to_string()));
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
-    /// As services do: until somebody has taken it.
-    async fn tell(&self, number: usize) {
-        let said = json!({ "id": number, "from": format!("P{}", self.customer), "text": number.to_string() });
-        let account = ACCOUNTS[self.customer % 2];
+impl Api {
+    /// Passes a customer's message on to the cluster, and repeats it until a node accepts it, as providers do.
+    pub(crate) async fn pass_on(&self, account: &str, from: &str, number: usize, text: &str) {
+        let said = json!({ "id": format!("{from}-{number}"), "from": from, "text": text });
         for url in self.urls.iter().cycle().skip(number % self.urls.len()) {
             let hook = format!("{url}/v1/channels/{TENANT}/{account}");
             let told = self.http.post(hook).header("x-key", "ours").json(&said).send().await;
@@ -342,10 +371,75 @@ impl Line {
         }
     }
 
+    /// Returns the status and body of the first response that is not a server error. `command` is the JSON body with its
+    /// idempotency key.
+    pub(crate) async fn call(
+        &self,
+        token: &str,
+        method: Method,
+        path: &str,
+        command: Option<(&Value, &str)>,
+    ) -> (StatusCode, Value) {
+        loop {
+            for url in &self.urls {
+                let mut request = self.http.request(method.clone(), format!("{url}{path}"));
+                if let Some((body, key)) = command {
+                    request = request.json(body).header("idempotency-key", key);
+                }
+                if let Ok(answer) = request.bearer_auth(token).send().await
+                    && let status = answer.status()
+                    && !status.is_server_error()
+                    && let Ok(body) = answer.json().await
+                {
+                    return (status, body);
+                }
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+    }
+}
+
+/// A customer and who answers them.
+struct Line {
+    api: Api,
+    deliveries: SharedDeliveries,
+    customer: usize,
+}
+
+impl Line {
+    async fn talk(self, talks: Arc<Vec<Mutex<Talk>>>) {
+        let talk = &talks[self.customer];
+        let (account, from) = (ACCOUNTS[self.customer % 2], format!("P{}", self.customer));
+        for number in 0.. {
+            let text = message(self.customer, number);
+            self.api.pass_on(account, &from, number, &text).await;
+            self.deliveries.lock().messages.insert(text.clone(), None);
+            if number % 3 == 0 {
+                self.api.pass_on(account, &from, number, &text).await;
+            }
+            talk.lock().said = number + 1;
+            if number == 0 {
+                talk.lock().conversation = self.conversation().await;
+            }
+            let conversation = talk.lock().conversation.clone();
+            let path = format!("/v1/conversations/{conversation}/messages");
+            let text = reply(self.customer, number);
+            let body = json!({ "body": { "text": text } });
+            let key = format!("{}-{}", self.customer + 1, number + 1);
+            let sent = self.ask(Method::POST, &path, Some((&body, &key))).await;
+            if let Some(seq) = sent["seq"].as_u64() {
+                let id = conversation.parse().expect("the API gave this conversation id");
+                self.deliveries.lock().replies.insert(text.clone(), (id, seq));
+                talk.lock().answers.push((seq, text));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
     async fn conversation(&self) -> String {
         let path = format!("/v1/conversations?customer=pigeon:P{}", self.customer);
         loop {
-            let found = self.ask(Method::GET, &path, None, "1-1").await;
+            let found = self.ask(Method::GET, &path, None).await;
             if let Some(id) = found["conversations"][0]["conversation"].as_str() {
                 return id.to_owned();
             }
@@ -353,23 +447,15 @@ impl Line {
     }
 
     /// The first answer of a node that says that it is done.
-    async fn ask(&self, method: Method, path: &str, body: Option<&Value>, key: &str) -> Value {
-        for url in self.urls.iter().cycle() {
-            let mut request = self.http.request(method.clone(), format!("{url}{path}"));
-            request = request.bearer_auth(token()).header("idempotency-key", key);
-            if let Some(body) = body {
-                request = request.json(body);
-            }
-            let answer = request.send().await;
-            if let Ok(answer) = answer
-                && answer.status().is_success()
-                && let Ok(said) = answer.json().await
-            {
-                return said;
+    async fn ask(&self, method: Method, path: &str, command: Option<(&Value, &str)>) -> Value {
+        loop {
+            let token = token(Role::Supervisor, SUPERVISOR);
+            let (status, body) = self.api.call(&token, method.clone(), path, command).await;
+            if status.is_success() {
+                return body;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        Value::Null
     }
 }
 

@@ -37,14 +37,14 @@ pub struct Outcome {
     pub seed: u64,
     /// Invariants that hold, and how much was looked at.
     pub held: BTreeMap<char, u64>,
-    /// Invariants that had nothing to look at, and why.
+    /// Invariants that do not apply to this run, and why.
     pub not_looked_at: BTreeMap<char, String>,
     /// Invariants that do not hold, and how.
     pub violations: BTreeMap<char, String>,
     /// Faults that struck.
     pub fired: Vec<Fired>,
-    /// Faults that could not, and why.
-    pub skipped: BTreeMap<String, String>,
+    /// Faults of the scenario that had no effect in any attempt. The run fails unless this is empty.
+    pub ineffective: BTreeSet<String>,
     /// Conversations.
     pub conversations: usize,
     /// Acknowledged messages.
@@ -73,9 +73,9 @@ impl Outcome {
         Ok(fs::write(path, serde_json::to_string_pretty(self)?)?)
     }
 
-    /// Whether everything held, and something happened.
+    /// Returns whether every invariant held, every fault had an effect, and messages were acknowledged.
     pub fn is_good(&self) -> bool {
-        self.violations.is_empty() && self.messages > 0 && self.fired.iter().any(|fired| fired.met > 0)
+        self.violations.is_empty() && self.ineffective.is_empty() && self.messages > 0
     }
 
     /// For people.
@@ -103,12 +103,12 @@ impl Outcome {
             ) {
                 (Some(how), ..) => writeln!(text, "  {letter} VIOLATED: {how}"),
                 (None, Some(count), _) => writeln!(text, "  {letter} holds ({count}): {}", invariant.name),
-                (None, None, Some(why)) => writeln!(text, "  {letter} skipped: {why}"),
+                (None, None, Some(why)) => writeln!(text, "  {letter} not applicable: {why}"),
                 (None, None, None) => writeln!(text, "  {letter} not judged"),
             };
         }
-        for (fault, why) in &self.skipped {
-            let _ = writeln!(text, "  SKIPPED {fault}: {why}");
+        for fault in &self.ineffective {
+            let _ = writeln!(text, "  FAILED: the fault {fault} had no effect in any attempt");
         }
         for fired in self.fired.iter().filter(|fired| fired.met == 0) {
             let _ = writeln!(text, "  met nothing: {} ({})", fired.fault, fired.what);
@@ -117,8 +117,9 @@ impl Outcome {
     }
 }
 
-/// Faults × invariants over many outcomes, as a Markdown table. A cell names the scenarios that ran it, says why it was
-/// skipped, or is `–`: not asked for by the table of faults.
+/// Faults × invariants over many outcomes, as a Markdown table. There is one row per fault that had an effect. A cell names the
+/// scenarios in which the invariant held, or reads `VIOLATED`, `–` (the fault does not test it), `n/a` (not applicable)
+/// or `not judged` (the run ended early).
 pub fn matrix(outcomes: &[Outcome]) -> String {
     let mut table = String::from("| fault |");
     for invariant in invariants::ALL {
@@ -127,54 +128,40 @@ pub fn matrix(outcomes: &[Outcome]) -> String {
     table.push_str("\n|---|");
     table.push_str(&"---|".repeat(invariants::ALL.len()));
     table.push('\n');
-    let mut notes: Vec<String> = Vec::new();
     for kind in faults::all() {
+        let had_effect = |outcome: &&Outcome| {
+            outcome
+                .fired
+                .iter()
+                .any(|fired| fired.fault == kind.name && fired.met > 0)
+        };
+        let runs: Vec<&Outcome> = outcomes.iter().filter(had_effect).collect();
+        if runs.is_empty() {
+            continue;
+        }
         let _ = write!(table, "| `{}` |", kind.name);
         for invariant in invariants::ALL {
-            let cell = match cell(outcomes, kind.name, invariant.letter) {
-                Cell::Ran(scenarios) => scenarios.into_iter().collect::<Vec<_>>().join(", "),
-                _ if !kind.holds.contains(invariant.letter) => "–".to_owned(),
-                Cell::Skipped(why) => {
-                    let at = notes.iter().position(|note| *note == why).unwrap_or_else(|| {
-                        notes.push(why);
-                        notes.len() - 1
-                    });
-                    format!("skipped ({})", at + 1)
-                }
-            };
-            let _ = write!(table, " {cell} |");
+            let _ = write!(table, " {} |", cell(&runs, kind, invariant.letter));
         }
         table.push('\n');
-    }
-    for (number, note) in (1..).zip(&notes) {
-        let _ = writeln!(table, "\n({number}) {note}");
     }
     table
 }
 
-enum Cell {
-    Ran(BTreeSet<String>),
-    Skipped(String),
-}
-
-fn cell(outcomes: &[Outcome], fault: &str, letter: char) -> Cell {
-    let met = |outcome: &&Outcome| outcome.fired.iter().any(|fired| fired.fault == fault && fired.met > 0);
-    let ran: BTreeSet<String> = outcomes
-        .iter()
-        .filter(met)
-        .filter(|outcome| outcome.held.contains_key(&letter))
-        .map(|outcome| outcome.scenario.clone())
-        .collect();
-    if !ran.is_empty() {
-        return Cell::Ran(ran);
+fn cell(runs: &[&Outcome], kind: &faults::Kind, letter: char) -> String {
+    let held = runs.iter().filter(|run| run.held.contains_key(&letter));
+    let held: BTreeSet<&str> = held.map(|run| run.scenario.as_str()).collect();
+    if runs.iter().any(|run| run.violations.contains_key(&letter)) {
+        "VIOLATED".to_owned()
+    } else if !held.is_empty() {
+        Vec::from_iter(held).join(", ")
+    } else if !kind.holds.contains(letter) {
+        "–".to_owned()
+    } else if runs.iter().any(|run| run.not_looked_at.contains_key(&letter)) {
+        "n/a".to_owned()
+    } else {
+        "not judged".to_owned()
     }
-    let why = outcomes
-        .iter()
-        .filter(met)
-        .find_map(|outcome| outcome.not_looked_at.get(&letter).cloned())
-        .or_else(|| outcomes.iter().find_map(|outcome| outcome.skipped.get(fault).cloned()))
-        .unwrap_or_else(|| "the fault was not in these runs".to_owned());
-    Cell::Skipped(why)
 }
 
 /// Figures of each fault over many outcomes: how often it struck, the longest that service stood still and took to come back.
@@ -238,7 +225,7 @@ mod tests {
         Outcome {
             scenario: "time".into(),
             held: BTreeMap::from([('B', 5)]),
-            not_looked_at: BTreeMap::from([('C', "nothing to look at".into())]),
+            not_looked_at: BTreeMap::from([('C', "no offers".into())]),
             fired: vec![fired],
             messages: 1,
             ..Outcome::default()
@@ -252,19 +239,29 @@ mod tests {
 
     #[test]
     fn cells_say_what_ran_and_what_did_not() {
-        let table = matrix(&[outcome(1)]);
-        let pause = row(&table, "pause");
-        assert_eq!((pause[2], pause[3]), ("–", "time"), "{table}");
-        assert!(pause[4].starts_with("skipped ("), "{table}");
-        assert!(row(&table, "kill-all")[2].starts_with("skipped"), "{table}");
-        assert!(table.contains(") nothing to look at"), "{table}");
+        let violated = Outcome {
+            violations: BTreeMap::from([('D', "over capacity".into())]),
+            ..outcome(1)
+        };
+        let table = matrix(&[outcome(1), violated]);
+        assert_eq!(
+            row(&table, "pause")[2..7],
+            ["–", "time", "n/a", "VIOLATED", "not judged"],
+            "{table}"
+        );
+        assert!(!table.contains("kill-all"), "{table}");
+        assert!(outcome(1).text().contains("C not applicable: no offers"));
     }
 
     #[test]
-    fn what_met_nothing_did_not_run() {
-        let table = matrix(&[outcome(0)]);
-        assert!(row(&table, "pause")[3].starts_with("skipped"), "{table}");
-        assert!(!outcome(0).is_good() && outcome(1).is_good());
+    fn a_fault_without_effect_fails_the_run() {
+        assert!(!matrix(&[outcome(0)]).contains("pause"));
+        let ineffective = Outcome {
+            ineffective: ["kill-one".to_owned()].into(),
+            ..outcome(1)
+        };
+        assert!(outcome(1).is_good() && !ineffective.is_good());
+        assert!(ineffective.text().contains("FAILED: the fault kill-one"));
     }
 
     #[test]

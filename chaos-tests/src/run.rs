@@ -5,7 +5,7 @@
 //!     │ quiet │ fault (and another) │ quiet │ fault │ …  │ all healed: serve, converge │ killed once more: scan
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
@@ -15,6 +15,7 @@ use anyhow::{Context, Result, ensure};
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
+use crate::deliveries;
 use crate::faults::{self, Dice, Fault, Kind, Takes};
 use crate::history;
 use crate::invariants::{self, Looked};
@@ -28,9 +29,9 @@ use crate::world::World;
 const CALM: Duration = Duration::from_secs(6);
 /// Service must be back within this once a fault is healed.
 const BACK_WITHIN: Duration = Duration::from_secs(30);
-
-/// The fault that needs an older build.
-const UPGRADE: &str = "upgrade-rolling";
+/// A fault can miss, for example when the actor that should panic gets no message. It is injected until it has had an effect,
+/// at most this often.
+const ATTEMPTS_MAX: u32 = 8;
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -43,8 +44,6 @@ pub struct RunOptions {
     pub folder: PathBuf,
     /// `FAILPOINTS` of every node.
     pub failpoints: Option<String>,
-    /// An older build that the nodes start with.
-    pub old_binary: Option<PathBuf>,
     /// Only these faults.
     pub only: Vec<String>,
 }
@@ -71,7 +70,7 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
         scenario: scenario.name.to_owned(),
         seed: options.seed,
         fired: play.fired,
-        skipped: play.skipped,
+        ineffective: play.ineffective,
         violations,
         ..Outcome::default()
     };
@@ -84,8 +83,13 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
         outcome.violations.extend(verdict.violated);
         for (letter, looked) in verdict.held {
             match looked {
+                Looked::At(0) => drop(
+                    outcome
+                        .violations
+                        .insert(letter, "the run gave it nothing to check".into()),
+                ),
                 Looked::At(count) => drop(outcome.held.insert(letter, count)),
-                Looked::Skipped(why) => drop(outcome.not_looked_at.insert(letter, why)),
+                Looked::NotApplicable(why) => drop(outcome.not_looked_at.insert(letter, why)),
             }
         }
     }
@@ -106,11 +110,6 @@ fn arena_options(scenario: &Scenario, options: &RunOptions) -> ArenaOptions {
         concurrent: 4,
         seed: options.seed,
         failpoints: options.failpoints.clone(),
-        // Only where it is replaced: it may lack what the other faults ask for.
-        old_binary: options.old_binary.clone().filter(|_| {
-            let mut faults = scenario.faults.iter();
-            faults.any(|(name, _)| *name == UPGRADE)
-        }),
     }
 }
 
@@ -139,9 +138,9 @@ struct Play {
     /// Those that have not had their turn yet.
     first: Vec<&'static Kind>,
     fired: Vec<Fired>,
-    skipped: BTreeMap<String, String>,
+    attempts: BTreeMap<&'static str, u32>,
+    ineffective: BTreeSet<String>,
     log: File,
-    longest_pause: Duration,
 }
 
 impl Play {
@@ -162,8 +161,8 @@ impl Play {
         ensure!(!weights.is_empty(), "{} has none of these faults", scenario.name);
         let mut first: Vec<_> = weights.iter().map(|(kind, _)| *kind).collect();
         first.shuffle(&mut dice);
-        // The last is the first to strike. What the other faults ask for may not be in the older build.
-        first.sort_by_key(|kind| kind.name == UPGRADE);
+        // Bit rot comes last: it replaces nodes, and with them the disks and clocks that other faults need.
+        first.sort_by_key(|kind| family(kind) != "rot");
         Ok(Self {
             dice,
             end: Instant::now() + options.faults_for,
@@ -171,9 +170,9 @@ impl Play {
             weights,
             first,
             fired: Vec::new(),
-            skipped: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+            ineffective: BTreeSet::new(),
             log: File::create(options.folder.join("faults.log"))?,
-            longest_pause: Duration::ZERO,
         })
     }
 
@@ -207,8 +206,13 @@ impl Play {
         while Instant::now() < self.end || !self.first.is_empty() {
             self.pause(500..2_500).await;
             let kind = self.next_kind();
+            if kind.alone {
+                // These faults call the admin API of nodes that an earlier fault may have just restarted.
+                testbed.make_whole().await?;
+            }
             testbed.clients.client_log.lock().await.watch_pause();
             let Some(first) = self.strike(testbed, kind).await? else {
+                self.require_effect(kind);
                 continue;
             };
             let mut on = vec![first];
@@ -223,8 +227,23 @@ impl Play {
             let (from_ms, to_ms) = kind.lasts_ms;
             self.pause(from_ms..to_ms).await;
             self.heal(testbed, on).await?;
+            self.require_effect(kind);
         }
         Ok(())
+    }
+
+    /// Schedules `kind` again if it has had no effect yet. After [`ATTEMPTS_MAX`] attempts that fails the run.
+    fn require_effect(&mut self, kind: &'static Kind) {
+        if self.fired.iter().any(|fired| fired.fault == kind.name && fired.met > 0) {
+            return;
+        }
+        let attempts = self.attempts.entry(kind.name).or_default();
+        *attempts += 1;
+        if *attempts < ATTEMPTS_MAX {
+            self.first.push(kind);
+        } else {
+            self.ineffective.insert(kind.name.to_owned());
+        }
     }
 
     fn beside(&mut self, kind: &Kind) -> Option<&'static Kind> {
@@ -247,11 +266,6 @@ impl Play {
             .with_context(|| format!("{} could not strike", kind.name))?;
         let Some(what) = what else {
             self.note(&format!("{}: nothing to strike now", kind.name))?;
-            let why = match kind.name == UPGRADE {
-                true => "no older build was given (`--old COMMIT`)",
-                false => "there was nothing of the kind to break",
-            };
-            self.skipped.entry(kind.name.to_owned()).or_insert(why.to_owned());
             return Ok(None);
         };
         self.note(&format!("{}: {what}", kind.name))?;
@@ -279,12 +293,8 @@ impl Play {
             .await?;
         let back = whole.elapsed();
         let stood_still = testbed.clients.client_log.lock().await.longest_pause;
-        self.longest_pause = self.longest_pause.max(stood_still);
         for (on, met, at) in healed {
             self.note(&format!("{}: healed, met {} {}", on.kind.name, met.count, met.what))?;
-            if met.count > 0 {
-                self.skipped.remove(on.kind.name);
-            }
             self.fired.push(Fired {
                 fault: on.kind.name.to_owned(),
                 what: on.what,
@@ -305,33 +315,33 @@ impl Play {
         testbed.watch.set_calm(true);
         tokio::time::sleep(CALM).await;
         testbed.watch.set_calm(false);
-        ensure!(
-            testbed.clients.acknowledged().await > before,
-            "nothing was acknowledged for {CALM:?} after all faults had ended"
-        );
+        let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
+        testbed.until("service after all faults", BACK_WITHIN, served).await?;
         self.note("clients fall silent")?;
+        testbed.clients.sign_agents_in();
         ensure!(
             testbed.clients.fall_silent(PATIENCE).await,
             "commands were not settled within {PATIENCE:?}"
         );
         testbed.clients.wait_until_offers_ended().await?;
-        if let Some(platform) = &testbed.platform {
-            platform.fall_silent();
-        }
-        if let Some(provider) = &testbed.provider {
-            provider.fall_silent();
-        }
+        testbed.platform.fall_silent();
+        testbed.provider.fall_silent();
+        self.note("an agent serves the backlog")?;
+        testbed.provider.serve_backlog(&mut testbed.world).await?;
         testbed.world.wait_quiet(PATIENCE).await?;
         testbed.clients.wait_until_offers_ended().await?;
         testbed.world.wait_equal(PATIENCE).await?;
         let client_log = testbed.clients.client_log.clone();
-        let mut evidence = Evidence::gather(&mut testbed.world, &client_log, self.longest_pause).await?;
-        if let (Some(platform), Some(feed)) = (&testbed.platform, evidence.feeds.values().next()) {
-            evidence.received = Some(platform.received(&mut testbed.world, feed).await);
-        }
-        if let Some(provider) = &testbed.provider {
-            evidence.channels = Some(provider.found(&mut testbed.world).await?);
-        }
+        let (outage, deliveries) = {
+            let client_log = client_log.lock().await;
+            (client_log.longest_outage, client_log.deliveries.clone())
+        };
+        deliveries::wait_until(&deliveries, |all| all.lost_replies().is_empty()).await;
+        let mut evidence = Evidence::gather(&mut testbed.world, &client_log, outage).await?;
+        evidence.deliveries = Some(deliveries.lock().clone());
+        let feed = evidence.feeds.values().next().context("no node runs")?;
+        evidence.received = Some(testbed.platform.received(&mut testbed.world, feed).await);
+        evidence.channels = Some(testbed.provider.found(&mut testbed.world).await?);
         let is_lost = self.weights.iter().any(|(kind, _)| kind.name == faults::BACKUP);
         if is_lost {
             testbed.back_up().await?;
@@ -347,9 +357,7 @@ impl Play {
         }
         testbed.make_whole().await?;
         scan(&mut testbed.world, &evidence).await?;
-        if let Some(platform) = &testbed.platform {
-            evidence.files = Some(platform.read_files(&mut testbed.world).await?);
-        }
+        evidence.files = Some(testbed.platform.read_files(&mut testbed.world).await?);
         evidence.watched = Some(testbed.watch.watched());
         evidence.distrust = testbed.distrust.clone();
         evidence.folder = Some(testbed.options.folder.clone());

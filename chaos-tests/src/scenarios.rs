@@ -1,9 +1,12 @@
 //! Which faults meet which nodes, disks and people. A run draws from a scenario's faults by its seed: each of them once first, then
 //! by weight, often two at a time.
 
-use crate::faults;
-use crate::lab::disk::loop_disk::FileSystem;
+use anyhow::{Result, bail};
+
+use crate::lab::disk::loop_disk::{self, FileSystem};
+use crate::lab::disk::{faulty_fs, throttle};
 use crate::testbed::DiskKind;
+use crate::{faults, lab};
 
 /// What a run is made of.
 pub struct Scenario {
@@ -19,6 +22,32 @@ pub struct Scenario {
     pub faults: &'static [(&'static str, u32)],
 }
 
+impl Scenario {
+    /// Checks that this machine can run the scenario.
+    ///
+    /// # Errors
+    /// Root, namespaces, a device or a tool is missing. The message names it.
+    pub fn check_prerequisites(&self) -> Result<()> {
+        let disk = |disk: &DiskKind| match disk {
+            DiskKind::Plain => None,
+            DiskKind::Loop(file_system) => loop_disk::why_not_possible(*file_system),
+            DiskKind::Faulty => faulty_fs::why_not_possible(),
+        };
+        let throttles = self.faults.iter().any(|(name, _)| *name == "slow-device");
+        let missing = (lab::is_possible().err())
+            .or_else(|| self.disks.iter().find_map(disk))
+            .or_else(|| self.clocks.first().and_then(|_| lab::clock::is_possible().err()))
+            .or_else(|| throttles.then(throttle::why_not_possible).flatten());
+        match missing {
+            Some(missing) => bail!("this machine cannot run the scenario `{}`: {missing}", self.name),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The name of the scenario that the CI gate runs.
+pub const SMOKE: &str = "smoke";
+
 const PLAIN: DiskKind = DiskKind::Plain;
 const EXT4: DiskKind = DiskKind::Loop(FileSystem::Ext4);
 const XFS: DiskKind = DiskKind::Loop(FileSystem::Xfs);
@@ -33,6 +62,7 @@ pub const ALL: &[Scenario] = &[
         clocks: &[],
         faults: &[
             ("kill-one", 4),
+            ("kill-leader", 1),
             ("kill-rolling", 1),
             ("kill-all", 2),
             ("torn-write", 2),
@@ -130,7 +160,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "upgrade",
-        about: "an older build that is replaced node by node",
+        about: "a rolling upgrade to the next log format, a rollback, and an outdated node after finalization",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[("upgrade-rolling", 1), ("kill-one", 3), ("leader-transfer", 2)],
@@ -162,6 +192,18 @@ pub const ALL: &[Scenario] = &[
             ("slow-loris", 1),
             ("actor-panic", 3),
             ("kill-one", 1),
+        ],
+    },
+    Scenario {
+        name: SMOKE,
+        about: "the most important faults, for the CI gate",
+        disks: &[EXT4, XFS, FAULTY],
+        clocks: &[],
+        faults: &[
+            ("kill-leader", 1),
+            ("kill-all", 1),
+            ("partition-lonely", 1),
+            ("power-all", 1),
         ],
     },
     Scenario {
@@ -240,9 +282,10 @@ pub const ALL: &[Scenario] = &[
     },
 ];
 
-/// Those of the usual suite: the rest is for soaking.
+/// Those of the usual suite: the rest is for the gate and for soaking.
 pub fn suite() -> impl Iterator<Item = &'static Scenario> {
-    ALL.iter().filter(|scenario| !scenario.name.starts_with("everything"))
+    ALL.iter()
+        .filter(|scenario| scenario.name != SMOKE && !scenario.name.starts_with("everything"))
 }
 
 /// The scenario of this name.

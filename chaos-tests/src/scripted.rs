@@ -264,10 +264,12 @@ pub struct Coming {
     pub kind: &'static str,
     /// Begins to wait later.
     pub schedule: Option<ScheduledFor>,
+    /// Starts the conversation without a message.
+    pub silent: bool,
 }
 
 impl Visitor {
-    /// Comes, with a first word.
+    /// Starts a conversation, with a first message unless `coming.silent`.
     pub async fn come(world: &World, client_log: &SharedClientLog, name: String, coming: Coming) -> Result<Self> {
         let number = name.bytes().map(usize::from).sum();
         let urls = turned(&world.cluster.api_urls(), number);
@@ -287,7 +289,7 @@ impl Visitor {
             number: 0,
             channel: web_chat(),
             attributes: BTreeMap::from([("kind".to_owned(), kind)]),
-            message: Some(Text::plain(text.clone())),
+            message: (!coming.silent).then(|| Text::plain(text.clone())),
             schedule: coming.schedule,
             callback: None,
         });
@@ -295,10 +297,11 @@ impl Visitor {
         let conversation = ack.conversation.context("a start names its conversation")?;
         let mut noted = client_log.lock().await;
         noted.conversations.insert(conversation, number);
-        // Moved by a closed queue, say, it has entries before the first word.
-        noted
-            .acknowledged
-            .insert(text, (conversation, ack.seq.context("a first word has its seq")?));
+        if !coming.silent {
+            // Moved by a closed queue, say, it has entries before the first word.
+            let seq = ack.seq.context("a first word has its seq")?;
+            noted.acknowledged.insert(text, (conversation, seq));
+        }
         drop(noted);
         Ok(Self {
             name,

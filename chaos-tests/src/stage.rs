@@ -187,7 +187,7 @@ const CAST: [Part; 26] = [
     agent("second-ring", "ringed = { tier = 1 }", 8),
     agent("escalated", "escalated = {}", 8),
     agent("later", "later = {}", 8),
-    agent("caller", "callback = {}", 8),
+    agent("caller", "callback = {}", 12),
     agent("owner", "warm = {}", 40),
     quiet("consultant", "", 40),
     quiet("conferrer", "", 40),
@@ -286,9 +286,25 @@ impl Stage {
         futures::future::try_join_all((0..many).map(|n| self.visitor(kind, n))).await
     }
 
+    /// Starts `many` conversations at once, each without a message.
+    pub async fn silent_visitors(&self, kind: &'static str, many: usize) -> Result<Vec<Visitor>> {
+        let visitor = |number| {
+            let coming = Coming {
+                kind,
+                silent: true,
+                ..Coming::default()
+            };
+            self.visitor_who(format!("silent-{kind}-{}-{number}", self.round), coming)
+        };
+        futures::future::try_join_all((0..many).map(visitor)).await
+    }
+
     /// One customer.
     pub async fn visitor(&self, kind: &'static str, number: usize) -> Result<Visitor> {
-        let coming = Coming { kind, schedule: None };
+        let coming = Coming {
+            kind,
+            ..Coming::default()
+        };
         self.visitor_who(format!("{kind}-{}-{number}", self.round), coming)
             .await
     }

@@ -19,6 +19,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use crate::clients::{Clients, Pace};
+use crate::deliveries::SharedDeliveries;
 use crate::lab::clock::{Clock, Hands};
 use crate::lab::disk::faulty_fs::{FaultyFs, Options as FaultyOptions};
 use crate::lab::disk::loop_disk::{FileSystem, LoopDisk};
@@ -91,8 +92,6 @@ pub struct ArenaOptions {
     pub seed: u64,
     /// What `FAILPOINTS` says to every node.
     pub failpoints: Option<String>,
-    /// An older build, which the nodes start with.
-    pub old_binary: Option<PathBuf>,
 }
 
 /// Nodes, people, and everything that can be broken.
@@ -105,10 +104,10 @@ pub struct Testbed {
     pub router: Router,
     /// Customers and agents.
     pub clients: Clients,
-    /// A webhook's receiver, and somebody who sends files; none with an older build.
-    pub platform: Option<Platform>,
-    /// A messaging service with customers of its own; none with an older build.
-    pub provider: Option<Provider>,
+    /// A webhook's receiver, and somebody who sends files.
+    pub platform: Platform,
+    /// A messaging service with customers of its own.
+    pub provider: Provider,
     /// What is seen of the nodes.
     pub watch: Watch,
     /// What it was made with.
@@ -160,8 +159,9 @@ impl Testbed {
             .collect();
         let watch = Watch::start(world.cluster.admin_key());
         let platform = Platform::start(&world).await?;
-        let provider = Provider::start(&world).await?;
-        let clients = Clients::start_at(&world, options.customers, Pace::default());
+        let deliveries = SharedDeliveries::default();
+        let provider = Provider::start(&world, deliveries.clone()).await?;
+        let clients = Clients::start_at(&world, options.customers, Pace::default(), deliveries);
         let lives = (1..=u64::from(nodes)).map(|id| (id, 1)).collect();
         let mut testbed = Self {
             world,
@@ -518,6 +518,5 @@ fn place(net: &Net, options: &ArenaOptions, id: u64, disk: &Disk) -> Place {
         data: disk.data(),
         launcher: words.map(OsString::from).collect(),
         environment,
-        binary: options.old_binary.clone(),
     }
 }

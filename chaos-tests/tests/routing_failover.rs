@@ -195,6 +195,7 @@ async fn what_is_in_flight_when_nodes_are_killed_is_done_once_and_in_time() -> R
         ("closed hours", 16),
         ("schedules", 16),
         ("callbacks", 16),
+        ("messages left behind", 8),
         ("abandoned", 16),
         ("warm transfers", 32),
         ("conferences", 8),

@@ -112,7 +112,12 @@ impl Agent {
         let (client_log, conversation) = (self.client_log.clone(), entry.conversation);
         tokio::spawn(async move {
             let result = record(pending, ack).await;
-            client_log.lock().await.answered(text, conversation, result);
+            let mut client_log = client_log.lock().await;
+            if let Ok(ack) = &result {
+                let position = (conversation, ack.seq.unwrap_or(0));
+                client_log.deliveries.lock().replies.insert(text.clone(), position);
+            }
+            client_log.answered(text, conversation, result);
         });
     }
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use client::{Client, ClientEvents};
+use protocol::frames::Ack;
 use routing::ids::ConversationId;
 use serde_json::{Value, json};
 
@@ -69,10 +70,7 @@ impl Customer {
             {
                 let mut client_log = self.client_log.lock().await;
                 client_log.conversations.insert(conversation, self.number);
-                client_log
-                    .acknowledged
-                    .insert(text, (conversation, ack.seq.unwrap_or(0)));
-                client_log.acknowledged_now();
+                client_log.customer_message_acknowledged(text, (conversation, ack.seq.unwrap_or(0)));
             }
             self.chat(conversation).await;
         }
@@ -94,7 +92,10 @@ impl Customer {
         };
         let pending = self.recorder.call(subject(self.number), close);
         // An agent may have closed it before.
-        drop(record(pending, self.client.close_conversation(conversation)).await);
+        if let Ok(Ack { seq: Some(seq), .. }) = record(pending, self.client.close_conversation(conversation)).await {
+            let client_log = self.client_log.lock().await;
+            client_log.deliveries.lock().ended.insert((conversation, seq));
+        }
     }
 
     async fn say(&self, conversation: ConversationId, turn: u64) {
@@ -116,10 +117,7 @@ impl Customer {
             }
             let mut client_log = self.client_log.lock().await;
             match posted {
-                Posted::At(seq) => {
-                    client_log.acknowledged_now();
-                    client_log.acknowledged.insert(text, (conversation, seq));
-                }
+                Posted::At(seq) => client_log.customer_message_acknowledged(text, (conversation, seq)),
                 Posted::Refused(code) => drop(client_log.refused.insert(text, code)),
                 Posted::Unknown => {}
             }
@@ -129,7 +127,11 @@ impl Customer {
         let client_log = self.client_log.clone();
         let answered = async move {
             let result = record(pending, ack).await;
-            client_log.lock().await.answered(text, conversation, result);
+            let mut client_log = client_log.lock().await;
+            match result {
+                Ok(ack) => client_log.customer_message_acknowledged(text, (conversation, ack.seq.unwrap_or(0))),
+                refused => client_log.answered(text, conversation, refused),
+            }
         };
         if turn.is_multiple_of(3) {
             answered.await;

@@ -9,7 +9,7 @@ use rand::Rng;
 
 use super::{Dice, Fault, Kind, Met, Takes, any};
 use crate::lab::disk::faulty_fs::{self, ArmedFault, Times};
-use crate::testbed::{Disk, Testbed};
+use crate::testbed::{Disk, PATIENCE, Testbed};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "disk-full",
@@ -37,6 +37,9 @@ impl Fault for Full {
         let bounded = testbed.with_disk(|disk| !matches!(disk, Disk::Plain));
         let can = testbed.awake_among(bounded);
         let Some(node) = any(&can, dice) else { return Ok(None) };
+        // A node that is still starting may refuse to start on a full disk, which is not what this fault checks.
+        let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
+        testbed.until("the node is ready", PATIENCE, ready).await?;
         self.node = Some(node);
         self.pid = testbed.world.cluster.pid(node);
         let leave: u64 = dice.random_range(0..256 << 10);

@@ -22,6 +22,15 @@ pub(super) const KINDS: &[Kind] = &[
         make: || Box::new(Kill::new(Which::One)),
     },
     Kind {
+        name: "kill-leader",
+        about: "kill -9 of the leader of the tenant's shard",
+        holds: "ABCDEFGHIJMN",
+        takes: Takes::Node,
+        lasts_ms: (1000, 4000),
+        alone: false,
+        make: || Box::new(Kill::new(Which::Leader)),
+    },
+    Kind {
         name: "kill-rolling",
         about: "kill -9 of every node, one soon after the other",
         holds: "ABCDEFGHIJMN",
@@ -53,6 +62,7 @@ pub(super) const KINDS: &[Kind] = &[
 #[derive(Clone, Copy, PartialEq)]
 enum Which {
     One,
+    Leader,
     /// One, and its log ends with half a record.
     Torn,
     /// All, one soon after the other.
@@ -77,16 +87,18 @@ impl Kill {
 #[async_trait(?Send)]
 impl Fault for Kill {
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
-        let Some(node) = victim(testbed, dice).await else {
-            return Ok(None);
+        let node = match self.which {
+            Which::Leader => Some(testbed.world.leader().await?),
+            _ => victim(testbed, dice).await,
         };
+        let Some(node) = node else { return Ok(None) };
         self.killed = match self.which {
-            Which::One | Which::Torn => vec![node],
+            Which::One | Which::Leader | Which::Torn => vec![node],
             Which::Rolling | Which::All => testbed.awake(),
         };
         self.killed.shuffle(dice);
         match self.which {
-            Which::One | Which::Torn => testbed.kill(node)?,
+            Which::One | Which::Leader | Which::Torn => testbed.kill(node)?,
             Which::All => {
                 testbed.world.cluster.kill_all()?;
                 testbed.look_around();

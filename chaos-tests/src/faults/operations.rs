@@ -1,6 +1,6 @@
 //! What operators do while everybody works: backups, new certificates, nodes that move.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use async_trait::async_trait;
 use reqwest::Method;
 
@@ -78,7 +78,10 @@ impl Fault for Certificates {
             return Ok(None);
         };
         let severed = testbed.net.sever(host(one), host(other))?;
-        ensure!(severed > 0, "nodes {one} and {other} had no connection");
+        if severed == 0 {
+            // Two followers that have just started may not be connected yet, so no link would use the new certificates.
+            return Ok(None);
+        }
         Ok(Some(format!(
             "{} new certificates; {severed} connections between {one} and {other} ended",
             self.renewed

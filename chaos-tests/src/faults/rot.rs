@@ -63,6 +63,13 @@ impl Fault for Rot {
             return Ok(None);
         }
         let Some(node) = any(&awake, dice) else { return Ok(None) };
+        if matches!(self.target, Target::Snapshot { .. }) {
+            let has_snapshot = async |testbed: &mut Testbed| {
+                let status = testbed.world.cluster.status(node).await;
+                status.is_ok_and(|status| status.replica(SHARD).is_some_and(|shard| shard.snapshot_index > 0))
+            };
+            testbed.until("the node has a snapshot", PATIENCE, has_snapshot).await?;
+        }
         testbed.kill(node)?;
         self.node = Some(node);
         match damage::flip_bit(&testbed.data(node), self.target, dice.random()) {
@@ -73,7 +80,6 @@ impl Fault for Rot {
                 done.before,
                 done.after
             ))),
-            // No snapshot yet.
             Err(error) => {
                 tracing::info!("nothing to damage: {error:#}");
                 testbed.start_node(node)?;

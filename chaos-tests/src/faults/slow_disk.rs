@@ -9,7 +9,7 @@ use rand::Rng;
 
 use super::{Dice, Fault, Kind, Met, Takes, any};
 use crate::lab::disk::faulty_fs::{self, ArmedFault, Times};
-use crate::lab::disk::throttle::{self, Limits, Throttle};
+use crate::lab::disk::throttle::{Limits, Throttle};
 use crate::testbed::{Disk, Testbed};
 
 pub(super) const KINDS: &[Kind] = &[
@@ -70,10 +70,6 @@ struct SlowDevice(Option<(Throttle, u64)>);
 #[async_trait(?Send)]
 impl Fault for SlowDevice {
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
-        if let Some(why) = throttle::why_not_possible() {
-            tracing::warn!("no device can be made slow here: {why}");
-            return Ok(None);
-        }
         let on_devices = testbed.with_disk(|disk| matches!(disk, Disk::Loop(_)));
         let can = testbed.awake_among(on_devices);
         let Some(node) = any(&can, dice) else { return Ok(None) };

@@ -8,6 +8,11 @@ use crate::linearizability::{Budget, Rules, agent, check_history, conversation};
 use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+    check_within(evidence, Budget::default())
+}
+
+/// Fails if an object is not linearizable, or if the search runs out of `budget` before it decides.
+pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Looked> {
     let rules = Rules {
         conversation: conversation::Rules {
             words_reopen: true,
@@ -18,7 +23,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             ..agent::Rules::default()
         },
     };
-    let findings = check_history(&evidence.history, &rules, Budget::default());
+    let findings = check_history(&evidence.history, &rules, budget);
     if let Some(folder) = evidence.folder.as_ref().filter(|_| !findings.all_is_well()) {
         findings.write(folder)?;
     }
@@ -32,12 +37,13 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
         );
     }
     if let Some(first) = findings.undecided.first() {
-        return Ok(Looked::Skipped(format!(
-            "{} of {} objects were not decided within the budget, {} first",
+        bail!(
+            "the search ran out of its budget of {} steps on {} of {} objects; the first is {}",
+            budget.steps,
             findings.undecided.len(),
             findings.objects,
             first.object
-        )));
+        );
     }
     Ok(Looked::At(findings.operations as u64))
 }

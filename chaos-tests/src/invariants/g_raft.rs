@@ -8,7 +8,7 @@ use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
     let Some(watched) = &evidence.watched else {
-        return Ok(Looked::Skipped("nobody watched the nodes".into()));
+        return Ok(Looked::NotApplicable("nobody watched the nodes".into()));
     };
     Ok(Looked::At(watched.samples))
 }

@@ -2,7 +2,7 @@
 //! (the first offers only: who is offered again is older than the rest). The leaders' samplers look at the bound on overtaking in
 //! every state, and the simulation of `routing` after every command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 use routing::ids::{ConversationId, Epoch, Millis};
@@ -14,9 +14,23 @@ use crate::oracle::Evidence;
 /// those that were decided with it.
 const MADE_AGAIN_MS: Millis = 500;
 
+/// Returns the longest gap between two transcript entries, clipped to `from_ms..to_ms`. A refused offer cannot be repeated while
+/// the log is stalled by an election, a slow disk or a busy machine.
+fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -> Millis {
+    let (mut longest_ms, mut previous_ms) = (0, from_ms);
+    for stamp in stamps.range(from_ms..) {
+        if previous_ms >= to_ms {
+            break;
+        }
+        longest_ms = longest_ms.max(to_ms.min(*stamp) - previous_ms);
+        previous_ms = *stamp;
+    }
+    longest_ms
+}
+
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
     if evidence.watched.is_none() {
-        return Ok(Looked::Skipped(
+        return Ok(Looked::NotApplicable(
             "there is more than one queue, or nobody watched".into(),
         ));
     }
@@ -33,11 +47,14 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
         .filter_map(|(id, offered_ms)| Some((came(id)?, *offered_ms, *id)))
         .collect();
     in_order.sort_unstable();
+    let stamps: BTreeSet<Millis> = evidence.first().values().flatten().map(|line| line.at_ms).collect();
     let mut latest: Option<(Millis, Millis, ConversationId)> = None;
     for (came_ms, offered_ms, id) in &in_order {
         if let Some((before_ms, before_offered_ms, before)) = latest {
             ensure!(
-                *came_ms == before_ms || *offered_ms + MADE_AGAIN_MS >= before_offered_ms,
+                *came_ms == before_ms
+                    || *offered_ms + MADE_AGAIN_MS + longest_stall_ms(&stamps, *offered_ms, before_offered_ms)
+                        >= before_offered_ms,
                 "{id} came at {came_ms} and was offered at {offered_ms}; {before} had come at {before_ms}, and was offered only at \
                  {before_offered_ms}"
             );

@@ -12,7 +12,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
         bail!("{first}");
     }
     match evidence.distrust.looked {
-        0 => Ok(Looked::Skipped("no disk failed".into())),
+        0 => Ok(Looked::NotApplicable("no disk failed".into())),
         looked => Ok(Looked::At(looked)),
     }
 }

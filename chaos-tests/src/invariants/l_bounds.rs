@@ -11,7 +11,7 @@ const RESIDENT_MAX_MIB: u64 = 1_024;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
     let Some(watched) = &evidence.watched else {
-        return Ok(Looked::Skipped("nobody watched the nodes".into()));
+        return Ok(Looked::NotApplicable("nobody watched the nodes".into()));
     };
     for (node, mib) in &watched.resident_max_mib {
         ensure!(

@@ -9,9 +9,7 @@ use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
     let (Some(received), Some(feed)) = (&evidence.received, evidence.feeds.values().next()) else {
-        return Ok(Looked::Skipped(
-            "the cluster began with a build without webhooks".into(),
-        ));
+        return Ok(Looked::NotApplicable("the run uses no webhooks".into()));
     };
     let entries = feed.iter().filter_map(|line| Some((line.number, line.entry?.0)));
     let whose: BTreeMap<u64, _> = entries.collect();

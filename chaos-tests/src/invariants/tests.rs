@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use protocol::frames::TranscriptEntry;
 use routing::event::OfferOutcome;
 use routing::ids::{ConversationId, Epoch};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{ALL, Looked};
+use super::{ALL, Looked, b_linearizable};
 use crate::client_log::{ClientLog, OfferNote};
+use crate::deliveries::{CLOSING_RULE_TEXT, Deliveries};
+use crate::history::{Input, Output, Recorder};
+use crate::linearizability::Budget;
 use crate::oracle::{Distrust, Evidence, FeedLine, Line, Transcript};
 use crate::platform::Found;
 use crate::watch::Watched;
@@ -84,6 +88,7 @@ fn well() -> Evidence {
             read: 2,
             wrong: Vec::new(),
         }),
+        deliveries: None,
         client_log,
         history: Vec::new(),
         transcripts: BTreeMap::from([(1, transcripts.clone()), (2, transcripts)]),
@@ -108,10 +113,26 @@ fn all_hold_of_a_run_that_went_well() {
     let verdict = super::judge(&well());
     assert_eq!(verdict.violated, BTreeMap::new());
     assert_eq!(verdict.held[&'A'], Looked::At(3));
-    assert!(matches!(verdict.held[&'K'], Looked::Skipped(_)), "no disk failed");
-    assert!(matches!(verdict.held[&'B'], Looked::Skipped(_)), "the history is empty");
+    assert!(matches!(verdict.held[&'K'], Looked::NotApplicable(_)), "no disk failed");
+    assert_eq!(verdict.held[&'B'], Looked::At(0), "the history is empty");
     let letters: BTreeSet<char> = ALL.iter().map(|invariant| invariant.letter).collect();
-    assert_eq!(letters, ('A'..='O').collect());
+    assert_eq!(letters, ('A'..='Q').collect());
+}
+
+#[test]
+fn a_linearizability_search_that_runs_out_of_budget_fails() {
+    let recorder = Recorder::new();
+    for _ in 0..2 {
+        let sign_out = recorder.call("ann", Input::SignOut { agent: "ann".into() });
+        sign_out.done(Output::Ack { seq: None, epoch: None });
+    }
+    let evidence = Evidence {
+        history: recorder.history(),
+        ..well()
+    };
+    let within = |steps| b_linearizable::check_within(&evidence, Budget { steps });
+    assert_eq!(within(2).unwrap(), Looked::At(2));
+    assert!(within(1).unwrap_err().to_string().contains("ran out of its budget"));
 }
 
 #[test]
@@ -247,9 +268,16 @@ fn deadlines_that_are_missed_are_noticed() {
 fn who_is_overtaken_is_noticed() {
     let overtaken = |evidence: &mut Evidence| {
         let key = ("ann".to_owned(), ONE, Epoch(1));
-        evidence.client_log.offers.get_mut(&key).unwrap().at_ms = 530;
+        evidence.client_log.offers.get_mut(&key).unwrap().at_ms = 600;
     };
     assert_eq!(violated(overtaken), "J");
+    let during_a_stall = |evidence: &mut Evidence| {
+        overtaken(evidence);
+        for transcripts in evidence.transcripts.values_mut() {
+            transcripts.get_mut(&TWO).unwrap()[1].at_ms = 590;
+        }
+    };
+    assert_eq!(violated(during_a_stall), "");
 }
 
 #[test]
@@ -265,4 +293,67 @@ fn processes_that_grow_are_noticed() {
         watched.resident_max_mib.insert(2, 4_000);
     };
     assert_eq!(violated(grown), "L");
+}
+
+fn entry(conversation: ConversationId, seq: u64, content: Value) -> TranscriptEntry {
+    let entry = json!({"conversation": conversation, "seq": seq, "prev": seq - 1, "at_ms": 1, "content": content});
+    serde_json::from_value(entry).expect("an entry")
+}
+
+fn said(conversation: ConversationId, seq: u64, role: &str, text: &str) -> TranscriptEntry {
+    let content = json!({"kind": "message", "author": {"role": role}, "body": {"text": text}});
+    entry(conversation, seq, content)
+}
+
+/// Returns the letters that are violated once "help" is acknowledged at entry 3 and `then` has happened.
+fn violated_after_message(then: impl FnOnce(&mut Deliveries)) -> String {
+    let mut deliveries = Deliveries::default();
+    deliveries.messages.insert("help".to_owned(), Some((ONE, 3)));
+    then(&mut deliveries);
+    violated(|evidence| evidence.deliveries = Some(deliveries))
+}
+
+#[test]
+fn a_customer_message_must_reach_an_agent() {
+    let help = said(ONE, 3, "customer", "help");
+    assert_eq!(violated_after_message(|all| all.agent_received(&help)), "");
+    assert_eq!(violated_after_message(|_| {}), "P");
+    assert_eq!(violated_after_message(|all| all.customer_received(&help)), "P");
+    assert_eq!(violated_after_message(|all| all.observer_received(&help)), "P");
+    let by_provider = |all: &mut Deliveries| {
+        all.agent_received(&help);
+        all.messages.insert("an email".to_owned(), None);
+    };
+    assert_eq!(violated_after_message(by_provider), "P");
+}
+
+#[test]
+fn only_the_customer_or_a_rule_may_end_a_conversation_with_an_unseen_message() {
+    let ended_at = |position| violated_after_message(|all| _ = all.ended.insert(position));
+    assert_eq!(ended_at((ONE, 4)), "");
+    assert_eq!(ended_at((ONE, 2)), "P", "the message reopened the conversation");
+    assert_eq!(ended_at((TWO, 4)), "P", "another conversation");
+    let observed = |entry| violated_after_message(|all| all.observer_received(&entry));
+    assert_eq!(observed(said(ONE, 4, "system", CLOSING_RULE_TEXT)), "");
+    assert_eq!(observed(said(ONE, 4, "system", "Goodbye.")), "P");
+    let abandoned = json!({"kind": "closed", "outcome": "abandoned"});
+    assert_eq!(observed(entry(ONE, 4, abandoned)), "P");
+}
+
+#[test]
+fn a_reply_must_be_delivered_or_shown_as_failed() {
+    let after_reply = |then: &dyn Fn(&mut Deliveries)| {
+        let mut deliveries = Deliveries::default();
+        deliveries.replies.insert("sure".to_owned(), (ONE, 3));
+        then(&mut deliveries);
+        violated(|evidence| evidence.deliveries = Some(deliveries))
+    };
+    let reply = said(ONE, 3, "system", "sure");
+    let failure = |id, of: u64| entry(id, 9, json!({"kind": "undelivered", "of": of, "why": "refused"}));
+    assert_eq!(after_reply(&|all| all.customer_received(&reply)), "");
+    assert_eq!(after_reply(&|all| all.agent_received(&failure(ONE, 3))), "");
+    assert_eq!(after_reply(&|_| {}), "Q");
+    assert_eq!(after_reply(&|all| all.agent_received(&reply)), "Q", "only its echo");
+    assert_eq!(after_reply(&|all| all.agent_received(&failure(ONE, 2))), "Q");
+    assert_eq!(after_reply(&|all| all.agent_received(&failure(TWO, 3))), "Q");
 }

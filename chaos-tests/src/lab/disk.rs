@@ -43,12 +43,9 @@ fn missing_tool(tools: &[&str]) -> Option<String> {
     Some(format!("{missing} is not installed"))
 }
 
-/// Says that a test did not run, so that nobody takes silence for success.
+/// Fails a test whose prerequisite is missing.
 #[cfg(test)]
-fn is_skipped(test: &str, reason: Option<String>) -> bool {
-    use std::io::Write;
-    if let Some(reason) = &reason {
-        let _ = writeln!(std::io::stderr(), "\n!!! SKIPPED: {test} did not run: {reason} !!!\n");
-    }
-    reason.is_some()
+#[track_caller]
+fn require(missing: Option<String>) {
+    assert_eq!(missing, None, "a prerequisite of this test is missing");
 }

@@ -128,6 +128,10 @@ impl<'a, M: Model> Search<'a, M> {
                 return Verdict::Linearizable { order, steps };
             }
             if let Some((place, after)) = self.candidate(cursor) {
+                if self.has_earlier_equal(place) {
+                    cursor = after;
+                    continue;
+                }
                 if self.steps >= self.budget.steps {
                     self.note_best(&state);
                     let (order, steps) = (self.best, self.steps);
@@ -174,6 +178,16 @@ impl<'a, M: Model> Search<'a, M> {
                 Cursor::Nowhere => return None,
             }
         }
+    }
+
+    /// Returns whether an operation with the same input and outcome may come now and returns earlier. That one is tried instead.
+    fn has_earlier_equal(&self, place: Place) -> bool {
+        let Place::Known(number) = place else { return false };
+        let this = &self.operations[self.known.operation(number)];
+        self.known.returning_before(number).any(|other| {
+            let other = &self.operations[self.known.operation(other)];
+            other.input == this.input && other.outcome == this.outcome
+        })
     }
 
     /// Places an operation, if that leads to anything new; then the search begins from there.

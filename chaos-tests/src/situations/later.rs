@@ -30,6 +30,7 @@ impl Scheduled {
                     agent: None,
                     keep_age: false,
                 }),
+                ..Coming::default()
             };
             let visitor = stage
                 .visitor_who(format!("later-{}-{number}", stage.round), coming)
@@ -75,29 +76,33 @@ impl Scheduled {
     }
 }
 
-/// Asked to be called back and went; beside them others who only went.
+/// Asked to be called back and went; beside them others who left a message and went, and others who only went.
 pub struct Callbacks {
     asked: Vec<Visitor>,
+    wrote: Vec<Visitor>,
     left: Vec<(Visitor, Millis, Millis)>,
 }
 
 impl Callbacks {
-    /// Eight of each. Their agent is away. The last to be seen gone was seen just now.
+    /// Eight ask, four write, eight only go. Their agent is away. The last to be seen gone was seen just now.
     pub async fn begin(stage: &Stage) -> Result<Self> {
         stage.desk("caller").is(false).await?;
-        let asked = stage.visitors("callback", 8).await?;
+        let (asked, wrote) = tokio::try_join!(stage.silent_visitors("callback", 8), stage.visitors("left", 4))?;
+        for visitor in &wrote {
+            visitor.go().await;
+        }
         for visitor in &asked {
             let contact = format!("+81 3 {}", visitor.name);
             visitor.client.request_callback(visitor.conversation, contact).await?;
             visitor.go().await;
         }
-        let left = stage.visitors("left", 8).await?;
+        let left = stage.silent_visitors("left", 8).await?;
         let went_ms = now_ms();
         for visitor in &left {
             visitor.go().await;
         }
         let gone = |view: &serde_json::Value| view["customer_present"] == false;
-        for visitor in &asked {
+        for visitor in asked.iter().chain(&wrote) {
             stage.until_view(visitor.conversation, "gone", gone).await?;
         }
         let mut seen = Vec::new();
@@ -105,10 +110,14 @@ impl Callbacks {
             stage.until_view(visitor.conversation, "gone", gone).await?;
             seen.push((visitor, went_ms, now_ms()));
         }
-        Ok(Self { asked, left: seen })
+        Ok(Self {
+            asked,
+            wrote,
+            left: seen,
+        })
     }
 
-    /// Who asked is still there, and is offered once an agent comes; who only left has left, once, and is offered to nobody.
+    /// Who asked or wrote is still there, and is offered once an agent comes; who only left has left, once, and is offered to nobody.
     pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
         let caller = stage.desk("caller");
         for (visitor, went_ms, seen_ms) in &self.left {
@@ -126,7 +135,7 @@ impl Callbacks {
                     .await?;
             }
         }
-        for visitor in &self.asked {
+        for visitor in self.asked.iter().chain(&self.wrote) {
             let view = stage.view(visitor.conversation).await?;
             ensure!(view["phase"] == "waiting", "{}: {view}", visitor.name);
         }
@@ -142,6 +151,11 @@ impl Callbacks {
                 "{view}"
             );
         }
+        for visitor in &self.wrote {
+            let id = visitor.conversation;
+            caller.until_assigned(id).await?;
+            ensure!(caller.offers(id).len() == 1, "{id} is offered once");
+        }
         // What left must not be offered after that either.
         tokio::time::sleep(Duration::from_millis(100)).await;
         for (visitor, _, _) in &self.left {
@@ -152,6 +166,7 @@ impl Callbacks {
             );
         }
         tally.add("callbacks", self.asked.len());
+        tally.add("messages left behind", self.wrote.len());
         tally.add("abandoned", self.left.len());
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use chaos_tests::lab::clock::{Clock, Hands, is_possible};
+use chaos_tests::lab::clock::{Clock, Hands};
 
 /// Says both clocks whenever it is asked.
 const TELL: &str = "
@@ -59,14 +59,7 @@ fn near(told: f64, expected: f64) -> bool {
     (told - expected).abs() < 0.1
 }
 
-fn is_there() -> bool {
-    is_possible().inspect_err(|why| println!("SKIPPED: {why}")).is_ok()
-}
-
 pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
-    if !is_there() {
-        return Ok(());
-    }
     let folder = tempfile::tempdir()?;
     let mut clock = Clock::make(folder.path(), Hands::Wall)?;
     let mut teller = Teller::start(&mut clock)?;
@@ -109,9 +102,6 @@ pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
 }
 
 pub(crate) fn all_clocks_drift() -> Result<()> {
-    if !is_there() {
-        return Ok(());
-    }
     let folder = tempfile::tempdir()?;
     let mut clock = Clock::make(folder.path(), Hands::All)?;
     let mut teller = Teller::start(&mut clock)?;

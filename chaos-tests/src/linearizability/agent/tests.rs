@@ -181,6 +181,27 @@ fn a_thousand_unknown_changes_do_not_matter() {
 }
 
 #[test]
+fn sign_ins_and_sign_outs_pending_through_an_outage_are_decided() {
+    // All 60 overlap and return out of order, so there are 2^60 subsets to place first.
+    let mut operations: Vec<Operation> = (0..60)
+        .map(|at| {
+            let operation = match at % 2 {
+                0 => sign_in(at),
+                _ => acknowledged(at, Input::SignOut { agent: name("ann") }, None),
+            };
+            Operation {
+                returned: Some(Duration::from_millis(1_000 + at * 7 % 60)),
+                ..operation
+            }
+        })
+        .collect();
+    operations.push(accept(2_000, "c", 1));
+    good(&operations);
+    operations.push(record(2_002, away("lunch"), 0, 1));
+    bad(&operations, "it gives away (lunch)");
+}
+
+#[test]
 fn what_the_system_does_of_itself() {
     let was = |presence: Presence, is: Presence| [set(0, presence), record(2, is, 0, 1)];
     good(&was(Presence::Available, away("offer_timeouts")));

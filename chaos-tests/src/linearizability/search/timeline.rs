@@ -113,6 +113,14 @@ impl Timeline {
         self.call[Links::item(node)? as usize]
     }
 
+    /// Returns the operations that may be placed next and that return before operation `number` does.
+    pub(super) fn returning_before(&self, number: u32) -> impl Iterator<Item = u32> {
+        let returns = move |number: u32| self.events[number as usize].1;
+        std::iter::successors(Some(self.first()), |node| Some(self.after(*node)))
+            .map_while(|node| self.call_of(node))
+            .filter(move |other| returns(*other) < returns(number))
+    }
+
     /// The moment of a node; after the last: for ever.
     pub(super) fn time(&self, node: u32) -> Duration {
         Links::item(node).map_or(Duration::MAX, |event| self.time[event as usize])

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use rustix::fs::FlockOperation;
 use tempfile::TempDir;
 
-use super::super::is_skipped;
+use super::super::require;
 use super::*;
 
 struct Place {
@@ -18,17 +18,15 @@ struct Place {
 }
 
 impl Place {
-    fn new(keeping: Keeping) -> Option<Self> {
-        if is_skipped("the faulty file system", why_not_possible()) {
-            return None;
-        }
+    fn new(keeping: Keeping) -> Self {
+        require(why_not_possible());
         let folder = tempfile::tempdir().unwrap();
         let options = Options {
             keeping,
             ..Options::default()
         };
         let fs = FaultyFs::mount(&folder.path().join("under"), &folder.path().join("mounted"), options).unwrap();
-        Some(Self { fs, folder })
+        Self { fs, folder }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -52,7 +50,7 @@ fn synced(path: &Path, content: &[u8]) -> File {
 }
 
 fn serves_a_node(keeping: Keeping) {
-    let Some(place) = Place::new(keeping) else { return };
+    let place = Place::new(keeping);
     fs::create_dir_all(place.path("shards/1/log")).unwrap();
     let path = place.path("shards/1/log/chunk");
     let mut file = OpenOptions::new()
@@ -126,20 +124,21 @@ fn serves_a_node(keeping: Keeping) {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn it_serves_a_node() {
     serves_a_node(Keeping::Underneath);
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn it_serves_a_node_that_could_lose_power() {
     serves_a_node(Keeping::UntilSynced);
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_power_cut_takes_what_was_not_synced() {
-    let Some(place) = Place::new(Keeping::UntilSynced) else {
-        return;
-    };
+    let place = Place::new(Keeping::UntilSynced);
     let mut kept = synced(&place.path("kept"), b"kept");
     kept.write_all(b" not this").unwrap();
     fs::write(place.path("nobody-synced-it"), "lost").unwrap();
@@ -154,10 +153,9 @@ fn a_power_cut_takes_what_was_not_synced() {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_power_cut_takes_names_back_from_the_newest() {
-    let Some(place) = Place::new(Keeping::UntilSynced) else {
-        return;
-    };
+    let place = Place::new(Keeping::UntilSynced);
     fs::create_dir(place.path("folder")).unwrap();
     drop(synced(&place.path("folder/a"), b"a"));
     drop(synced(&place.path("b"), b"b"));
@@ -183,10 +181,9 @@ fn a_power_cut_takes_names_back_from_the_newest() {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_sync_that_fails_drops_what_it_should_have_written() {
-    let Some(place) = Place::new(Keeping::UntilSynced) else {
-        return;
-    };
+    let place = Place::new(Keeping::UntilSynced);
     fs::create_dir_all(place.path("shards/1/log")).unwrap();
     let mut log = synced(&place.path("shards/1/log/chunk"), b"durable");
     let mut other = synced(&place.path("other"), b"");
@@ -214,10 +211,9 @@ fn a_sync_that_fails_drops_what_it_should_have_written() {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn writes_and_reads_fail_as_told() {
-    let Some(place) = Place::new(Keeping::Underneath) else {
-        return;
-    };
+    let place = Place::new(Keeping::Underneath);
     let mut file = synced(&place.path("file"), b"content");
     let faults = place.fs.faults();
     let full = faults.arm(Fault::NoSpace, Times::Always, any_path());
@@ -240,10 +236,9 @@ fn writes_and_reads_fail_as_told() {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_slow_sync_keeps_nobody_else_waiting() {
-    let Some(place) = Place::new(Keeping::UntilSynced) else {
-        return;
-    };
+    let place = Place::new(Keeping::UntilSynced);
     let slow_time = Duration::from_millis(1_500);
     let faults = place.fs.faults();
     let armed = faults.arm(Fault::SlowSync(slow_time), Times::Always, under("slow"));
@@ -283,10 +278,9 @@ fn a_slow_sync_keeps_nobody_else_waiting() {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_panic_leaves_no_mount() {
-    let Some(place) = Place::new(Keeping::UntilSynced) else {
-        return;
-    };
+    let place = Place::new(Keeping::UntilSynced);
     let point = place.fs.folder().to_owned();
     let ended = thread::spawn(move || {
         fs::write(place.path("file"), "content").unwrap();
@@ -300,10 +294,9 @@ fn a_panic_leaves_no_mount() {
 }
 
 #[test]
+#[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn it_goes_although_somebody_has_files_open() {
-    let Some(place) = Place::new(Keeping::UntilSynced) else {
-        return;
-    };
+    let place = Place::new(Keeping::UntilSynced);
     let point = place.fs.folder().to_owned();
     let mut file = synced(&place.path("file"), b"content");
     place.fs.faults().arm(Fault::SyncFails, Times::Always, any_path());

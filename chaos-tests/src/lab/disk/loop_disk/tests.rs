@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::FileExt;
 
-use super::super::is_skipped;
+use super::super::require;
 use super::*;
 
 const BYTES: u64 = 320 << 20;
@@ -16,9 +16,7 @@ fn disk(file_system: FileSystem) -> (LoopDisk, TempDir) {
 }
 
 fn power_fails_on(file_system: FileSystem) {
-    if is_skipped("the power cut of a loop disk", why_not_possible(file_system)) {
-        return;
-    }
+    require(why_not_possible(file_system));
     let (mut disk, _place) = disk(file_system);
     let synced = disk.folder().join("synced");
     let unsynced = disk.folder().join("unsynced");
@@ -45,19 +43,19 @@ fn power_fails_on(file_system: FileSystem) {
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs and xfsprogs: cargo xtask suite chaos"]
 fn power_fails_on_ext4() {
     power_fails_on(FileSystem::Ext4);
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs and xfsprogs: cargo xtask suite chaos"]
 fn power_fails_on_xfs() {
     power_fails_on(FileSystem::Xfs);
 }
 
 fn fills_up(file_system: FileSystem) {
-    if is_skipped("the full loop disk", why_not_possible(file_system)) {
-        return;
-    }
+    require(why_not_possible(file_system));
     let (disk, _place) = disk(file_system);
     let free = disk.free_bytes().unwrap();
     disk.fill(4 << 20).unwrap();
@@ -89,20 +87,21 @@ fn fills_up(file_system: FileSystem) {
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs and xfsprogs: cargo xtask suite chaos"]
 fn ext4_fills_up() {
     fills_up(FileSystem::Ext4);
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs and xfsprogs: cargo xtask suite chaos"]
 fn xfs_fills_up() {
     fills_up(FileSystem::Xfs);
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs and xfsprogs: cargo xtask suite chaos"]
 fn a_panic_leaves_no_mount_and_no_device() {
-    if is_skipped("the panic with a loop disk", why_not_possible(FileSystem::Ext4)) {
-        return;
-    }
+    require(why_not_possible(FileSystem::Ext4));
     let (disk, place) = disk(FileSystem::Ext4);
     let (point, device, image) = (disk.point.clone(), disk.device.clone().unwrap(), disk.image());
     let ended = thread::spawn(move || {

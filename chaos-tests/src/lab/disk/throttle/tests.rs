@@ -5,8 +5,8 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::super::is_skipped;
 use super::super::loop_disk::{self, FileSystem, LoopDisk};
+use super::super::require;
 use super::*;
 
 const SYNCS: u32 = 20;
@@ -28,9 +28,7 @@ fn sync_median(disk: &LoopDisk) -> Duration {
 
 fn slows_down(file_system: FileSystem) {
     let reason = why_not_possible().or_else(|| loop_disk::why_not_possible(file_system));
-    if is_skipped("the slow disk", reason) {
-        return;
-    }
+    require(reason);
     let place = tempfile::tempdir().unwrap();
     let disk = LoopDisk::create(file_system, 320 << 20, &place.path().join("mounted")).unwrap();
     let fast = sync_median(&disk);
@@ -51,21 +49,22 @@ fn slows_down(file_system: FileSystem) {
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs, xfsprogs and the cgroup v1 blkio controller: cargo xtask suite chaos"]
 fn ext4_slows_down() {
     slows_down(FileSystem::Ext4);
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs, xfsprogs and the cgroup v1 blkio controller: cargo xtask suite chaos"]
 fn xfs_slows_down() {
     slows_down(FileSystem::Xfs);
 }
 
 #[test]
+#[ignore = "needs root, loop devices, e2fsprogs, xfsprogs and the cgroup v1 blkio controller: cargo xtask suite chaos"]
 fn a_process_in_the_group_writes_under_its_limit() {
     let reason = why_not_possible().or_else(|| loop_disk::why_not_possible(FileSystem::Ext4));
-    if is_skipped("the slow disk of a process", reason) {
-        return;
-    }
+    require(reason);
     let place = tempfile::tempdir().unwrap();
     let disk = LoopDisk::create(FileSystem::Ext4, 64 << 20, &place.path().join("mounted")).unwrap();
     let limits = Limits {

@@ -299,7 +299,7 @@ fn most_of_what_is_falsified_is_impossible_and_found() {
 
 /// Figures, not a test: `cargo test --release -- --ignored --nocapture ten_thousand`.
 #[test]
-#[ignore = "figures"]
+#[ignore = "a measurement"]
 fn ten_thousand_operations() {
     for (unknown, agents, ends) in [
         (0, false, false),

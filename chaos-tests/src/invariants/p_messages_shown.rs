@@ -1,0 +1,22 @@
+//! P: every acknowledged customer message is eventually shown to an agent or a bot, unless the customer ended the conversation or
+//! a rule that the tenant wrote closed it.
+
+use anyhow::{Result, bail};
+
+use super::Looked;
+use crate::oracle::Evidence;
+
+pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+    let Some(deliveries) = &evidence.deliveries else {
+        return Ok(Looked::NotApplicable("the run does not empty its queues".into()));
+    };
+    let (unshown, all) = (deliveries.unshown(), deliveries.messages.len());
+    if !unshown.is_empty() {
+        let first = &unshown[..unshown.len().min(5)];
+        bail!(
+            "{} of {all} acknowledged customer messages never reached an agent, among them {first:?}",
+            unshown.len()
+        );
+    }
+    Ok(Looked::At(all as u64))
+}

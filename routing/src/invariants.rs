@@ -343,7 +343,7 @@ fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(),
         return Ok(());
     };
     let lasting = |channel: &&Channel| {
-        let limits = after.settings.capacity.channels.get(*channel);
+        let limits = after.settings.capacity.of(channel);
         limits.is_none_or(|limits| !limits.interruptible)
     };
     let (capacity, total) = (
@@ -360,7 +360,7 @@ fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(),
         .iter()
         .filter(|(channel, _)| !lasting(channel))
         .map(|(channel, n)| {
-            let limits = capacity.channels.get(channel);
+            let limits = capacity.of(channel);
             limits.map_or(0, |limits| limits.cost.saturating_mul(u32::from(*n)))
         });
     let within_pool = match lasting(&raised) {
@@ -369,7 +369,7 @@ fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(),
     };
     let fits = within_pool
         && after.load.iter().all(|(channel, n)| {
-            let limits = capacity.channels.get(channel);
+            let limits = capacity.of(channel);
             let within = |limits: &ChannelCapacity| *n <= limits.concurrent_max && (!limits.exclusive || total == 1);
             channel != raised && limits.is_none_or(|limits| !limits.exclusive) || limits.is_some_and(within)
         });

@@ -31,6 +31,7 @@ fn agent_settings(concurrent_max: u16) -> AgentSettings {
         total: 9,
         channels: BTreeMap::from([(chat(), limits)]),
         interruptible: 0,
+        other_channels: false,
     };
     AgentSettings {
         name: "mia".to_owned(),

@@ -5,6 +5,7 @@ mod classification;
 mod policy;
 mod queue;
 
+pub(crate) use agent::OTHER_CHANNEL;
 pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
 pub use classification::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
 pub(crate) use policy::Replaced;

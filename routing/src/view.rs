@@ -150,7 +150,7 @@ impl Supply {
     /// Why one more conversation of `channel` does not fit now, `None` when it fits.
     pub fn no_room(&self, channel: &Channel) -> Option<NoRoom> {
         let capacity = &self.settings.capacity;
-        let Some(wanted) = capacity.channels.get(channel) else {
+        let Some(wanted) = capacity.of(channel) else {
             return Some(NoRoom::ChannelNotServed);
         };
         if self.load.get(channel).copied().unwrap_or(0) >= wanted.concurrent_max {
@@ -159,7 +159,7 @@ impl Supply {
         let held = || self.load.iter().filter(|(_, n)| **n > 0);
         if wanted.interruptible {
             let used = held().filter_map(|(held, &n)| {
-                let limits = capacity.channels.get(held).filter(|c| c.interruptible)?;
+                let limits = capacity.of(held).filter(|c| c.interruptible)?;
                 Some(limits.cost.saturating_mul(u32::from(n)))
             });
             if used.fold(wanted.cost, u32::saturating_add) > capacity.interruptible {
@@ -168,11 +168,11 @@ impl Supply {
         } else if self.used.saturating_add(wanted.cost) > capacity.total {
             return Some(NoRoom::TotalFull);
         }
-        let lasting = |held: &Channel| capacity.channels.get(held).is_none_or(|c| !c.interruptible);
+        let lasting = |held: &Channel| capacity.of(held).is_none_or(|c| !c.interruptible);
         if wanted.exclusive && held().any(|(held, _)| lasting(held)) {
             return Some(NoRoom::ExclusiveNeedsAll);
         }
-        let exclusive_held = held().any(|(held, _)| capacity.channels.get(held).is_some_and(|c| c.exclusive));
+        let exclusive_held = held().any(|(held, _)| capacity.of(held).is_some_and(|c| c.exclusive));
         exclusive_held.then_some(NoRoom::ExclusiveHeld)
     }
 

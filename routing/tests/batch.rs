@@ -137,6 +137,7 @@ fn supply(n: usize, able: &Able) -> Supply {
         capacity: Capacity {
             total: able.total.into(),
             interruptible: 0,
+            other_channels: false,
             channels: [
                 (channel(0), limits(able.chat.0, able.chat.1, false)),
                 (channel(1), limits(able.voice.0, able.voice.1, able.voice.2)),

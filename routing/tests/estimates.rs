@@ -90,6 +90,7 @@ fn world(auto_accept: bool) -> World {
             capacity: Capacity {
                 total: 1,
                 interruptible: 0,
+                other_channels: false,
                 channels: BTreeMap::from([(Channel("chat".to_owned()), slot)]),
             },
             ..AgentSettings::default()

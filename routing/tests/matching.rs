@@ -215,6 +215,7 @@ impl AgentShape {
                 total: self.total.into(),
                 channels: channels.collect(),
                 interruptible: 0,
+                other_channels: false,
             },
             attributes: BTreeMap::from([("site".to_owned(), Value::Number(i64::from(self.total % 3)))]),
             ..AgentSettings::default()

@@ -54,6 +54,7 @@ fn supply(agent: u8, busy: bool, idle_since_ms: u64) -> Supply {
             capacity: Capacity {
                 total: 1,
                 interruptible: 0,
+                other_channels: false,
                 channels: [(Channel("chat".into()), chat)].into(),
             },
             ..AgentSettings::default()

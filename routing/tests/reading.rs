@@ -29,6 +29,7 @@ impl World {
             total: 9,
             channels,
             interruptible: 0,
+            other_channels: false,
         };
         let mia = AgentSettings {
             name: "mia".to_owned(),

@@ -171,6 +171,7 @@ pub(crate) fn agent_settings(profile: usize, name: String, policies: Policies) -
             total: SLOTS.into(),
             channels: BTreeMap::from([(chat(), channel)]),
             interruptible: 0,
+            other_channels: false,
         },
         ..AgentSettings::default()
     }

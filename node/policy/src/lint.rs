@@ -8,6 +8,7 @@
 
 mod agents;
 mod calendars;
+mod channels;
 mod moves;
 mod queues;
 mod rules;
@@ -22,6 +23,7 @@ use routing::settings::{AgentSettings, Membership, Policy, QueueSettings, Requir
 use serde::Serialize;
 use utoipa::ToSchema;
 
+pub use channels::{Account, lint_channels};
 pub use stranded::{Setting, loses, stranded};
 
 use crate::tenant_file::Places;
@@ -53,6 +55,8 @@ pub enum Thing {
     Rule(usize, Option<usize>),
     /// What no rule matches.
     Fallback,
+    /// A channel account, by its position among the accounts and its name.
+    Channel(usize, String),
 }
 
 /// Where a finding is.
@@ -149,6 +153,7 @@ impl Spot {
             Thing::Rule(at, None) => format!("/rules/{at}"),
             Thing::Rule(at, Some(part)) => format!("/rules/{at}/parts/{part}/classification"),
             Thing::Fallback => "/fallback".to_owned(),
+            Thing::Channel(_, name) => format!("/documents/channel/{}", name.replace('~', "~0").replace('/', "~1")),
         };
         let key = match self.key {
             "" => return thing,
@@ -173,6 +178,7 @@ impl Spot {
             Thing::Rule(at, None) => format!("rule[{at}]"),
             Thing::Rule(at, Some(part)) => format!("rule[{at}].parts[{part}]"),
             Thing::Fallback => "fallback".to_owned(),
+            Thing::Channel(at, _) => format!("channel[{at}]"),
         };
         let key = if self.key.is_empty() {
             String::new()
@@ -286,6 +292,7 @@ impl<'a> Look<'a> {
                 }
             }
             Thing::Fallback => "fallback".to_owned(),
+            Thing::Channel(_, name) => format!("channel `{name}`"),
         }
     }
 

@@ -28,6 +28,7 @@ use routing::customers::Known;
 use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
+use routing::settings::Classification;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -112,7 +113,7 @@ pub async fn receive(
         .thread
         .map(Continues::Thread)
         .or(came.goes_on.then_some(Continues::Last));
-    let classification = state.classify(&identity, &mut start, &Wishes::default()).await?;
+    let classification = classify(state, &identity, &mut start).await?;
     let text = match came.text.trim() {
         "" => "–",
         text => fit(text, BODY_MAX_BYTES),
@@ -178,6 +179,28 @@ pub async fn receive(
         }
     }
     Ok(conversation)
+}
+
+/// Applies the tenant's rules. A message that matches none, without a fallback, goes to the first queue in which an agent takes
+/// its channel, or else to the first queue. Fails with `no_queue` only if the tenant has no queue.
+async fn classify(state: &ApiState, identity: &Identity, start: &mut Start) -> Result<Classification, Problem> {
+    let unmatched = match state.classify(identity, start, &Wishes::default()).await {
+        Err(problem) if problem.code == "no_queue" => problem,
+        classified => return classified,
+    };
+    let tenant = identity.tenant;
+    let Answer::Setting { policy, agents } = state.ask(tenant, Query::Setting).await? else {
+        return Err(Problem::internal());
+    };
+    let serving = agents.iter().filter(|(_, agent)| agent.capacity.serves(&start.channel));
+    let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
+    let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
+    tracing::warn!(%tenant, %queue, "no rule matches an inbound message and there is no fallback, so it goes to this queue");
+    let wishes = Wishes {
+        queues: vec![queue],
+        ..Wishes::default()
+    };
+    state.classify(identity, start, &wishes).await
 }
 
 /// Has the log note what somebody tells of a message that went out; `by` is their name. What is not known here any more was long ago, or somebody else's.

@@ -94,12 +94,31 @@ const FILES: &[(&str, &str, &str)] = &[
 
 /// A file as it is sent.
 struct Packed {
+    plain: Bytes,
     gzip: Bytes,
     /// Changes with what is in it: a browser asks whether it has the latest.
     tag: HeaderValue,
 }
 
-static PACKED: LazyLock<Vec<Packed>> = LazyLock::new(|| FILES.iter().map(|(_, _, text)| packed(text)).collect());
+static PACKED: LazyLock<Vec<Packed>> = LazyLock::new(|| {
+    let pack = |&(_, media_type, text): &(&str, &str, &str)| match media_type {
+        SCRIPT => packed(&without_comment_lines(text)),
+        _ => packed(text),
+    };
+    FILES.iter().map(pack).collect()
+});
+
+/// Blanks the lines of a script that hold only a comment, so that comments do not count against the widget's size budget. Line
+/// numbers stay the same. This does not parse JavaScript: no line inside a template literal may look like a comment.
+fn without_comment_lines(script: &str) -> String {
+    let is_comment = |line: &str| {
+        line.starts_with("//") || (line.starts_with("/**") && line.find("*/") == Some(line.len() - "*/".len()))
+    };
+    let lines = script.split_inclusive('\n');
+    lines
+        .map(|line| if is_comment(line.trim()) { "\n" } else { line })
+        .collect()
+}
 
 /// As a file of gzip (RFC 1952), without name and time.
 fn packed(text: &str) -> Packed {
@@ -109,7 +128,11 @@ fn packed(text: &str) -> Packed {
     gzip.extend(sum.to_le_bytes());
     gzip.extend((text.len() as u32).to_le_bytes());
     let tag = HeaderValue::from_str(&format!("\"{sum:08x}\"")).unwrap_or(HeaderValue::from_static("\"\""));
-    Packed { gzip: gzip.into(), tag }
+    Packed {
+        plain: text.to_owned().into(),
+        gzip: gzip.into(),
+        tag,
+    }
 }
 
 /// The pages, for the public listener. `nodes`: where the nodes of the cluster are reached, as the directory has it.
@@ -168,8 +191,8 @@ fn being_written(path: &str) -> Option<String> {
 }
 
 fn page(at: usize, asked: &HeaderMap, policy: HeaderValue) -> Response {
-    let (path, media_type, text) = FILES[at];
-    let Packed { gzip, tag } = &PACKED[at];
+    let (path, media_type, _) = FILES[at];
+    let Packed { plain, gzip, tag } = &PACKED[at];
     let says = |name: HeaderName, word: &str| {
         let values = asked.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
         values.flat_map(|value| value.split(',')).any(|one| one.trim() == word)
@@ -194,7 +217,7 @@ fn page(at: usize, asked: &HeaderMap, policy: HeaderValue) -> Response {
     if says(header::ACCEPT_ENCODING, "gzip") {
         return (headers, [(header::CONTENT_ENCODING, "gzip")], gzip.clone()).into_response();
     }
-    (headers, text).into_response()
+    (headers, plain.clone()).into_response()
 }
 
 #[cfg(test)]
@@ -274,7 +297,14 @@ mod tests {
         // Between its head and its sum.
         let gzip = &PACKED[at].gzip;
         let text = miniz_oxide::inflate::decompress_to_vec(&gzip[10..gzip.len() - 8]).unwrap();
-        assert_eq!(text, FILES[at].2.as_bytes());
+        assert_eq!(text, PACKED[at].plain);
+    }
+
+    #[test]
+    fn only_whole_comment_lines_are_blanked() {
+        let kept = "/** two\n * lines */\n/** a */ run(); /** b */\nget(\"https://host\"); // why\n";
+        let script = format!("// about\n  /** doc */\n{kept}");
+        assert_eq!(without_comment_lines(&script), format!("\n\n{kept}"));
     }
 
     #[test]

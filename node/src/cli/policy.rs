@@ -13,7 +13,7 @@ use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, escaped, existing, named, parse};
 use super::{CliError, block_on, say, say_json};
 use policy::difference::Change;
-use policy::lint::{Severity, Shown, lint};
+use policy::lint::{Severity, Shown, lint, lint_channels};
 use policy::settings::PolicyBody;
 use policy::tenant_file::{Named, TenantFile};
 use server::limits::POLICY_MAX_BYTES;
@@ -134,8 +134,12 @@ pub(super) fn run(command: PolicyCommand) -> Result<(), CliError> {
 /// Looks at a file as it stands, with its agents; gives the number of errors.
 pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(Shown)) -> usize {
     let plan = file.as_it_stands();
+    let accounts = plan.channel_accounts();
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
-    let findings = lint(&plan.policy, &agents, wall_clock::now_ms());
+    let mut findings = lint(&plan.policy, &agents, wall_clock::now_ms());
+    if !agents.is_empty() {
+        findings.extend(lint_channels(&plan.policy, &agents, &accounts));
+    }
     findings.iter().for_each(|finding| tell(finding.shown_in(&file.places)));
     findings.iter().filter(|one| one.severity == Severity::Error).count()
 }

@@ -47,8 +47,8 @@ impl From<&Presence> for PresenceKind {
 /// Conversations that an agent holds or is about to hold, by the profile's channels.
 #[derive(Debug, Default)]
 pub(super) struct Holding {
-    /// By position of the channel in the profile.
-    pub(super) by_channel: [u16; CHANNELS_MAX],
+    /// By position of the channel in the profile, with one more slot for the channels that it does not list.
+    pub(super) by_channel: [u16; CHANNELS_MAX + 1],
     /// Of channels that the settings no longer name.
     pub(super) others: u32,
     /// Units of the total.

@@ -50,7 +50,7 @@ impl Index {
         for (channel, &count) in &supply.load {
             match profile.channel(channel) {
                 Some(slot) => {
-                    agent.held.by_channel[slot] = count;
+                    agent.held.by_channel[slot] = agent.held.by_channel[slot].saturating_add(count);
                     let shape = &profile.channels()[slot];
                     if shape.interruptible {
                         let units = shape.cost.saturating_mul(u32::from(count));

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::command::Value;
-use crate::document::PositiveDuration;
+use crate::document::{self, PositiveDuration};
 use crate::ids::{Channel, QueueId, SkillName};
 
 /// What one channel takes of an agent.
@@ -33,7 +33,22 @@ pub struct ChannelCapacity {
     pub interruptible: bool,
 }
 
-/// An agent's capacity. A channel that is not named here is not served.
+/// The limits of a channel that an agent takes through [`Capacity::other_channels`]. Only the agent's total bounds it.
+pub(crate) const OTHER_CHANNEL: ChannelCapacity = ChannelCapacity::shared(u16::MAX);
+
+impl ChannelCapacity {
+    /// Returns limits for conversations that cost one unit of the total and can run beside others.
+    const fn shared(concurrent_max: u16) -> Self {
+        Self {
+            concurrent_max,
+            cost: 1,
+            exclusive: false,
+            interruptible: false,
+        }
+    }
+}
+
+/// An agent's capacity. A channel that is not listed is served only if `other_channels` is true.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Capacity {
@@ -43,9 +58,57 @@ pub struct Capacity {
     pub interruptible: u32,
     /// Per channel.
     pub channels: BTreeMap<Channel, ChannelCapacity>,
+    /// Whether the agent also takes every text channel that `channels` does not list, including channels added later. Each such
+    /// conversation costs one unit of `total`. `voice` must be listed.
+    // Since version 4.
+    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    pub other_channels: bool,
 }
 
 impl Capacity {
+    /// The number of simultaneous conversations of a new agent.
+    pub const DEFAULT_TOTAL: u32 = 3;
+
+    /// Returns the capacity of a new agent: `total` conversations on any text channels, or one call.
+    pub fn every_channel(total: u32) -> Self {
+        let chat = ChannelCapacity::shared(total.clamp(1, 1_000) as u16);
+        let call = ChannelCapacity {
+            exclusive: true,
+            ..ChannelCapacity::shared(1)
+        };
+        Self {
+            total,
+            interruptible: 0,
+            channels: [("web_chat", chat), ("voice", call)]
+                .map(|(name, limits)| (Channel(name.to_owned()), limits))
+                .into(),
+            other_channels: true,
+        }
+    }
+
+    /// Returns the limits that apply to `channel`, or `None` if the agent does not take it.
+    pub fn of(&self, channel: &Channel) -> Option<&ChannelCapacity> {
+        let other = || (self.other_channels && !channel.is_spoken()).then_some(&OTHER_CHANNEL);
+        self.channels.get(channel).or_else(other)
+    }
+
+    /// Returns the limits of each listed channel, followed by those that all other channels share.
+    pub(crate) fn limits(&self) -> impl Iterator<Item = &ChannelCapacity> {
+        let other = self.other_channels.then_some(&OTHER_CHANNEL);
+        self.channels.values().chain(other)
+    }
+
+    /// Returns whether one conversation of `channel` fits when the agent has nothing else.
+    pub fn serves(&self, channel: &Channel) -> bool {
+        self.of(channel).is_some_and(|wanted| {
+            let pool = match wanted.interruptible {
+                true => self.interruptible,
+                false => self.total,
+            };
+            wanted.concurrent_max > 0 && wanted.cost <= pool
+        })
+    }
+
     /// Conversations that would fit of each channel alone, added up: what a warm-up grows to.
     pub fn slots(&self) -> u32 {
         let of = |limits: &ChannelCapacity| {
@@ -58,7 +121,12 @@ impl Capacity {
             let most = u32::from(limits.concurrent_max).min(fit);
             if limits.exclusive { most.min(1) } else { most }
         };
-        self.channels.values().map(of).fold(0, u32::saturating_add)
+        let slots = self.limits().map(of).fold(0, u32::saturating_add);
+        match self.other_channels {
+            // Other channels can fill the total alone, so adding up would count it twice.
+            true => slots.min(self.total.saturating_add(self.interruptible)),
+            false => slots,
+        }
     }
 }
 
@@ -139,6 +207,21 @@ pub struct AgentSettings {
 }
 
 impl AgentSettings {
+    /// Returns the first log version that can store these settings.
+    pub fn since(&self) -> u16 {
+        match self.capacity.other_channels {
+            true => 4,
+            false => self.attributes.values().map(Value::since).max().unwrap_or(1),
+        }
+    }
+
+    /// Drops `other_channels` from the default capacity before version 4, so that agents can be created during an upgrade.
+    pub(crate) fn in_version(&mut self, version: u16) {
+        if version < 4 && self.capacity == Capacity::every_channel(self.capacity.total) {
+            self.capacity.other_channels = false;
+        }
+    }
+
     /// Whether it is a program, and no person.
     pub fn is_bot(&self) -> bool {
         self.attributes.get(BOT) == Some(&Value::Bool(true))

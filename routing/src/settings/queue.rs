@@ -98,7 +98,8 @@ pub enum WrapUp {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AtCap {
-    /// The conversation is refused (`queue_full`), or goes to the next queue that the command names.
+    /// The conversation is refused (`queue_full`), or goes to the next queue that the command names. Email and messages from
+    /// other asynchronous channels are never refused: they wait in the first queue.
     #[default]
     Refuse,
     /// The conversation is kept, closed with outcome `offline`, and this text is its first entry.
@@ -258,7 +259,8 @@ pub enum ReturnWhenFull {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenClosed {
-    /// The next queue that the command names; refused (`queue_closed`) when there is none.
+    /// The next queue that the command names; refused (`queue_closed`) when there is none. Email and messages from other
+    /// asynchronous channels are never refused: they wait for the first queue to open.
     #[default]
     Refuse,
     /// Kept, closed with outcome `offline`, and this text is its first entry. What is transferred or reopened is refused.
@@ -373,7 +375,7 @@ pub struct QueueSettings {
     pub escalations: Vec<Escalation>,
     /// What follows the end of an assignment.
     pub wrap_up: WrapUp,
-    /// How long a customer who left keeps the place.
+    /// How long a customer who left keeps the place. Does not apply if they left an unanswered message: that waits for an agent.
     #[schema(value_type = Duration)]
     pub abandon_hold_ms: u64,
     /// Who leaves earlier than this counts as a short abandon.

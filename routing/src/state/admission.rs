@@ -4,6 +4,9 @@
 //! there is none, the first that has an answer other than a refusal gives it: `when_closed` of a closed one, `at_cap` of a full
 //! one. Who is moved because a queue is closed meets the other queue's hours and caps in the same way, at most
 //! [`limits::ADMISSION_QUEUES_MAX`] times.
+//!
+//! A message from an asynchronous channel is never refused, because its sender is not there to be told. If no queue admits it, it
+//! waits in the first one, beyond that queue's hours and caps (since version 4).
 
 use super::calendar;
 use super::draft::Draft;
@@ -47,7 +50,7 @@ pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Place, Rejectio
         }
     }
     match queues.first() {
-        Some(first) => Err(refusal(d, *first)),
+        Some(first) => not_admitted(d, *first),
         None => Err(super::valid::invalid("queues", "none is named")),
     }
 }
@@ -64,10 +67,18 @@ pub(crate) fn instead(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejectio
 pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Place::Offline { queue: of, .. }) if !d.since(3) || d.queue(of)?.settings.offline_ends => {
-            Err(refusal(d, queue))
+            not_admitted(d, queue)
         }
         Some(place) => Ok(place),
-        None => Err(refusal(d, queue)),
+        None => not_admitted(d, queue),
+    }
+}
+
+/// Refuses a live conversation. An asynchronous one waits in `queue` anyway.
+fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
+    match d.asynchronous {
+        true => Ok(Place::Queue(queue)),
+        false => Err(refusal(d, queue)),
     }
 }
 

@@ -94,9 +94,9 @@ impl Agent {
     }
 
     pub(crate) fn used(&self) -> u32 {
-        let channels = &self.settings.capacity.channels;
+        let capacity = &self.settings.capacity;
         self.load.iter().fold(0u32, |sum, (channel, &n)| {
-            let limits = channels.get(channel).filter(|c| !c.interruptible);
+            let limits = capacity.of(channel).filter(|c| !c.interruptible);
             let cost = limits.map_or(0, |c| c.cost);
             sum.saturating_add(cost.saturating_mul(u32::from(n)))
         })
@@ -140,7 +140,7 @@ impl Agent {
         let capacity = &self.settings.capacity;
         let (mut lasting, mut interruptible) = (0u32, 0u32);
         for (channel, &n) in &self.load {
-            match capacity.channels.get(channel).filter(|c| c.interruptible) {
+            match capacity.of(channel).filter(|c| c.interruptible) {
                 Some(limits) => interruptible = interruptible.saturating_add(limits.cost.saturating_mul(n.into())),
                 None => lasting += u32::from(n),
             }
@@ -149,22 +149,14 @@ impl Agent {
             && interruptible <= capacity.interruptible
             && self.load.iter().all(|(channel, &n)| {
                 capacity
-                    .channels
-                    .get(channel)
+                    .of(channel)
                     .is_some_and(|c| n <= c.concurrent_max && (!c.exclusive || lasting == 1))
             })
     }
 
     /// Whether one more of the channel would fit if they had nothing else.
     pub(crate) fn serves(&self, channel: &Channel) -> bool {
-        let capacity = &self.settings.capacity;
-        capacity.channels.get(channel).is_some_and(|wanted| {
-            let most = match wanted.interruptible {
-                true => capacity.interruptible,
-                false => capacity.total,
-            };
-            wanted.concurrent_max > 0 && wanted.cost <= most
-        })
+        self.settings.capacity.serves(channel)
     }
 
     /// Signed in, and not suspect.

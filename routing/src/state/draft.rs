@@ -40,6 +40,9 @@ pub(crate) struct Draft<'a> {
     by: Option<&'a Principal>,
     /// Who changes the policy, and what for, in words of the command itself.
     pub(super) said: Option<(Principal, String)>,
+    /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Admission never refuses one.
+    /// Always false before version 4.
+    pub(super) asynchronous: bool,
     pub(super) changes: Changes,
 }
 
@@ -94,6 +97,7 @@ impl<'a> Draft<'a> {
             version,
             by,
             said: None,
+            asynchronous: false,
             changes,
         }
     }

@@ -23,7 +23,7 @@ use crate::rejection::Rejection;
 use crate::view::Presence;
 
 impl Conversation {
-    /// Was put off, and is to be served whether the customer is here or not.
+    /// Returns whether the conversation is served even if the customer is absent.
     pub(crate) fn promised(&self) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.promised)
     }

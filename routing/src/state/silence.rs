@@ -66,7 +66,11 @@ pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reje
 pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_ring(id, Some(epoch), Alarm::IdlePause)?;
     let speak = d.conversation(id)?.attributes.get(IN_CALL) == Some(&Value::Number(epoch.0.cast_signed()));
-    match speak && d.since(3) {
+    // A paused conversation stays with an owner who goes offline, so a message that came after they disconnected would be stuck.
+    let row = d.conversation(id)?;
+    let is_gone = |owner| d.agent(owner).is_ok_and(|owner| !owner.here());
+    let unseen = d.since(4) && row.awaiting_reply && row.owner().is_some_and(is_gone);
+    match unseen || (speak && d.since(3)) {
         true => broken(d, id)?,
         false => hand_over::rests(d, id)?,
     }

@@ -59,6 +59,8 @@ pub(super) struct NaiveReport {
     version: u16,
     courses: Courses,
     met: BTreeMap<ConversationId, Millis>,
+    /// Conversations whose customer's last message has no reply.
+    unanswered: BTreeSet<ConversationId>,
 }
 
 impl NaiveReport {
@@ -110,7 +112,10 @@ impl NaiveReport {
                 Event::Assigned { conversation, .. } => _ = self.met.insert(*conversation, at_ms),
                 Event::Closed {
                     conversation, outcome, ..
-                } => _ = outcomes.insert(*conversation, *outcome),
+                } => {
+                    outcomes.insert(*conversation, *outcome);
+                    self.unanswered.remove(conversation);
+                }
                 Event::Entry(entry) => {
                     let EntryKind::Message { author, .. } = &entry.kind else {
                         continue;
@@ -126,6 +131,9 @@ impl NaiveReport {
                     };
                     if answers {
                         words.insert(entry.conversation);
+                        self.unanswered.remove(&entry.conversation);
+                    } else if *author == Author::Customer && self.version >= 4 {
+                        self.unanswered.insert(entry.conversation);
                     }
                 }
                 _ => {}
@@ -141,6 +149,7 @@ impl NaiveReport {
                 met_ms: self.met.get(id).copied(),
                 left_at_ms: self.conversations[id].left_at_ms,
                 callback: view.callback.is_some(),
+                unanswered: self.unanswered.contains(id),
                 word: words.contains(id),
                 outcome: outcomes.get(id).copied(),
             };

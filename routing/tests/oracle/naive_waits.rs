@@ -18,6 +18,8 @@ pub(super) struct Step {
     pub met_ms: Option<Millis>,
     pub left_at_ms: Option<Millis>,
     pub callback: bool,
+    /// The customer's last message has no reply. Always false before version 4.
+    pub unanswered: bool,
     /// An agent said something to the customer.
     pub word: bool,
     pub outcome: Option<CloseOutcome>,
@@ -127,12 +129,17 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         }
         let outcome = end.outcome;
         let gave_up = matches!(outcome, Some(CloseOutcome::Abandoned | CloseOutcome::ShortAbandoned));
-        // Who was put off, or is called back, need not stay.
+        // The customer need not stay if the conversation was scheduled, has a callback, or was queued with an unanswered message.
         let life = steps[..=last]
             .iter()
             .rev()
             .take_while(|step| step.in_care() || step.phase == Phase::Scheduled);
-        let need_not_stay = steps[last].callback || life.into_iter().any(|step| step.phase == Phase::Scheduled);
+        let is_kept = |step: &Step| match step.phase {
+            Phase::Scheduled => true,
+            Phase::Waiting | Phase::Offered => step.unanswered && step.left_at_ms.is_some(),
+            _ => false,
+        };
+        let need_not_stay = steps[last].callback || life.into_iter().any(is_kept);
         let left_at_ms = end.left_at_ms.filter(|_| !need_not_stay);
         let waited_ms = left_at_ms.unwrap_or(end.at_ms).saturating_sub(begun.at_ms);
         row(begun.at_ms, queue, &|row| match end.phase {

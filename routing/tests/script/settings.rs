@@ -277,6 +277,7 @@ pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     let mut capacity = Capacity {
         total: words.number("total", u32::MAX)?,
         interruptible: words.number("interruptible", 0)?,
+        other_channels: words.flag("other_channels"),
         ..Capacity::default()
     };
     for channel in ["chat", "email", "voice"] {

@@ -45,7 +45,8 @@ impl Look<'_> {
 
     fn capacity(&mut self, id: AgentId, agent: &AgentSettings) {
         let here = || spot(Thing::Agent(id), "channels");
-        if agent.capacity.channels.is_empty() && !agent.queues.is_empty() {
+        let takes_others = agent.capacity.other_channels && agent.capacity.total > 0;
+        if agent.capacity.channels.is_empty() && !takes_others && !agent.queues.is_empty() {
             self.warning("agent_without_channels", here(), "no channel is served");
         }
         for (channel, one) in &agent.capacity.channels {

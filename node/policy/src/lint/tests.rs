@@ -340,3 +340,34 @@ fn the_worked_policy_is_clean() {
     assert_eq!(shown, [""; 0]);
     assert_eq!((plan.policy.queues.len(), file.agents.len()), (9, 60));
 }
+
+#[test]
+fn a_channel_needs_an_agent_in_the_queue_that_gets_its_messages() {
+    let mailbox = "[[channel]]\nname = \"inbox\"\nchannel = \"email\"\nmail = { address = \"a@b.example\", smtp = \"smtp://127.0.0.1\" }\n";
+    let warnings = |agents: &str| -> Vec<String> {
+        let text = format!("[tenant]\nname = \"t\"\n{mailbox}{QUEUE}[[queue]]\nname = \"other\"\n{FALLBACK}{agents}");
+        let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));
+        let plan = file.as_it_stands();
+        let accounts = plan.channel_accounts();
+        let findings = lint_channels(&plan.policy, &plan.agents.into_iter().collect(), &accounts);
+        findings
+            .iter()
+            .map(|one| one.shown_in(&file.places).to_string())
+            .collect()
+    };
+    let chat_only = agent("a", "queues = [\"q\"]");
+    let elsewhere = format!("{chat_only}[[agent]]\nname = \"b\"\nqueues = [\"other\"]\n");
+    for agents in [&chat_only, &elsewhere] {
+        let found = warnings(agents);
+        let start =
+            "line 5: warning[channel_without_agents]: channel `inbox`: no agent of queue `q` takes the channel `email`";
+        assert!(found.len() == 1 && found[0].starts_with(start), "{found:?}");
+    }
+    for agents in [
+        "[[agent]]\nname = \"a\"\nqueues = [\"q\"]\n",
+        "[[agent]]\nname = \"a\"\nqueues = [\"q\"]\ncapacity = 5\n",
+        &format!("{chat_only}other_channels = true\n"),
+    ] {
+        assert_eq!(warnings(agents), [""; 0], "{agents}");
+    }
+}

@@ -154,6 +154,7 @@ fn agents() -> Vec<(AgentId, Arc<AgentSettings>)> {
                 total: most.into(),
                 channels: BTreeMap::from([(Channel("chat".to_owned()), chat)]),
                 interruptible: 0,
+                other_channels: false,
             },
             lease_hold_ms: 30_000,
             ..AgentSettings::default()

@@ -34,6 +34,7 @@ fn agent(name: &str, queue: QueueId) -> Arc<AgentSettings> {
             total: 1,
             channels: BTreeMap::from([(Channel("chat".to_owned()), chat)]),
             interruptible: 0,
+            other_channels: false,
         },
         lease_hold_ms: 30_000,
         ..AgentSettings::default()

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use routing::document::{Duration, SkillLevel};
-use routing::ids::{QueueId, SkillName};
-use routing::settings::{AgentSettings, AssignmentRate, Capacity, Membership};
-use serde::{Deserialize, Serialize};
+use routing::ids::{Channel, QueueId, SkillName};
+use routing::settings::{AgentSettings, AssignmentRate, Capacity, ChannelCapacity, Membership};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use protocol::attribute::{AttributeOrNull, Attributes, attributes_in, attributes_out, without_nulls};
@@ -25,7 +25,9 @@ pub struct AgentBody {
     pub skills: BTreeMap<SkillName, u8>,
     /// Queues that the agent serves.
     pub queues: Vec<QueueId>,
-    /// How much they can do at once.
+    /// How much they can do at once. If it has no `channels`, the agent takes every channel: `total` conversations (3 by default),
+    /// or one call.
+    #[serde(deserialize_with = "capacity_with_defaults")]
     pub capacity: Capacity,
     /// May take a chosen waiting conversation.
     pub may_pull: bool,
@@ -47,9 +49,43 @@ pub struct AgentBody {
     pub attributes: Attributes,
 }
 
+/// Reads a [`Capacity`]. Omitting `channels` selects every channel, while an empty map selects none.
+fn capacity_with_defaults<'de, D: Deserializer<'de>>(from: D) -> Result<Capacity, D::Error> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Given {
+        #[serde(deserialize_with = "not_null")]
+        total: Option<u32>,
+        interruptible: u32,
+        #[serde(deserialize_with = "not_null")]
+        channels: Option<BTreeMap<Channel, ChannelCapacity>>,
+        #[serde(deserialize_with = "not_null")]
+        other_channels: Option<bool>,
+    }
+    let given = Given::deserialize(from)?;
+    let defaults = match given.channels {
+        Some(channels) => Capacity {
+            total: given.total.unwrap_or(0),
+            channels,
+            ..Capacity::default()
+        },
+        None => Capacity::every_channel(given.total.unwrap_or(Capacity::DEFAULT_TOTAL)),
+    };
+    Ok(Capacity {
+        interruptible: given.interruptible,
+        other_channels: given.other_channels.unwrap_or(defaults.other_channels),
+        ..defaults
+    })
+}
+
+fn not_null<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(from).map(Some)
+}
+
 impl Default for AgentBody {
     fn default() -> Self {
         Self::from(&AgentSettings {
+            capacity: Capacity::every_channel(Capacity::DEFAULT_TOTAL),
             lease_hold_ms: LEASE_HOLD_DEFAULT_MS,
             ..AgentSettings::default()
         })

@@ -11,7 +11,8 @@ use serde_json::Value;
 
 use super::TenantFile;
 use crate::document::{Kind, Names};
-use crate::documents;
+use crate::documents::{self, ChannelAccount, Document};
+use crate::lint::Account;
 use protocol::login::Login;
 use protocol::token::TenantKey;
 
@@ -41,6 +42,16 @@ pub struct Plan {
     pub login: Option<Login>,
     /// What each document says, as JSON.
     pub documents: Vec<(DocumentId, Value)>,
+}
+
+impl Plan {
+    /// Returns the channel accounts among the documents, in the order of the file.
+    pub fn channel_accounts(&self) -> Vec<Account> {
+        let accounts = self.documents.iter().filter(|(id, _)| id.kind == ChannelAccount::KIND);
+        accounts
+            .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
+            .collect()
+    }
 }
 
 /// A policy file names what it does not declare, and it is not there.

@@ -262,18 +262,6 @@ impl<'a> Reading<'a> {
                 }
             }
         }
-        for item in items(self.file, "agent") {
-            let said = item.at(["capacity", "channels"]);
-            if !said.path.ends_with("channels") {
-                let right =
-                    "write channels = { web_chat = { concurrent_max = 3 } }: a channel that is not named is not served";
-                let missing = item.missing("channels");
-                self.faults.push(Fault {
-                    right: right.to_owned(),
-                    ..missing
-                });
-            }
-        }
         agents.into_iter().map(|(_, agent)| agent).collect()
     }
 

@@ -59,6 +59,7 @@ const RING: Forms = &[
 const AGENT: Forms = &[
     ("channels", "capacity.channels"),
     ("interruptible", "capacity.interruptible"),
+    ("other_channels", "capacity.other_channels"),
 ];
 
 /// What an attribute of an agent may be tested for.

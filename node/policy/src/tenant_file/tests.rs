@@ -425,7 +425,6 @@ secret = \"short\"
         "there is no skill \"biling\" in this file; declare it as [[skill]]; did you mean `billing`?",
         "line 17: `agent[0].skills.billing`: the number 11 does not fit; a whole number from 1 to 10 is wanted",
         "line 18: `agent[0].queues[1]`: there is no queue \"spport\" in this file",
-        "line 15: `agent[0].channels`: missing",
         "line 21: `rule[0].when`: line 1, column 1: there is no `atributes`; did you mean `attributes`?",
         "line 23: `rule[0].priority`: the number 10 does not fit; a whole number from 0 to 9 is wanted",
         "line 25: `rule[1].name`: there is another rule \"r\"",

@@ -75,7 +75,7 @@ impl Boxes {
 }
 
 /// Whether a mail was taken.
-pub(super) enum Taken {
+pub(crate) enum Taken {
     /// It is on disk at a majority.
     Yes,
     /// It never will be: why.
@@ -85,7 +85,7 @@ pub(super) enum Taken {
 }
 
 /// A mail to an address of a mailbox, from the envelope's `sender`.
-pub(super) async fn take(state: &ApiState, to: &MailBoxOf, (address, sender): (&str, &str), mail: &[u8]) -> Taken {
+pub(crate) async fn take(state: &ApiState, to: &MailBoxOf, (address, sender): (&str, &str), mail: &[u8]) -> Taken {
     let MailBoxOf {
         tenant,
         account,

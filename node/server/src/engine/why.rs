@@ -96,7 +96,7 @@ fn lacking(tenant: &Tenant, view: &ConversationView, queue: QueueId, asked: Agen
         attribute: one.attribute.clone(),
     });
     let channel = &view.channel;
-    let served = settings.capacity.channels.contains_key(channel);
+    let served = settings.capacity.of(channel).is_some();
     (!member)
         .then_some(Failed::Queue { queue })
         .into_iter()

@@ -218,6 +218,19 @@ export class Connection {
     return [...[...this.out.values()].map(({ frame }) => frame), ...this.waiting];
   }
 
+  /** Stops retrying the unacknowledged commands of one type, and returns them, oldest first. */
+  withdraw(type) {
+    const withdrawn = this.pending().filter((command) => command.type === type);
+    this.waiting = this.waiting.filter((command) => command.type !== type);
+    for (const [number, { frame }] of this.out) {
+      if (frame.type !== type) continue;
+      this.out.delete(number);
+      this.busy.delete(lane(frame));
+    }
+    this.save();
+    return withdrawn;
+  }
+
   entriesOf(conversation) {
     return this.entries.get(conversation) ?? [];
   }

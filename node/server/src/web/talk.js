@@ -219,17 +219,17 @@ export class Talk {
       this.choose(answer.conversation);
       this.saveDraft();
     }
+    const detail = answer.detail?.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
     if (command.type === "start" && answer.type === "error") {
-      const detail = answer.detail.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
       this.banner(say.not_started(detail));
       this.moveDraft();
     }
     if (command.type === "message" && answer.type === "error") {
-      this.refused.push({ conversation: command.conversation, text: command.body.text, why: answer.detail });
+      this.refused.push({ conversation: command.conversation, text: command.body.text, why: detail });
       this.restore(command.body.text);
       if (answer.code === "unknown_conversation") {
         this.choose(null);
-        this.banner(say.not_sent(answer.detail));
+        this.banner(say.not_sent(detail));
       }
     }
     this.show();

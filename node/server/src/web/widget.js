@@ -162,6 +162,7 @@ export class Widget {
       const known = await fetch(`${this.node}/v1/me/identify`, { method: "POST", headers, body });
       if (!known.ok) return console.error(`kaiwa: ${(await known.json()).detail}`);
       this.kept.keep({ token: undefined });
+      this.talk?.recall();
     }
     return this.again();
   }
@@ -183,6 +184,7 @@ export class Widget {
 
   leave() {
     this.turn(false);
+    sessionStorage.removeItem(`kaiwa:${this.widget}:draft`); // the next person at this browser must not see it
     this.talk?.end();
     this.talk = null;
     this.unread = 0;
@@ -218,7 +220,11 @@ export class Widget {
       refused: (code, detail) => {
         console.error(`kaiwa: ${detail} (${code})`);
         // A visitor whom the cluster does not know any more is another one.
-        if (!this.signed && this.kept.token) this.kept.keep({ token: undefined, isOpen: false });
+        if (!this.signed && this.kept.token) {
+          this.kept.keep({ token: undefined, isOpen: false });
+          this.talk?.recall();
+          this.talk?.show();
+        }
         this.talk?.banner(detail);
       },
     };

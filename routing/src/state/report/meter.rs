@@ -65,7 +65,7 @@ impl Meter {
 
 /// Units that can be in use at once: a total beyond what the channels allow is never used.
 fn usable(capacity: &Capacity) -> u32 {
-    let channels = capacity.channels.values();
+    let channels = capacity.limits();
     let all = channels.map(|channel| channel.cost.saturating_mul(u32::from(channel.concurrent_max)));
     all.fold(0, u32::saturating_add).min(capacity.total)
 }

@@ -23,10 +23,12 @@ use crate::api::{ApiState, Reply};
 use crate::error::EngineError;
 use crate::limits::POLICY_MAX_BYTES;
 use crate::query::{Answer, PolicyVersionRecord, Query};
+use crate::requests::documents_of;
 use crate::wall_clock::now_ms;
 use policy::calendars::prepare;
 use policy::difference::{Change, changes, with_names};
-use policy::lint::{Agents, Finding, Severity, Shown, Thing, lint};
+use policy::documents::{ChannelAccount, Document};
+use policy::lint::{Agents, Finding, Severity, Shown, Thing, lint, lint_channels};
 use policy::settings::PolicyBody;
 
 /// The routes of this file.
@@ -183,6 +185,32 @@ pub(crate) async fn setting(state: &ApiState, tenant: TenantId) -> Result<(Polic
     }
 }
 
+/// Returns the linter's findings about the tenant's channel accounts under `policy`.
+pub(crate) async fn channel_findings(
+    state: &ApiState,
+    tenant: TenantId,
+    policy: &Policy,
+    agents: &Agents,
+) -> Result<Vec<Finding>, Problem> {
+    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts: Vec<_> = (documents.into_iter())
+        .filter_map(|one| Some((one.document.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
+        .collect();
+    Ok(lint_channels(policy, agents, &accounts))
+}
+
+/// Returns all findings about `policy`, including those about the tenant's channel accounts.
+async fn all_findings(
+    state: &ApiState,
+    tenant: TenantId,
+    policy: &Policy,
+    agents: &Agents,
+) -> Result<Vec<Finding>, Problem> {
+    let mut findings = lint(policy, agents, now_ms());
+    findings.extend(channel_findings(state, tenant, policy, agents).await?);
+    Ok(findings)
+}
+
 /// What differs, by names.
 pub fn difference(before: &Policy, after: &Policy) -> Vec<Change> {
     let tree = |policy: &Policy| serde_json::to_value(PolicyBody::from(policy)).unwrap_or(Value::Null);
@@ -283,7 +311,7 @@ pub async fn put(
     let (current, _) = policy(&state, tenant, None).await?;
     let (before, agents) = setting(&state, tenant).await?;
     let mut policy: Policy = body.into();
-    let findings = lint(&policy, &agents, now_ms());
+    let findings = all_findings(&state, tenant, &policy, &agents).await?;
     if let Some(problem) = refusal(&findings).filter(|_| !saving.force && !saving.dry_run) {
         return Err(problem);
     }
@@ -345,7 +373,8 @@ pub async fn lint_in_force(
     At(tenant): At<TenantId>,
 ) -> Reply<Findings> {
     let (policy, agents) = setting(&state, tenant).await?;
-    Ok(axum::Json(counted(&lint(&policy, &agents, now_ms()))))
+    let findings = all_findings(&state, tenant, &policy, &agents).await?;
+    Ok(axum::Json(counted(&findings)))
 }
 
 /// What the linter says of a policy that is given, with the tenant's agents. Changes nothing.
@@ -361,7 +390,8 @@ pub async fn lint_given(
     Given(body): Given<PolicyBody, POLICY_MAX_BYTES>,
 ) -> Reply<Findings> {
     let (_, agents) = setting(&state, tenant).await?;
-    Ok(axum::Json(counted(&lint(&body.into(), &agents, now_ms()))))
+    let findings = all_findings(&state, tenant, &body.into(), &agents).await?;
+    Ok(axum::Json(counted(&findings)))
 }
 
 /// The last versions of the policy, newest first.

@@ -124,6 +124,7 @@ impl World {
                     total: 100,
                     channels: [(Channel("web_chat".into()), channel.clone())].into(),
                     interruptible: 0,
+                    other_channels: false,
                 },
                 lease_hold_ms: 30_000,
                 ..AgentSettings::default()

@@ -10,7 +10,12 @@ import { make } from "/web/parts.js";
 const SHOWN_MAX = 200;
 const LINK_HOURS = 24;
 
-export const newAgent = (name, queues) => ({ name, queues, capacity: { total: 3, channels: { web_chat: { concurrent_max: 3 } } } });
+/** Returns the settings of a new agent, with the API's default capacity spelled out so that the form shows it. */
+export const newAgent = (name, queues) => ({
+  name,
+  queues,
+  capacity: { total: 3, channels: { web_chat: { concurrent_max: 3 }, voice: { concurrent_max: 1, exclusive: true } }, other_channels: true },
+});
 
 /** With which an agent opens their desk: { link, expires_at_ms }. */
 export async function deskLink(agent) {

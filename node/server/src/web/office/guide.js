@@ -1,6 +1,6 @@
 // From an empty cluster to the first chat. Every step may be repeated: after a mistake the same button goes on.
 
-import { deskLink, newAgent } from "/web/office/agents.js";
+import { deskLink } from "/web/office/agents.js";
 import { call, clusterStatus, get, newId, of, publicAddress, session } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
 import { officeHours } from "/web/office/hours.js";
@@ -45,7 +45,7 @@ async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
   await call("PUT", of(`/queues/${idOf("que")}`), { name: queue, ...(days ? { calendar: idOf("cal"), when_closed: "wait" } : {}) });
   const links = [];
   for (const name of people) {
-    await call("PUT", of(`/agents/${idOf("agt", name)}`), { ...newAgent(name, [idOf("que")]), supervisor: name === people[0] });
+    await call("PUT", of(`/agents/${idOf("agt", name)}`), { name, queues: [idOf("que")], supervisor: name === people[0] });
     links.push({ name, ...(await deskLink(idOf("agt", name))) });
   }
   // Said now, so that a second queue changes nothing by itself.

@@ -64,7 +64,7 @@ async function widgetPreview(name) {
 // ---- what sends: `webhooks` and `channels`
 
 const EVENTS_AT_ONCE = 200;
-const isTrouble = ({ state }) => ["failing", "stopped", "parked"].includes(state) && "late";
+const isTrouble = ({ state }) => ["failing", "stopped", "parked", "no_agents"].includes(state) && "late";
 
 const stateColumn = (what) => async () => {
   const all = (await get(`/${what}`))[what];
@@ -103,6 +103,7 @@ const sending = (what) => async (name) => {
     const again = button(t("Send again"), () => call("POST", of(`${path}/replay`), {}).then(look));
     return made.replaceChildren(made.firstChild,
       buttons(element("strong", isTrouble(now) || "", [label(now.state), now.answer].filter(Boolean).join(": ")), button(t("Refresh"), look), now.parked || now.state === "stopped" ? again : ""),
+      ...(now.warnings ?? []).map(({ message }) => element("p", "banner", message.replaceAll("`", ""))),
       tiles(["behind", "parked", "missed"], now), ...(what === "webhooks" ? await deliveries(path, now.read) : []));
   };
   await look();

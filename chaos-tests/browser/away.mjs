@@ -13,7 +13,7 @@ import { Cluster } from "./cluster.mjs";
 const { values: options } = parseArgs({
   options: {
     kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
+    browser: { type: "string", default: "chromium" },
     minutes: { type: "string", default: "7" }, // timers are slowed to one a minute after five
     shots: { type: "string", default: "" },
   },

@@ -7,14 +7,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-const AXE = (() => {
-  try {
-    return readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
-  } catch {
-    console.log("the package axe-core is not installed: nobody looks for what shuts people out");
-    return null;
-  }
-})();
+const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 export const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -270,8 +263,8 @@ class Tab {
     return this.chrome.ask("Target.activateTarget", { targetId: this.target });
   }
 
-  /** Looks at the page as it is now: light, dark, and on a phone. Nothing may stick out at its sides, be cut off or lie over something else, and,
-   *  where the package `axe-core` is installed, it must find nothing serious. With `path` there are three pictures. */
+  /** Looks at the page as it is now: light, dark, and on a phone. Nothing may stick out at its sides, be cut off or lie over something else, and
+   *  axe-core must find nothing serious. With `path` there are three pictures. */
   async look(path, looks = { light: [1200, 900], dark: [1200, 900], phone: [360, 780] }) {
     await this.front(); // of others there are no pictures
     const violations = await this.run(`(${forbidden})()`);
@@ -289,13 +282,11 @@ class Tab {
         if (wide > 0) throw new Error(`${look}: the page is ${wide} px wider than the window`);
         const wrong = await run(`(${faults})()`);
         if (wrong?.length) throw new Error(`${look}: ${wrong.join("\n")}`);
-        if (AXE) {
-          await run(`${AXE};undefined`);
-          const found = await run(`axe.run({ preload: false, resultTypes: ["violations"] }).then(({ violations }) => violations
-            .filter(({ impact }) => ["serious", "critical"].includes(impact))
-            .map(({ help, nodes }) => help + ": " + nodes.map(({ target }) => target.flat().join(" ")).join(", ")))`);
-          if (found?.length) throw new Error(`${look}: ${found.join("\n")}`);
-        }
+        await run(`${AXE};undefined`);
+        const found = await run(`axe.run({ preload: false, resultTypes: ["violations"] }).then(({ violations }) => violations
+          .filter(({ impact }) => ["serious", "critical"].includes(impact))
+          .map(({ help, nodes }) => help + ": " + nodes.map(({ target }) => target.flat().join(" ")).join(", ")))`);
+        if (found?.length) throw new Error(`${look}: ${found.join("\n")}`);
       }
       await ask("Emulation.clearDeviceMetricsOverride");
     });

@@ -1,21 +1,29 @@
 // A cluster of three nodes on free ports, as `kaiwa demo` starts it, with nobody in it but who comes by a browser.
 
 import { spawn } from "node:child_process";
+import { createSocket } from "node:dgram";
 import { createWriteStream } from "node:fs";
 import { createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { until } from "./chrome.mjs";
 
-/** The first of three hundred ports that are free now; the demo uses those from it on. */
+/** Returns the first of 300 ports that are free and reserved until this process exits. */
 export async function freePorts() {
-  for (let port = 20000 + Math.floor(Math.random() * 30) * 300; ; port += 300) {
-    if (port > 60000) throw new Error("no free ports");
+  const BLOCKS = 30;
+  const first = Math.floor(Math.random() * BLOCKS);
+  for (let block = first; block < first + BLOCKS; block++) {
+    const port = 20000 + (block % BLOCKS) * 300;
+    // The ports are unbound until the nodes start. A UDP socket keeps other scripts from choosing the same block.
+    const lock = createSocket("udp4").unref();
+    const isReserved = await new Promise((done) => lock.once("error", () => done(false)).bind(port, "127.0.0.1", () => done(true)));
+    if (!isReserved) continue;
     const tries = [0, 1, 2, 3, 101, 102, 103, 201, 202, 203].map((more) => new Promise((done) => {
       const server = createServer().once("error", () => done(false));
       server.listen(port + more, "127.0.0.1", () => server.close(() => done(true)));
     }));
     if ((await Promise.all(tries)).every(Boolean)) return port;
   }
+  throw new Error("no free ports");
 }
 
 export class Cluster {

@@ -12,7 +12,7 @@ import { Cluster } from "./cluster.mjs";
 const { values: options } = parseArgs({
   options: {
     kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/release/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
+    browser: { type: "string", default: "chromium" },
     chats: { type: "string", default: "20" },
     entries: { type: "string", default: "10000" },
   },

@@ -2,16 +2,15 @@
 // README.md beside this file says how to run it.
 
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster, freePorts } from "./cluster.mjs";
 import { options } from "./scene.mjs";
 
-const { Provider } = await import("oidc-provider").catch((error) => {
-  console.log(`SKIPPED: npm's oidc-provider cannot be used: ${error.message}`);
-  process.exit(0);
-});
+// Only `require` searches NODE_PATH.
+const { Provider } = await import(createRequire(import.meta.url).resolve("oidc-provider"));
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-login-"));
 const cluster = new Cluster();
 let chrome, server, mia;

@@ -13,14 +13,7 @@ import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster, freePorts } from "./cluster.mjs";
 import { options } from "./scene.mjs";
 
-const maker = (() => {
-  try {
-    return createRequire(import.meta.url).resolve("web-push-testing/src/server.js");
-  } catch {
-    console.log("SKIPPED: npm's web-push-testing is not installed");
-    process.exit(0);
-  }
-})();
+const maker = createRequire(import.meta.url).resolve("web-push-testing/src/server.js");
 const START = `
 const { resolve, dirname } = require("node:path");
 const Server = require(process.argv[1]);

@@ -16,7 +16,7 @@ export const { values: options } = parseArgs({
   strict: false,
   options: {
     kaiwa: { type: "string", default: resolve(import.meta.dirname, "../../target/debug/kaiwa") },
-    browser: { type: "string", default: "/usr/bin/chromium" },
+    browser: { type: "string", default: "chromium" },
     shots: { type: "string" },
   },
 });

@@ -15,10 +15,7 @@ import { join } from "node:path";
 import { makeItNoon, options, play, rest, shot, soon, textMessagesTo } from "./scene.mjs";
 
 const FAKETIME = readdirSync("/usr/lib").map((folder) => `/usr/lib/${folder}/faketime/libfaketimeMT.so.1`).find(existsSync);
-if (!FAKETIME) {
-  console.log("SKIPPED: a supervisor's questions need a yesterday, and so libfaketime");
-  process.exit(0);
-}
+if (!FAKETIME) throw new Error("libfaketime is not installed");
 
 makeItNoon();
 const yesterday = (hour, minute = 0) => new Date().setHours(hour - 24, minute, 0, 0);

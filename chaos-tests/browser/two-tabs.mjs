@@ -8,7 +8,7 @@ import { chromium } from "playwright-core";
 const { values: options } = parseArgs({
   options: {
     page: { type: "string", default: "http://127.0.0.1:7400" },
-    browser: { type: "string", default: "/usr/bin/chromium" },
+    browser: { type: "string", default: "chromium" },
     shots: { type: "string", default: "" },
     rounds: { type: "string", default: "2" },
   },

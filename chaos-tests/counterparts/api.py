@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Whether a node keeps what its API's description says: Schemathesis, on both listeners, with a tenant that is there.
 
-    pip install schemathesis==4.32.5
-    python3 chaos-tests/counterparts/api.py [--kaiwa PATH] [--cases N] [--seed N]
+    cargo xtask suite api schemathesis [--seed N] [-- --cases N]
 
 Starts a node of its own on free ports and ends it. Exit code 1: an answer that the description does not have, or a request that it
 allows and the node refused, unless by one of `RULES`.

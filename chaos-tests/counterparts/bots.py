@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The bot of docs/bots.md as it is printed, the flows of ops/bots, and `kaiwa mcp` with the protocol's own client.
 
-Needs standardwebhooks and mcp from PyPI. `cargo xtask channels bots` builds the nodes and runs it.
+Needs standardwebhooks and mcp from PyPI. `cargo xtask suite channels bots` builds the nodes and runs it.
 """
 
 import asyncio
@@ -16,7 +16,6 @@ import threading
 import time
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from importlib.util import find_spec
 
 from cluster import RICH, until
 from node import ROOT, free_ports
@@ -103,8 +102,6 @@ class Shop(BaseHTTPRequestHandler):
 
 
 class Bots:
-    missing = None if find_spec("standardwebhooks") and find_spec("mcp") else "PyPI's standardwebhooks or mcp is missing"
-
     def __init__(self, folder):
         self.folder, self.process, self.port = folder, None, None
         self.secret = "whsec_" + base64.b64encode(secrets.token_bytes(32)).decode()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Mail through real mail servers: Postfix brings it by LMTP, and what is answered lands in a mailbox of Dovecot.
 
-Needs root, and Debian's postfix, dovecot-imapd and dovecot-lmtpd, and PyPI's dkimpy. `cargo xtask channels mail` builds the nodes and runs it.
+Needs root, and Debian's postfix, dovecot-imapd and dovecot-lmtpd, and PyPI's dkimpy. `cargo xtask suite channels mail` builds the nodes and runs it.
 """
 
 import base64
@@ -9,7 +9,6 @@ import email
 import email.header
 import email.policy
 import imaplib
-import importlib.util
 import os
 import shutil
 import smtplib
@@ -92,12 +91,6 @@ service lmtp {{
 
 class Servers:
     """Postfix before the nodes, and Dovecot before the customer."""
-
-    missing = next((f"{program} is missing" for program in ("postfix", "dovecot", "openssl") if not shutil.which(program)), None)
-    if importlib.util.find_spec("dkim") is None:
-        missing = "PyPI's dkimpy is missing"
-    if os.geteuid() != 0:
-        missing = "Postfix begins as root"
 
     def __init__(self, folder):
         self.work = Path(folder)

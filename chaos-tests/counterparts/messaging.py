@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """LINE, WhatsApp, Messenger, Slack and Telegram, with the documents that come with kaiwa. `services.py` says which library stands for each.
 
-Needs PyPI's line-bot-sdk, slack_sdk, pywa and fbmessenger, and npm's telegram-test-api (NODE_PATH). `cargo xtask channels messaging` builds the nodes and runs it.
+Needs PyPI's line-bot-sdk, slack_sdk, pywa and fbmessenger, and npm's telegram-test-api (NODE_PATH). `cargo xtask suite channels messaging` builds the nodes and runs it.
 """
 
-import importlib.util
+import importlib
 import itertools
 import json
 import re
@@ -28,16 +28,8 @@ MEANWHILE = 5
 SERVICES = {"line": Line, "whatsapp": WhatsApp, "messenger": Messenger, "slack": Slack, "telegram": Telegram}
 
 
-def has_emulator():
-    return subprocess.run(["node", "-e", 'require("telegram-test-api")'], capture_output=True).returncode == 0
-
-
 class Services:
     """One server that stands for all of them, and Telegram's emulator behind it."""
-
-    missing = next((f"PyPI's {name} is missing" for name in ("linebot", "slack_sdk", "pywa", "fbmessenger") if importlib.util.find_spec(name) is None), None)
-    if not missing and not has_emulator():
-        missing = "npm's telegram-test-api is missing"
 
     def __init__(self, folder):
         self.folder = folder

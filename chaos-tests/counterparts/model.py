@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Labels, a suggestion, a translation and a summary by a real model, which llama.cpp serves. It prints what the model says, and how often it is right.
 
-Needs `llama-server` (conda-forge's llama.cpp), and gguf and huggingface_hub from PyPI. `cargo xtask channels model` builds the nodes and runs it. MODEL names
+Needs `llama-server` (conda-forge's llama.cpp), and gguf and huggingface_hub from PyPI. `cargo xtask suite integrations model` builds the nodes and runs it. MODEL names
 another size of SmolLM2.
 """
 
@@ -10,7 +10,6 @@ import os
 import shutil
 import subprocess
 import sys
-from importlib.util import find_spec
 from pathlib import Path
 
 from cluster import until
@@ -77,8 +76,6 @@ def convert(to):
 
 
 class Llama:
-    missing = None if shutil.which("llama-server") and find_spec("gguf") and find_spec("huggingface_hub") else "llama-server, gguf or huggingface_hub is missing"
-
     def __init__(self, folder):
         self.folder, self.process = folder, None
 

@@ -13,17 +13,27 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-# Below those that the system hands out, and each only once: a port is not bound at once, nor while its node is down.
+# Below the ephemeral range, and disjoint from the ranges of the Rust and browser tests.
 PORTS = iter(random.sample(range(7700, 10000), 2300))
+RESERVATIONS = []
+
+
+def reserve(port):
+    """Returns whether a TCP port is free, and reserves it until this process exits.
+
+    A port is unbound before its server starts and while the server is stopped. A UDP socket with the same number keeps other scripts from choosing it.
+    """
+    lock = socket.socket(type=socket.SOCK_DGRAM)
+    with suppress(OSError), socket.socket() as listener:
+        lock.bind(("127.0.0.1", port))
+        listener.bind(("127.0.0.1", port))
+        RESERVATIONS.append(lock)
+        return True
+    return False
 
 
 def free_ports(count):
-    found = []
-    while len(found) < count:
-        with suppress(OSError), socket.socket() as listener:
-            listener.bind(("127.0.0.1", next(PORTS)))
-            found.append(listener.getsockname()[1])
-    return found
+    return [next(filter(reserve, PORTS)) for _ in range(count)]
 
 
 def wait_for(url, seconds=30):

@@ -304,8 +304,6 @@ class Transcriber(http.server.BaseHTTPRequestHandler):
 class Edge:
     """The processes."""
 
-    PACKAGES = {"kamailio": "kamailio", "rtpengine": "rtpengine-daemon", "baresip": "baresip-core", "sipp": "sip-tester"}
-    missing = next((f"Debian's {package} is missing" for program, package in PACKAGES.items() if not shutil.which(program)), None)
     phones = ()
 
     def __init__(self, folder):

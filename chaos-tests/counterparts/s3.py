@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Whether backups go into an S3 compatible store and come back: SeaweedFS, on loopback.
 
-    micromamba create -p weed -c conda-forge seaweedfs && pip install boto3, with weed/bin on the PATH
-    python3 chaos-tests/counterparts/s3.py [--kaiwa PATH]
+    cargo xtask suite storage s3
 
 Takes two backups, checks them, restores them as another cluster, and compares.
 """

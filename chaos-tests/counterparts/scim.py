@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Whether a company's directory can keep agents by SCIM 2.0, by the tests of another project.
 
-    pip install 'scim2-client[httpx2]==0.14.1' scim2-tester==0.6.5
-    python3 chaos-tests/counterparts/scim.py [--kaiwa PATH]
+    cargo xtask suite api scim
 
 Exit code 1: something is not as the standard wants it, unless it is one of `KNOWN`.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A shop beside the conversation: orders of the customer in Vendure, and a note written into it.
 
-Needs npm's @vendure/core and sql.js (NODE_PATH). `cargo xtask channels shop` builds the nodes and runs it.
+Needs npm's @vendure/core and sql.js (NODE_PATH). `cargo xtask suite integrations shop` builds the nodes and runs it.
 """
 
 import json
@@ -19,14 +19,8 @@ from story import run
 CUSTOMER = "hana@mail.example"
 
 
-def has_shop():
-    return subprocess.run(["node", "-e", 'require("@vendure/core/package.json"); require("sql.js")'], capture_output=True).returncode == 0
-
-
 class Shop:
     """Vendure, with a customer who has ordered."""
-
-    missing = None if has_shop() else "npm's @vendure/core or sql.js is missing"
 
     def __init__(self, folder):
         self.folder = folder

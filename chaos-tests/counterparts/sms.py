@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
 """Text messages through the gateway Kannel, and a carrier that speaks SMPP 3.4.
 
-Needs Debian's kannel, and PyPI's smpp34. `cargo xtask channels sms` builds the nodes and runs it.
+Needs Debian's kannel, and PyPI's smpp34. `cargo xtask suite channels sms` builds the nodes and runs it.
 """
 
 import asyncio
-import importlib.util
-import shutil
 import subprocess
 import sys
 import threading
@@ -102,10 +100,6 @@ class Carrier:
 
 class Gateway:
     """Kannel between the nodes and the carrier."""
-
-    missing = None if shutil.which("bearerbox") else "Debian's kannel is missing"
-    if importlib.util.find_spec("smpp34") is None:
-        missing = "PyPI's smpp34 is missing"
 
     def __init__(self, folder):
         self.folder = folder

@@ -9,17 +9,12 @@ from pathlib import Path
 from cluster import Cluster
 from node import ROOT
 
-SKIPPED = 77
-
 
 def run(about, channels, counterparts, story):
-    """The exit code: 77 when something is not on this machine, which is said."""
+    """Runs `story` against a new cluster and returns the exit code."""
     parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
     given = parser.parse_args()
-    if counterparts.missing:
-        print(f"SKIPPED: {counterparts.missing}")
-        return SKIPPED
     began = time.monotonic()
 
     def say(what):

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 """`ops/translate.py` with a real translator.
 
-Needs Debian's apertium and apertium-eng-spa. `cargo xtask channels translation` builds the nodes and runs it.
+Needs Debian's apertium and apertium-eng-spa. `cargo xtask suite channels translation` builds the nodes and runs it.
 """
 
-import shutil
 import subprocess
 import sys
 
@@ -14,8 +13,6 @@ from story import run
 
 
 class Translator:
-    missing = None if shutil.which("apertium") else "Debian's apertium is missing"
-
     def __init__(self, _):
         self.process = None
 

@@ -2,19 +2,17 @@
 """Telephone calls through Kamailio, rtpengine and the bridge, with softphones, SIPp and browsers; judged by the tones that arrive.
 
 Needs Debian's kamailio, rtpengine-daemon, baresip-core and sip-tester; for the browsers chromium, nodejs and coturn.
-`cargo xtask channels voice` builds the nodes and runs it. VOICE_ONLY names chapters, and VOICE_SHOTS a folder for pictures.
+`cargo xtask suite channels voice` builds the nodes and runs it. VOICE_ONLY names chapters, and VOICE_SHOTS a folder for pictures.
 """
 
 import email.policy
 import json
 import os
-import shutil
 import subprocess
 import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from importlib.util import find_spec
 
 from cluster import until
 from node import ROOT, wait_for
@@ -351,8 +349,6 @@ class Story:
         cluster.load(self.edge.document(cluster))
 
     def mails(self, call):
-        if not find_spec("aiosmtpd"):
-            return self.say("SKIPPED: going on by mail, for want of PyPI's aiosmtpd")
         self.edge.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{self.edge.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "mails")
         self.cluster.ask("POST", f"/v1/conversations/{call}/transcript", {}, self.tokens["mia"])
         (file,) = until("the mail has come", lambda: list(self.edge.folder.glob("mails/new/*")), 90)
@@ -396,8 +392,6 @@ class Story:
 
     def browsers(self):
         hana, edge, cluster = self.hana, self.edge, self.cluster
-        if lacks := [program for program in ("chromium", "node", "turnserver") if not shutil.which(program)]:
-            return self.say(f"SKIPPED: calls in browsers, for want of {lacks}")
         edge.spawn("coturn", "turnserver", "-n", "--listening-ip=127.0.0.1", "--relay-ip=127.0.0.1", f"--listening-port={edge.turn}", "--use-auth-secret",
                    f"--static-auth-secret={SECRET}", "--realm=shop", "--allow-loopback-peers", "--no-cli", "--no-tls", "--no-dtls", "--log-file=stdout",
                    "--pidfile=coturn.pid", "--db=coturn.db", "--min-port=31001", "--max-port=32000")
@@ -409,7 +403,7 @@ class Story:
         nodes = [f"http://127.0.0.1:{node.api}" for node in cluster.nodes]
         given = {"nodes": nodes, "tenant": cluster.tenant, "agent": self.tokens["aiko"], "site": edge.site, "voice": str(edge.folder / "desk.wav")}
         shots = ["--shots", os.environ["VOICE_SHOTS"]] if "VOICE_SHOTS" in os.environ else []
-        script = edge.spawn("browsers", "node", ROOT / "chaos-tests/browser/calls.mjs", "--browser", shutil.which("chromium"), *shots,
+        script = edge.spawn("browsers", "node", ROOT / "chaos-tests/browser/calls.mjs", *shots,
                             env={**os.environ, "SCENE": json.dumps(given)}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         steps = {"dial": lambda: hana.dials(100), "hears": hana.hears, "is": hana.becomes, "kill": cluster.kill_the_leader, "revive": self.revive}
         try:

@@ -1,9 +1,7 @@
 #!/usr/bin/env python3
 """Whether webhooks can be believed, by the published verifiers: PyPI `standardwebhooks`, and npm `standardwebhooks` and `cloudevents`.
 
-    pip install standardwebhooks==1.0.1
-    npm install --prefix DIR standardwebhooks@1.0.0 cloudevents@10.0.0
-    NODE_PATH=DIR/node_modules python3 chaos-tests/counterparts/webhooks.py [--kaiwa PATH]
+    cargo xtask suite api webhooks
 
 Exit code 1: one of them does not take what came.
 """

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Whether every query of the dashboards in ops/grafana finds something in a cluster that is at work.
 
-    python3 chaos-tests/dashboards/check.py [--kaiwa PATH] [--prometheus PATH]
+    cargo xtask suite ops dashboards
 
-Runs the demo and a Prometheus beside it for a minute, on ports of loopback. Exit code 1: a query is wrong or finds nothing, or a panel lacks its
+Runs the demo and a Prometheus beside it, on ports of loopback. Exit code 1: a query is wrong or finds nothing, or a panel lacks its
 unit or its description.
 """
 
@@ -17,9 +17,14 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-PORTS = 18500  # of the demo: 100 and 200 above are the APIs and the administration
-PROMETHEUS = "127.0.0.1:19090"
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "counterparts"))
+from node import PORTS, ROOT, free_ports, reserve, wait_for
+
+# The demo's page is at its base port. Node n listens n, 100 + n and 200 + n above it.
+DEMO_OFFSETS = [0, *(hundreds + node for hundreds in (0, 100, 200) for node in (1, 2, 3))]
+BASE_PORT = next(base for base in PORTS if all(reserve(base + offset) for offset in DEMO_OFFSETS))
+PROMETHEUS = f"127.0.0.1:{free_ports(1)[0]}"
+DEADLINE_S = 180
 # What the demo has had too little time for.
 MAY_BE_EMPTY = ["kaiwa_service_level_ratio", "kaiwa_abandonment_ratio", "kaiwa_occupancy_ratio"]
 
@@ -34,7 +39,7 @@ def main():
 
 
 def check(given, folder):
-    nodes = [f"127.0.0.1:{PORTS + 200 + node}" for node in (1, 2, 3)]
+    nodes = [f"127.0.0.1:{BASE_PORT + 200 + node}" for node in (1, 2, 3)]
     (folder / "prometheus.yml").write_text(f"""
 global: {{ scrape_interval: 1s }}
 scrape_configs:
@@ -42,12 +47,18 @@ scrape_configs:
     static_configs: [{{ targets: {json.dumps(nodes)} }}]
 """)
     log = open(folder / "log", "w")
-    demo = [given.kaiwa, "demo", "--fresh", "--data", folder / "demo", "--for", "75s", "--port-base", str(PORTS), "--customers-per-minute", "120"]
+    demo = [given.kaiwa, "demo", "--fresh", "--data", folder / "demo", "--port-base", str(BASE_PORT), "--customers-per-minute", "120"]
     watcher = [given.prometheus, f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/data", f"--web.listen-address={PROMETHEUS}"]
     processes = [subprocess.Popen(words, stdout=log, stderr=log) for words in (demo, watcher)]
     try:
-        time.sleep(60)
-        return 1 if sum(wrong(file) for file in sorted((ROOT / "ops/grafana").glob("*.json"))) else 0
+        wait_for(f"http://{PROMETHEUS}/-/ready")
+        dashboards = sorted((ROOT / "ops/grafana").glob("*.json"))
+        deadline = time.monotonic() + DEADLINE_S
+        # Series appear as the demo's conversations progress.
+        while (faults := [fault for file in dashboards for fault in faults_of(file)]) and time.monotonic() < deadline:
+            time.sleep(2)
+        print(*faults, f"{len(dashboards)} dashboards, {len(faults)} faults", sep="\n")
+        return 1 if faults else 0
     finally:
         for process in processes:
             process.terminate()
@@ -66,24 +77,18 @@ def found(query):
         return json.load(error)["error"]
 
 
-def wrong(file):
-    faults = queries = 0
+def faults_of(file):
     for panel in json.loads(file.read_text())["panels"]:
         if panel["type"] == "row":
             continue
         if not panel["description"] or not panel["fieldConfig"]["defaults"]["unit"]:
-            faults += 1
-            print(f"{file.name}: {panel['title']} lacks its unit or its description")
+            yield f"{file.name}: {panel['title']} lacks its unit or its description"
         for target in panel["targets"]:
-            queries += 1
             result = found(target["expr"])
             if result == 0 and any(name in target["expr"] for name in MAY_BE_EMPTY):
                 continue
             if not isinstance(result, int) or result == 0:
-                faults += 1
-                print(f"{file.name}: {panel['title']}: {target['expr']}: {result}")
-    print(f"{file.name}: {queries} queries, {faults} faults")
-    return faults
+                yield f"{file.name}: {panel['title']}: {target['expr']}: {result}"
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 """Walks the runbooks: breaks a cluster of three until an alert of ops/prometheus/alerts.yml fires, does what docs/runbooks.md says, and waits
 until it is over.
 
-    python3 chaos-tests/dashboards/runbooks.py [--kaiwa PATH] [--other PATH] [--prometheus PATH] [ALERT …]
+    cargo xtask suite ops runbooks [-- ALERT …]
 
 On ports of loopback, with a Prometheus beside it; as root, for a small disk; with a C compiler, for a bad one; by a build of the tests, which has fail points.
 Alerts fire at once here, and look back for seconds instead of minutes; what must be many or long is less so.
@@ -31,7 +31,7 @@ from node import ROOT, Node, free_ports, wait_for
 
 FIRES_WITHIN = 90
 OVER_WITHIN = 120
-FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
+FAKETIME = str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")))
 
 
 # Between a node and its disk: each flush takes long, or fails.
@@ -85,7 +85,7 @@ class Cluster:
     def __init__(self, kaiwa, prometheus, folder):
         self.folder = folder
         (folder / "small").mkdir()
-        self.has_small_disk = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "kaiwa", folder / "small"]).returncode == 0
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "kaiwa", folder / "small"], check=True)
         words = ["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", folder / "disk.so", "-ldl"]
         subprocess.run(words, input=DISK, text=True, check=True)
         self.certify(400)
@@ -93,8 +93,7 @@ class Cluster:
         self.nodes = [Server(kaiwa, folder, number) for number in (1, 2, 3)]
         one, two, three = self.nodes
         one.file.write_text(one.file.read_text().replace("[tls]", https + "[tls]"))
-        if self.has_small_disk:
-            three.file.write_text(three.file.read_text().replace(f"{folder}/data-3", f"{folder}/small/data"))
+        three.file.write_text(three.file.read_text().replace(f"{folder}/data-3", f"{folder}/small/data"))
         for node in self.nodes:
             node.environment["SECRET"] = "a secret for this cluster alone, of more than 32 bytes"
             node.environment |= {"LD_PRELOAD": f"{folder}/disk.so", "KAIWA_TEST_DISK": f"{folder}/disk-{node.number}"}
@@ -180,8 +179,7 @@ scrape_configs:
                 node.kill()
         self.watcher.kill()
         self.watcher.wait()
-        if self.has_small_disk:
-            subprocess.run(["umount", self.folder / "small"])
+        subprocess.run(["umount", self.folder / "small"])
 
 
 def node_down(cluster):
@@ -340,7 +338,11 @@ def files_damaged(cluster):
 def build_differs(cluster):
     node = cluster.nodes[2]
     node.kill()
-    node.kaiwa, right = cluster.other, node.kaiwa
+    # A build without a commit id is identified by the checksum of its binary, and a trailing byte changes that.
+    other = shutil.copy(node.kaiwa, cluster.folder / "another-build")
+    with open(other, "ab") as binary:
+        binary.write(b"\0")
+    node.kaiwa, right = other, node.kaiwa
     node.start()
     yield
     node.kill()
@@ -502,7 +504,6 @@ WALKS = {
     "KaiwaDecisionsSlow": decisions_slow,
     "KaiwaWebhookBehind": webhook_behind,
 }
-SMALL_DISK = ("KaiwaDiskFullSoon", "KaiwaReplicaClosed")
 
 
 def until(is_so, seconds):
@@ -516,12 +517,6 @@ def until(is_so, seconds):
 
 
 def walk(cluster, alert):
-    lacks = "no small disk can be had" if alert in SMALL_DISK and not cluster.has_small_disk else None
-    if alert == "KaiwaBuildsDiffer" and not cluster.other:
-        lacks = "--other names no build"
-    if lacks:
-        print(f"{alert}: SKIPPED, {lacks}")
-        return True
     assert until(lambda: not cluster.fires(alert), OVER_WITHIN) is not None, f"{alert} fires before anything is broken"
     steps = WALKS[alert](cluster)
     next(steps)
@@ -536,15 +531,18 @@ def walk(cluster, alert):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
-    parser.add_argument("--other", type=Path, help="a binary of another build")
     parser.add_argument("--prometheus", default="prometheus", help="Prometheus' binary")
     parser.add_argument("alerts", nargs="*", metavar="ALERT", help="these alone")
     given = parser.parse_args()
+    defined = set(re.findall(r"- alert: (\w+)", (ROOT / "ops/prometheus/alerts.yml").read_text()))
+    assert defined == set(WALKS), f"each alert needs an entry in WALKS: {defined ^ set(WALKS)}"
     with tempfile.TemporaryDirectory() as folder:
         cluster = Cluster(given.kaiwa, given.prometheus, Path(folder))
-        cluster.other = given.other
         try:
-            return 0 if all([walk(cluster, alert) for alert in given.alerts or WALKS]) else 1
+            alerts = given.alerts or WALKS
+            failed = [alert for alert in alerts if not walk(cluster, alert)]
+            print(f"{len(alerts) - len(failed)} of {len(alerts)} alerts fired and were resolved by their runbooks", *failed)
+            return 1 if failed else 0
         finally:
             cluster.end()
 

@@ -1,8 +1,7 @@
 //! The lab itself: what it breaks is broken, what it heals is whole, and nothing of it is left.
 //!
-//! Has a `main` of its own, because a lab is entered before there are threads. Arguments pick checks by parts of their
-//! names; `hold` is for the check that kills a lab from outside. Every check needs root, so all count as ignored unless
-//! `--ignored` or `--include-ignored` is given. The output follows libtest's format.
+//! It has its own `main` because a lab must be entered before any thread starts. The subcommands `hold`, `leave` and `inside` are
+//! for child processes. Needs root, iproute2, nftables, libfaketime and Python: `cargo xtask suite chaos network-faults`.
 #![allow(clippy::print_stdout)]
 
 #[path = "lab_net/clocks.rs"]
@@ -16,41 +15,9 @@ mod ends;
 #[path = "lab_net/talk.rs"]
 mod talk;
 
-use std::process::ExitCode;
-use std::time::Instant;
-
 use anyhow::{Context, Result};
 use chaos_tests::lab;
-use clap::Parser;
-
-const NEEDS: &str = "needs root, network namespaces, iproute2, nftables, libfaketime and python3";
-
-/// The libtest options that select tests, and those that are accepted without effect.
-#[derive(Parser)]
-struct Options {
-    filters: Vec<String>,
-    #[arg(long)]
-    skip: Vec<String>,
-    #[arg(long)]
-    exact: bool,
-    #[arg(long, alias = "include-ignored", overrides_with = "ignored")]
-    ignored: bool,
-    #[arg(long)]
-    list: bool,
-    #[arg(short = 'q', long = "quiet", aliases = ["nocapture", "no-capture", "show-output"], action = clap::ArgAction::Count)]
-    _verbosity: u8,
-    #[arg(long = "test-threads", aliases = ["format", "color"])]
-    _output: Vec<String>,
-}
-
-impl Options {
-    fn selects(&self, name: &str) -> bool {
-        // The prefix lets the filter `lab` select these together with the disk tests of the library.
-        let name = format!("lab::{name}");
-        let matches = |part: &String| if self.exact { name == *part } else { name.contains(part) };
-        (self.filters.is_empty() || self.filters.iter().any(matches)) && !self.skip.iter().any(matches)
-    }
-}
+use libtest_mimic::{Arguments, Trial};
 
 type Check = (&'static str, fn() -> Result<()>);
 
@@ -97,53 +64,22 @@ const INSIDE: [Check; 14] = [
     ("all_clocks_drift", clocks::all_clocks_drift),
 ];
 
-fn main() -> Result<ExitCode> {
-    let options = Options::parse();
-    match options.filters.first().map(String::as_str) {
-        Some("hold") => ends::hold()?,
-        Some("leave") => ends::leave()?,
-        Some("inside") => inside(options.filters.get(1).context("a check's name")?)?,
-        _ => return Ok(run_all(&options)),
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-fn run_all(options: &Options) -> ExitCode {
-    let all = OUTSIDE.iter().chain(&INSIDE).map(|(name, _)| *name);
-    let selected: Vec<&str> = all.filter(|name| options.selects(name)).collect();
-    if options.list {
-        selected.iter().for_each(|name| println!("lab::{name}: test"));
-        return ExitCode::SUCCESS;
-    }
-    let began = Instant::now();
-    let (mut passed, mut failed, mut ignored) = (0, 0, 0);
-    println!("\nrunning {} tests", selected.len());
-    for name in &selected {
-        match options.ignored.then(|| run(name)) {
-            None => {
-                ignored += 1;
-                println!("test lab::{name} ... ignored, {NEEDS}");
-            }
-            Some(Ok(())) => {
-                passed += 1;
-                println!("test lab::{name} ... ok");
-            }
-            Some(Err(error)) => {
-                failed += 1;
-                println!("test lab::{name} ... FAILED\n{error:#}");
-            }
+fn main() -> Result<()> {
+    match std::env::args().nth(1).as_deref() {
+        Some("hold") => ends::hold(),
+        Some("leave") => ends::leave(),
+        Some("inside") => inside(&std::env::args().nth(2).context("a check's name")?),
+        _ => {
+            let trial =
+                |&(name, _): &Check| Trial::test(name, move || Ok(run(name).map_err(|error| format!("{error:#}"))?));
+            // The checks measure delays and rates, so they run one at a time.
+            let arguments = Arguments {
+                test_threads: Some(1),
+                ..Arguments::from_args()
+            };
+            libtest_mimic::run(&arguments, OUTSIDE.iter().chain(&INSIDE).map(trial).collect()).exit()
         }
     }
-    let (result, code) = match failed {
-        0 => ("ok", ExitCode::SUCCESS),
-        _ => ("FAILED", ExitCode::FAILURE),
-    };
-    println!(
-        "\ntest result: {result}. {passed} passed; {failed} failed; {ignored} ignored; 0 measured; {} filtered out; finished in {:.2}s\n",
-        OUTSIDE.len() + INSIDE.len() - selected.len(),
-        began.elapsed().as_secs_f64()
-    );
-    code
 }
 
 fn run(name: &str) -> Result<()> {

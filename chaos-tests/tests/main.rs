@@ -1,4 +1,4 @@
-//! The faults that every change is tried against; `cargo xtask chaos` has many more.
+//! The faults that every change is tried against; `cargo xtask suite chaos` has many more.
 
 use tokio::sync::{Mutex, MutexGuard};
 

@@ -1,4 +1,4 @@
-//! What reads the bytes of other nodes, for `cargo xtask fuzz` alone.
+//! What reads the bytes of other nodes, for `cargo xtask suite fuzz` alone.
 
 use bytes::Bytes;
 use futures::FutureExt;

@@ -32,6 +32,7 @@ mod identity;
 mod known_bugs;
 pub mod limits;
 mod membership;
+pub mod ports;
 pub mod private;
 mod proposer;
 mod raft;

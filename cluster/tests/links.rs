@@ -8,6 +8,7 @@
 
 #[path = "links/chatter.rs"]
 mod chatter;
+mod seeds;
 #[path = "links/sockets.rs"]
 mod sockets;
 #[path = "links/truth.rs"]
@@ -163,14 +164,16 @@ impl Driver<'_, '_> {
 #[test]
 fn links_keep_their_promises() {
     let mut all = Seen::default();
-    for seed in 0..SEEDS {
+    let seeds = seeds::range(SEEDS);
+    let count = seeds.end - seeds.start;
+    for seed in seeds {
         let seen = run(seed);
         assert!(seen.violations.is_empty(), "seed {seed}: {:#?}", seen.violations);
         all.add(&seen);
     }
-    eprintln!("{SEEDS} seeds: {all:#?}");
+    eprintln!("{count} seeds: {all:#?}");
     for fault in ["crash", "power lost", "partition", "one-way partition", "hold"] {
-        assert!(all.count(fault) >= SEEDS / 4, "{fault} is too rare: {all:#?}");
+        assert!(all.count(fault) >= count / 4, "{fault} is too rare: {all:#?}");
     }
     for outcome in [
         "answered",
@@ -184,7 +187,7 @@ fn links_keep_their_promises() {
     ] {
         assert!(all.count(outcome) > 0, "nothing was {outcome}: {all:#?}");
     }
-    assert!(all.count("answered") > SEEDS * 1_000, "{all:#?}");
+    assert!(all.count("answered") > count * 1_000, "{all:#?}");
 }
 
 #[test]

@@ -3,5 +3,6 @@
 
 mod failover;
 mod power_cut;
+mod seeds;
 mod simulation;
 mod three_nodes;

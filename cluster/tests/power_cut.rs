@@ -4,19 +4,19 @@
 //! stopped in the midst of it, and the image is copied: the copy is what the disk holds if the power fails now, without
 //! anything that is still in the page cache of the file system. The copy is mounted, and read by another process.
 //!
-//! Needs root, `mkfs.ext4` and loop devices; says so loudly when it cannot run.
+//! Needs root, `mkfs.ext4` and loop devices.
 
 mod disk;
 mod roles;
 
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use self::disk::{ImageDisk, why_not_possible};
+use self::disk::ImageDisk;
 use self::roles::{FOLDER, ROLE};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -33,23 +33,18 @@ fn child() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices: cargo xtask suite storage"]
 fn a_power_cut_takes_nothing_acknowledged_from_the_log() {
     cut_the_power("log", 1);
 }
 
 #[test]
+#[ignore = "needs root and loop devices: cargo xtask suite storage"]
 fn a_power_cut_takes_no_row_behind_a_barrier() {
     cut_the_power("rows", 2);
 }
 
 fn cut_the_power(what: &str, seed: u64) {
-    if let Some(reason) = why_not_possible() {
-        let _ = writeln!(
-            io::stderr(),
-            "\n!!! SKIPPED: the power-cut test of the {what} did not run: {reason} !!!\n"
-        );
-        return;
-    }
     let mut random = SmallRng::seed_from_u64(seed);
     let disk = ImageDisk::create(256 << 20);
     let mut lost_controls = 0;

@@ -25,15 +25,6 @@ use self::harness::stillness::Stillness;
 /// Enough for every fault to meet every other a few times.
 const SEEDS: u64 = 16;
 
-/// Other seeds than the usual ones: `KAIWA_SIMULATION_SEEDS=1000..2000`.
-fn seeds() -> std::ops::Range<u64> {
-    let Ok(wanted) = std::env::var("KAIWA_SIMULATION_SEEDS") else {
-        return 0..SEEDS;
-    };
-    let (from, until) = wanted.split_once("..").expect("two numbers with .. between them");
-    from.parse().expect("a number")..until.parse().expect("a number")
-}
-
 /// What the nodes say goes to the error output when `RUST_LOG` asks for it; best of a single seed.
 fn log() {
     if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_default_env() {
@@ -48,7 +39,7 @@ fn log() {
 #[test]
 fn nothing_is_lost_and_service_comes_back() {
     log();
-    let seeds = seeds();
+    let seeds = crate::seeds::range(SEEDS);
     let count = seeds.end - seeds.start;
     let started = Instant::now();
     let mut all = Report::default();

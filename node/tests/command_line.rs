@@ -55,11 +55,7 @@ fn mistakes_are_listed_and_the_exit_code_says_so() {
 
 #[test]
 fn nobody_there_and_no_key_are_told_apart() {
-    let port = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let port = cluster::ports::reserve().unwrap().port();
     let url = format!("http://127.0.0.1:{port}");
     let without = kaiwa(&["cluster", "status", "--admin", &url]);
     assert_eq!(code(&without), Some(2), "{}", err(&without));

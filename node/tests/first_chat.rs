@@ -1,6 +1,5 @@
 //! `docs/first-chat.md`, as it is printed: its blocks are pasted into one shell, which must get what the page promises.
 
-use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 const PAGE: &str = include_str!("../../docs/first-chat.md");
@@ -16,10 +15,10 @@ fn blocks(language: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs curl, Python and Node.js: cargo xtask suite smoke"]
 fn the_first_chat_goes_as_it_is_printed() {
     let folder = tempfile::tempdir().unwrap();
-    let listeners = [(); 4].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [cluster, api, admin, shop] = listeners.map(|listener| listener.local_addr().unwrap().port().to_string());
+    let [cluster, api, admin, shop] = [(); 4].map(|()| cluster::ports::reserve().unwrap().port().to_string());
     let at = |port: &str| format!("127.0.0.1:{port}");
     let script = [
         "set -euo pipefail; trap 'kill $(jobs -p); wait' EXIT",
@@ -28,7 +27,7 @@ fn the_first_chat_goes_as_it_is_printed() {
         "cat > token.mjs <<'END'",
         &blocks("js"),
         "console.log(tokenOf('customer', 'carl'));\nEND",
-        "command -v node > node && ask \"$(node token.mjs)\" /v1/me",
+        "ask \"$(node token.mjs)\" /v1/me",
         "curl --silent --retry 20 --retry-connrefused http://127.0.0.1:8080/ | grep 'How can we help'",
         "ask \"$(curl --silent http://127.0.0.1:8080/token)\" /v1/me",
     ]

@@ -19,7 +19,7 @@ use self::sampler::{Schema, explore};
 mod sampler;
 
 /// The newest version that a cluster may have switched on.
-const FROZEN: u16 = 3;
+const FROZEN: u16 = 4;
 const _: () = assert!(
     FROZEN <= VERSION && VERSION <= FROZEN + 1,
     "freeze the open version before starting another"

@@ -1,11 +1,9 @@
 //! Files on real nodes with a real S3 compatible store (SeaweedFS: conda-forge's package `seaweedfs`) and a real scanner (Debian's
-//! `clamav-daemon`). Whatever is not installed is skipped, loudly.
+//! `clamav-daemon`). `cargo xtask suite storage` installs both and runs the ignored tests.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::Write;
-use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
@@ -22,18 +20,6 @@ use super::tenant_files::file;
 const BUCKET: &str = "files/ours";
 const KEY: &str = "kaiwa";
 const SECRET: &str = "a secret of the store";
-
-/// Where a program is, or a word on standard error, which no test captures.
-fn found(test: &str, program: &str, package: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
-    let program = folders.map(|folder| folder.join(program)).find(|path| path.exists());
-    if program.is_none() {
-        let mut to = std::io::stderr();
-        let _ = writeln!(to, "\n!!! SKIPPED: {test} did not run: install {package} !!!\n");
-    }
-    program
-}
 
 /// A process that ends with this.
 struct Running(Child);
@@ -55,7 +41,6 @@ async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
 }
 
 struct Store {
-    weed: PathBuf,
     folder: TempDir,
     /// Of S3, master, volume and filer, each with a second one for what they tell each other.
     ports: Vec<u16>,
@@ -63,19 +48,15 @@ struct Store {
 }
 
 impl Store {
-    async fn start(weed: PathBuf) -> Self {
+    async fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let keys = json!([{ "accessKey": KEY, "secretKey": SECRET }]);
         let may = ["Admin", "Read", "Write", "List"];
         let identities = json!({ "identities": [{ "name": "kaiwa", "credentials": keys, "actions": may }] });
         fs::write(folder.path().join("s3.json"), identities.to_string()).unwrap();
         fs::create_dir(folder.path().join("data")).unwrap();
-        // All held until the last is found, so that none comes twice.
-        let held: Vec<_> = (0..8).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let ports = held.iter().map(|port| port.local_addr().unwrap().port()).collect();
-        drop(held);
+        let ports = (0..8).map(|_| cluster::ports::reserve().unwrap().port()).collect();
         let mut store = Self {
-            weed,
             folder,
             ports,
             running: None,
@@ -101,7 +82,7 @@ impl Store {
             [format!("-{part}.port={port}"), format!("-{part}.port.grpc={second}")]
         });
         let log = File::create(self.folder.path().join("log")).unwrap();
-        let started = Command::new(&self.weed)
+        let started = Command::new("weed")
             .args(["server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=data", "-s3"])
             .args(["-s3.config=s3.json", "-s3.port.iceberg=0"])
             .arg("-master.volumeSizeLimitMB=64")
@@ -232,12 +213,9 @@ async fn who_has_begun_to_get_a_file_gets_all_of_it_from_a_node_that_is_left_alo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: `cargo xtask files`"]
+#[ignore = "needs SeaweedFS: cargo xtask suite storage"]
 async fn files_are_in_the_store_once_whoever_dies() {
-    let Some(weed) = found("the store of files", "weed", "conda-forge's seaweedfs") else {
-        return;
-    };
-    let mut store = Store::start(weed).await;
+    let mut store = Store::start().await;
     let mut nodes = Nodes::with_tenant_and(3, &file("\"support\""), &store.settings()).await;
     let ann = Ann::begins(&nodes).await;
     let urls = nodes.cluster.api_urls();
@@ -303,7 +281,7 @@ async fn files_are_in_the_store_once_whoever_dies() {
 }
 
 /// Knows one signature.
-async fn clamd(program: &Path, folder: &Path) -> Running {
+async fn clamd(folder: &Path) -> Running {
     let signature: String = b"a worm in an apple".iter().map(|byte| format!("{byte:02x}")).collect();
     let database = folder.join("signatures");
     fs::create_dir(&database).unwrap();
@@ -314,7 +292,7 @@ async fn clamd(program: &Path, folder: &Path) -> Running {
     let file = folder.join("clamd.conf");
     fs::write(&file, settings).unwrap();
     let log = File::create(folder.join("clamd.log")).unwrap();
-    let started = Command::new(program)
+    let started = Command::new("clamd")
         .arg(format!("--config-file={}", file.display()))
         .stdout(log.try_clone().unwrap())
         .stderr(log)
@@ -325,12 +303,10 @@ async fn clamd(program: &Path, folder: &Path) -> Running {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs ClamAV: cargo xtask suite storage"]
 async fn what_clamd_finds_comes_to_nobody() {
-    let Some(program) = found("the scanner of files", "clamd", "Debian's clamav-daemon") else {
-        return;
-    };
     let folder = tempfile::tempdir().unwrap();
-    let scanner = clamd(&program, folder.path()).await;
+    let scanner = clamd(folder.path()).await;
     let settings = format!("[files]\nclamd = \"{}\"\n", folder.path().join("clamd").display());
     let nodes = Nodes::with_tenant_and(1, &file("\"support\""), &settings).await;
     let (ann, node) = (Ann::begins(&nodes).await, nodes.cluster.api_url(1).unwrap());
@@ -349,7 +325,7 @@ async fn what_clamd_finds_comes_to_nobody() {
     assert_eq!((status.as_u16(), &told["code"]), (503, &json!("scanner_away")));
     let _again = {
         fs::remove_dir_all(folder.path().join("signatures")).unwrap();
-        clamd(&program, folder.path()).await
+        clamd(folder.path()).await
     };
     until("files are taken again", async || {
         ann.sends(&node, b"good".to_vec()).await.0 == 201

@@ -3,7 +3,6 @@
 //! out of it, by this very test (`KAIWA_UPDATE=1` writes it, and is never needed again).
 
 use std::fmt::Write;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -41,7 +40,7 @@ impl Service for Nobody {
 
 /// Replicas without actors: nothing is added to their logs, so that they stay as they were.
 async fn open(folder: &Path) -> (Shards, Replicas, SharedDirectory) {
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = cluster::ports::reserve().unwrap().port();
     let data = folder.join("node-1");
     let text = format!(
         "[node]\nid = 1\ndata_dir = {data:?}\ncluster_listen = \"127.0.0.1:{port}\"\n[tls]\ninsecure_plaintext = true\n"

@@ -259,6 +259,13 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
         chat.compare("with company").await;
         chat.does("bert", "leave", json!({})).await;
     }
+    for (owner, colleague) in [("aiko", "bert"), ("bert", "aiko")] {
+        let invitation = json!({"agent": id(colleague), "role": "conference"});
+        chat.does(owner, "invitations", invitation).await;
+        chat.does(colleague, "invitation/accept", json!({})).await;
+        let to = json!({"to": {"kind": "agent", "agent": id(colleague)}});
+        chat.does(owner, "transfer", to).await;
+    }
     chat.does("aiko", "pause", json!({})).await;
     chat.compare("paused").await;
     chat.does("aiko", "resume", json!({})).await;

@@ -413,16 +413,8 @@ fn learn(views: &mut Naive, event: &Event) {
     }
 }
 
-/// As many as the gate has time for; a search says how many it wants.
-fn cases() -> u32 {
-    match std::env::var_os("PROPTEST_CASES") {
-        Some(_) => ProptestConfig::default().cases,
-        None => 100,
-    }
-}
-
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, cases: cases(), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn nothing_is_lost_doubled_overtaken_or_left_waiting(

@@ -1,11 +1,15 @@
 //! Rules of the code, held by tests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cargo_metadata::{MetadataCommand, Package};
+use cargo_metadata::Package;
+use clap::ValueEnum;
+
+use crate::Workspace;
+use crate::suites::{self, Suite};
 
 /// The arrows between the crates; whoever adds one has to say so here.
 const ARROWS: &[(&str, &str)] = &[
@@ -103,28 +107,35 @@ fn all_sources() -> Vec<PathBuf> {
 }
 
 fn packages() -> Vec<Package> {
-    let metadata = MetadataCommand::new()
-        .manifest_path(root().join("Cargo.toml"))
-        .no_deps()
-        .other_options(vec!["--offline".to_owned()])
-        .exec();
-    metadata.expect("cargo metadata answers").packages
+    Workspace::load().expect("cargo metadata answers").0.packages
 }
 
 #[test]
-fn the_gate_runs_every_test_program() {
-    let lists = crate::BESIDE_EACH_OTHER.into_iter().chain([crate::ALONE]);
-    let named: BTreeSet<&str> = lists.flatten().copied().collect();
-    let packages = packages();
-    let targets = packages.iter().flat_map(|package| &package.targets);
-    let forgotten: Vec<&str> = targets
-        .filter(|target| target.is_test() && !named.contains(target.name.as_str()))
-        .map(|target| target.name.as_str())
-        .collect();
-    assert!(
-        forgotten.is_empty(),
-        "add them to a list in xtask/src/main.rs: {forgotten:?}"
-    );
+fn test_loads_name_existing_checks() {
+    let checks = suites::tests(&Workspace::load().unwrap());
+    for (name, _) in suites::TEST_LOADS {
+        assert!(
+            checks.iter().any(|check| check.name == *name),
+            "no check is named {name}"
+        );
+    }
+}
+
+/// An ignored test that no suite runs would be skipped silently, so each must name its suite or be a measurement.
+#[test]
+fn every_ignored_test_names_its_suite() {
+    let suite_commands = Suite::value_variants()
+        .iter()
+        .map(|suite| format!("cargo xtask suite {}", suite.name()));
+    let reasons: Vec<String> = suite_commands.chain(["a measurement".to_owned()]).collect();
+    let mut found = Vec::new();
+    for file in all_sources() {
+        let text = fs::read_to_string(&file).expect("a source can be read");
+        let ignored = text.lines().filter(|line| line.trim_start().starts_with("#[ignore"));
+        let unexplained = ignored.filter(|line| !reasons.iter().any(|reason| line.contains(reason)));
+        found.extend(unexplained.map(|line| format!("{}: {line}", file.display())));
+    }
+    assert!(found.is_empty(), "{found:#?}");
 }
 
 #[test]
@@ -136,7 +147,7 @@ fn arrows_between_crates_are_those_of_the_house() {
         for dependency in package
             .dependencies
             .iter()
-            .filter(|d| members.contains(d.name.as_str()))
+            .filter(|d| members.contains(d.name.as_str()) && d.name != "workspace-hack")
         {
             arrows.insert((package.name.as_str(), dependency.name.as_str()));
         }
@@ -145,68 +156,55 @@ fn arrows_between_crates_are_those_of_the_house() {
     assert_eq!(arrows, expected, "an arrow between crates was added or removed");
 }
 
-/// The crates of a build on this system, each with what `format` says of it.
-fn tree(of: &str, edges: &str, format: &str) -> BTreeMap<String, BTreeSet<String>> {
-    let format = format!("{{p}}|{format}");
+/// Returns each crate of a build together with its enabled features.
+fn crates_with_features(packages: &str, edges: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--offline", "--prefix=none", "--no-dedupe", "--format", &format])
-        .args([of, "--edges", edges])
-        .current_dir(root().join("node"))
+        .args([
+            "tree",
+            "--offline",
+            "--prefix=none",
+            "--format={p} {f}",
+            packages,
+            "--edges",
+            edges,
+        ])
+        .current_dir(root())
         .output()
-        .expect("cargo answers");
+        .expect("cargo starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
-        let (package, said) = line.split_once('|').unwrap_or((line, ""));
-        found.entry(package.to_owned()).or_default().insert(said.to_owned());
+    let text = String::from_utf8_lossy(&output.stdout);
+    text.lines()
+        .map(|line| line.trim_end_matches(" (*)").to_owned())
+        .collect()
+}
+
+#[test]
+fn testing_one_package_reuses_the_workspace_build() {
+    let workspace = crates_with_features("--workspace", "normal,build,dev");
+    let packages = packages();
+    let has_tests = |package: &&Package| package.targets.iter().any(|target| target.test);
+    let tests = packages.iter().filter(has_tests);
+    let tests = tests.map(|package| (format!("--package={}", package.name), "normal,build,dev"));
+    let cargo_run = ("--workspace".to_owned(), "normal,build");
+    for (selection, edges) in tests.chain([cargo_run]) {
+        let build = crates_with_features(&selection, edges);
+        let rebuilt = Vec::from_iter(build.difference(&workspace));
+        assert!(
+            rebuilt.is_empty(),
+            "{selection} rebuilds {rebuilt:#?}\nSee .config/hakari.toml."
+        );
     }
-    found
 }
 
-/// Else `cargo run -- demo` compiles a third of the crates a second time after the tests.
 #[test]
-fn tests_turn_on_no_feature_that_cargo_run_lacks() {
-    let with_tests = tree("--workspace", "normal,build,dev", "{f}");
-    let without = tree("--workspace", "normal,build", "{f}");
-    let features = |sets: &BTreeSet<String>| -> BTreeSet<String> {
-        sets.iter().flat_map(|set| set.split(',').map(str::to_owned)).collect()
+fn the_production_build_has_no_test_features() {
+    let build = crates_with_features("--package=kaiwa", "normal,build");
+    let is_for_tests = |line: &&String| {
+        ["failpoints", "test-util", "workspace-hack"]
+            .iter()
+            .any(|word| line.contains(word))
     };
-    let missing: Vec<String> = tree("--package=kaiwa", "normal,build", "{f}")
-        .into_keys()
-        .flat_map(|package| {
-            let (more, less) = (features(&with_tests[&package]), features(&without[&package]));
-            let missing = more.difference(&less).map(|feature| format!("{package}: {feature}"));
-            missing.collect::<Vec<_>>()
-        })
-        .collect();
-    assert!(missing.is_empty(), "name them in chaos-tests/Cargo.toml: {missing:#?}");
-}
-
-/// Licences that let anybody use and pass on the binary, if their texts go with it.
-const LICENCES: [&str; 10] = [
-    "0BSD",
-    "MIT",
-    "Apache-2.0",
-    "BSD-2-Clause",
-    "BSD-3-Clause",
-    "BSL-1.0",
-    "ISC",
-    "Unicode-3.0",
-    "Unlicense",
-    "Zlib",
-];
-
-#[test]
-fn what_the_binary_is_made_of_may_be_passed_on() {
-    let allowed = |licence: &str| LICENCES.contains(&licence.trim_matches(['(', ')', ' ']));
-    let one_of = |choice: &str| choice.split(" OR ").any(allowed);
-    let fits = |licence: &String| licence.replace('/', " OR ").split(" AND ").all(one_of);
-    let found = tree("--package=kaiwa", "normal,build", "{l}");
-    let other: Vec<_> = found
-        .iter()
-        .filter(|(_, licences)| !licences.iter().all(fits))
-        .collect();
-    assert!(other.is_empty(), "look at the terms: {other:#?}");
+    assert_eq!(build.iter().find(is_for_tests), None);
 }
 
 #[test]

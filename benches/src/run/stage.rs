@@ -1,7 +1,7 @@
 //! The cluster of a run, its own or somebody else's, and the tenants in it.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -150,14 +150,8 @@ impl Stage {
     }
 
     async fn own(binary: &Path, dir: &Path, nodes: u64) -> Result<Self> {
-        // Held until all are known, so that none comes twice.
-        let held = (0..nodes).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
-        let held: Vec<TcpListener> = held.collect::<std::io::Result<_>>()?;
-        let mail: Vec<SocketAddr> = held
-            .iter()
-            .map(TcpListener::local_addr)
-            .collect::<std::io::Result<_>>()?;
-        drop(held);
+        let mail = (0..nodes).map(|_| cluster::ports::reserve());
+        let mail: Vec<SocketAddr> = mail.collect::<std::io::Result<_>>()?;
         let takes_mail = |address: &SocketAddr| local::Place {
             environment: [("KAIWA_NODE__LMTP_LISTEN".to_owned(), address.to_string().into())].into(),
             ..local::Place::default()

@@ -1,6 +1,7 @@
-//! The exact results at small size: no value may differ from them, though some intervals are still wide. Seeds are fixed, so that a
-//! correct core passes every time; a core that serves in another order, leaves work beside a free agent or loses count of who waits does
-//! not. `cargo xtask sim` runs them at the size at which every value is told well.
+//! Compares the routing core with exact results of queueing theory. A core that serves in the wrong order, leaves work beside a free
+//! agent or miscounts the queue fails.
+//!
+//! The seed is fixed even in the long suite, because a correct core misses a confidence interval on one seed in a hundred.
 
 use routing::settings::CrossQueue;
 
@@ -10,7 +11,7 @@ use super::report::{self, Verdict, verdict};
 use super::run_all;
 
 const SIZE: Size = Size {
-    arrivals: 6_000,
+    arrivals: 60_000,
     batches: 30,
     seed: 1,
 };
@@ -29,16 +30,10 @@ fn run(cases: &[Case], arrivals: u64) -> Vec<Run> {
     run_all(cases, size, 2).expect("the cases are sound")
 }
 
-/// No value is wrong.
-fn agree(cases: &[Case]) {
-    let runs = run(cases, SIZE.arrivals);
-    let rows = runs.iter().map(|run| run.rows.len()).sum();
-    let wrong = |run: &Run| run.rows.iter().any(|row| verdict(row, rows) == Verdict::Differs);
-    assert!(
-        runs.iter().all(|run| run.orderly && !wrong(run)),
-        "{}",
-        report::text(&runs)
-    );
+/// Asserts that every value matches the exact one, with an interval narrow enough to show it.
+fn agree(cases: &[Case], arrivals: u64) {
+    let runs = run(cases, arrivals);
+    assert!(report::good(&runs), "{}", report::text(&runs));
 }
 
 /// Names of the values that are found to be wrong.
@@ -50,6 +45,7 @@ fn differ(case: &Case) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "minutes unless optimized: cargo xtask suite simulation"]
 fn one_class() {
     let chats = Rates {
         mu: 0.125,
@@ -64,11 +60,13 @@ fn one_class() {
         case::erlang(10.0, rates(10), 1.0 / 3.0).expect("rates"),
         case::erlang(3.6, chats, 0.5).expect("rates"),
     ];
-    agree(&impatient);
-    agree(&[case::erlang(8.0, patient, 0.5).expect("rates")]);
+    agree(&impatient, SIZE.arrivals);
+    // Without abandonment, successive waits are more correlated, so the same precision takes more arrivals.
+    agree(&[case::erlang(8.0, patient, 0.5).expect("rates")], 200_000);
 }
 
 #[test]
+#[ignore = "minutes unless optimized: cargo xtask suite simulation"]
 fn several_classes() {
     let cases = [
         case::priorities(&[4.0, 6.0], rates(10)).expect("rates"),
@@ -76,12 +74,13 @@ fn several_classes() {
         case::n_model([4.0, 3.0], rates(7), 3).expect("rates"),
         case::fixed_ratio([4.0, 6.0], [0.2, 0.8], rates(10)).expect("rates"),
     ];
-    agree(&cases);
+    agree(&cases, SIZE.arrivals);
 }
 
 #[test]
+#[ignore = "minutes unless optimized: cargo xtask suite simulation"]
 fn customers_that_follow_a_sine() {
-    agree(&[case::load(100.0, 60.0, 24.0, 1.0).expect("rates")]);
+    agree(&[case::load(100.0, 60.0, 24.0, 1.0).expect("rates")], SIZE.arrivals);
 }
 
 /// What a model does that is not the one that was solved must not pass for it.

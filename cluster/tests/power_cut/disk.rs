@@ -8,21 +8,6 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// Why there can be no such file system here.
-pub(super) fn why_not_possible() -> Option<String> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("it needs root, to mount".to_owned());
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let image = folder.path().join("image");
-    File::create(&image).and_then(|file| file.set_len(16 << 20)).unwrap();
-    let mount_point = folder.path().join("mounted");
-    fs::create_dir(&mount_point).unwrap();
-    make_file_system(&image)
-        .and_then(|()| Mount::new(&image, &mount_point).map(drop))
-        .err()
-}
-
 /// A mounted image; unmounted and removed when dropped.
 pub(super) struct ImageDisk {
     // In this order: unmount, then remove.

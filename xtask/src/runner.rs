@@ -1,0 +1,333 @@
+//! Runs checks in parallel and reports the result of each.
+//!
+//! This is the only place where a check can be skipped. Tests and scripts fail when a prerequisite is missing.
+
+#![expect(clippy::print_stdout, reason = "the report is this program's output")]
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::Workspace;
+use crate::tools::{self, Need};
+
+/// A command line with its environment variables.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Step {
+    pub(crate) words: Vec<String>,
+    pub(crate) environment: BTreeMap<&'static str, String>,
+}
+
+impl Step {
+    /// Splits `line` at spaces. Pass paths with [`Step::path`], because they can contain spaces.
+    pub(crate) fn new(line: &str) -> Self {
+        Self {
+            words: line.split_whitespace().map(str::to_owned).collect(),
+            environment: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn program(path: PathBuf) -> Self {
+        Self::new("").path(path)
+    }
+
+    pub(crate) fn args(mut self, words: impl IntoIterator<Item = impl ToString>) -> Self {
+        self.words.extend(words.into_iter().map(|word| word.to_string()));
+        self
+    }
+
+    pub(crate) fn path(self, path: PathBuf) -> Self {
+        self.args([path.display()])
+    }
+
+    pub(crate) fn env(mut self, name: &'static str, value: impl ToString) -> Self {
+        self.environment.insert(name, value.to_string());
+        self
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (name, value) in &self.environment {
+            write!(f, "{name}={value} ")?;
+        }
+        f.write_str(&self.words.join(" "))
+    }
+}
+
+/// How a check shares the machine with other checks.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Load {
+    /// Has no real-time deadlines. Runs at the lowest CPU priority, so it only uses time that other checks leave idle.
+    Background,
+    /// Runs real processes or sockets. At most one such check runs per core.
+    Shared,
+    /// Asserts on real-time deadlines. Only background checks run beside it.
+    Exclusive,
+}
+
+/// A unit of work that passes, fails or is skipped as a whole.
+#[derive(Clone, Debug)]
+pub(crate) struct Check {
+    pub(crate) name: String,
+    pub(crate) needs: Vec<Need>,
+    /// Runs before any check starts, so that the compiler does not compete with checks. Equal builds run once.
+    pub(crate) builds: Vec<Step>,
+    /// Run in order until one fails.
+    pub(crate) steps: Vec<Step>,
+    pub(crate) load: Load,
+}
+
+impl Check {
+    pub(crate) fn new(name: &str, steps: impl IntoIterator<Item = Step>) -> Self {
+        Self {
+            name: name.to_owned(),
+            needs: Vec::new(),
+            builds: Vec::new(),
+            steps: steps.into_iter().collect(),
+            load: Load::Shared,
+        }
+    }
+
+    pub(crate) fn needs(mut self, needs: &[Need]) -> Self {
+        self.needs.extend_from_slice(needs);
+        self
+    }
+
+    pub(crate) fn after(mut self, build: Step) -> Self {
+        self.builds.push(build);
+        self
+    }
+
+    /// Sets an environment variable for every step.
+    pub(crate) fn env(mut self, name: &'static str, value: impl fmt::Display) -> Self {
+        self.steps = self.steps.into_iter().map(|step| step.env(name, &value)).collect();
+        self
+    }
+
+    pub(crate) fn load(self, load: Load) -> Self {
+        Self { load, ..self }
+    }
+
+    /// Returns the steps as a shell command line.
+    pub(crate) fn commands(&self) -> String {
+        Vec::from_iter(self.steps.iter().map(Step::to_string)).join(" && ")
+    }
+}
+
+/// The results of a run, counted in checks.
+#[derive(Debug, Default, PartialEq)]
+struct Totals {
+    passed: usize,
+    failed: usize,
+    skipped: usize,
+}
+
+/// Installs what `checks` need, builds them and runs them. Returns whether none failed.
+///
+/// A check with a missing prerequisite is skipped, or fails if `CI=true`. Output goes to `target/checks/<title>/`.
+///
+/// # Errors
+///
+/// Returns an error if a build fails or the log directory cannot be created.
+pub(crate) fn run(workspace: &Workspace, title: &str, checks: Vec<Check>) -> Result<bool> {
+    let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
+    let Totals {
+        passed,
+        failed,
+        skipped,
+    } = run_checks(workspace, title, checks, is_ci)?;
+    println!("{title}: {passed} passed, {failed} failed, {skipped} skipped");
+    Ok(failed == 0)
+}
+
+fn run_checks(workspace: &Workspace, title: &str, mut checks: Vec<Check>, is_ci: bool) -> Result<Totals> {
+    let started = Instant::now();
+    let mut totals = Totals::default();
+    // Repeated at the end, where the output of failed checks cannot bury them.
+    let mut problems = Vec::new();
+
+    let missing = tools::install(workspace, checks.iter().flat_map(|check| &check.needs));
+    checks.retain(|check| {
+        let Some(reason) = check.needs.iter().find_map(|need| missing.get(need)) else {
+            return true;
+        };
+        let (result, total) = match is_ci {
+            true => ("FAILED", &mut totals.failed),
+            false => ("skipped", &mut totals.skipped),
+        };
+        *total += 1;
+        problems.push(format!("{result} {}: needs {reason}", check.name));
+        false
+    });
+
+    let mut built = Vec::new();
+    for build in checks.iter().flat_map(|check| &check.builds) {
+        if !built.contains(&build) {
+            workspace.run(build)?;
+            built.push(build);
+        }
+    }
+    let setup_s = started.elapsed().as_secs();
+
+    let logs = workspace.target("checks").join(title);
+    fs::create_dir_all(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
+    let log_of = |check: &Check| logs.join(check.name.replace('/', "-") + ".log");
+    schedule(
+        &checks,
+        |check| (Instant::now(), execute(workspace, check, &log_of(check))),
+        |check, (started, result)| {
+            let seconds = started.elapsed().as_secs();
+            let log = log_of(check);
+            match result {
+                Ok(summary) => {
+                    totals.passed += 1;
+                    println!("ok     {} ({seconds} s) {summary}", check.name);
+                }
+                Err(error) => {
+                    totals.failed += 1;
+                    println!("{}\nFAILED {} ({seconds} s) {error:#}", read_log(&log), check.name);
+                    problems.push(format!("FAILED {}: see {}", check.name, log.display()));
+                }
+            }
+        },
+    )?;
+
+    let checks_s = started.elapsed().as_secs() - setup_s;
+    println!("{setup_s} s to install and build, {checks_s} s to run");
+    for problem in problems {
+        println!("{problem}");
+    }
+    Ok(totals)
+}
+
+/// Calls `work` for each check on its own thread as the machine has capacity, and `report` on this thread when it ends.
+fn schedule<T: Send>(
+    checks: &[Check],
+    work: impl Fn(&Check) -> T + Sync,
+    mut report: impl FnMut(&Check, T),
+) -> Result<()> {
+    let cores = thread::available_parallelism()?.get();
+    let (sender, finished) = mpsc::channel();
+    let mut waiting: Vec<&Check> = checks.iter().collect();
+    let mut running: Vec<Load> = Vec::new();
+    thread::scope(|scope| {
+        loop {
+            while let Some(next) = waiting.iter().position(|check| fits(check.load, &running, cores)) {
+                let (check, sender, work) = (waiting.remove(next), sender.clone(), &work);
+                println!("start  {}", check.name);
+                running.push(check.load);
+                scope.spawn(move || sender.send((check, work(check))));
+            }
+            if running.is_empty() {
+                return Ok(());
+            }
+            let (check, result) = finished.recv()?;
+            let slot = running.iter().position(|load| *load == check.load);
+            running.remove(slot.expect("a finished check was running"));
+            report(check, result);
+        }
+    })
+}
+
+/// Returns whether a check with this load can start beside the running ones.
+fn fits(load: Load, running: &[Load], cores: usize) -> bool {
+    let count = |load| running.iter().filter(|other| **other == load).count();
+    match load {
+        Load::Background => count(Load::Background) < cores,
+        Load::Shared => count(Load::Exclusive) == 0 && count(Load::Shared) < cores,
+        Load::Exclusive => count(Load::Exclusive) + count(Load::Shared) == 0,
+    }
+}
+
+/// Runs a check with its output in `log`. Returns its number of Rust tests, or else its last line of output.
+fn execute(workspace: &Workspace, check: &Check, log: &Path) -> Result<String> {
+    let file = File::create(log)?;
+    for step in &check.steps {
+        let mut prioritized = step.clone();
+        if check.load == Load::Background {
+            prioritized.words.splice(..0, Step::new("nice -n 19").words);
+        }
+        let mut command = workspace.command(&prioritized);
+        command
+            .stdin(Stdio::null())
+            .stdout(file.try_clone()?)
+            .stderr(file.try_clone()?);
+        let status = command.status().with_context(|| format!("cannot start `{step}`"))?;
+        ensure!(status.success(), "`{step}`: {status}");
+    }
+    let output = read_log(log);
+    match passed_tests(&output) {
+        // A filter that matches nothing after a rename would otherwise pass forever.
+        Some(0) => anyhow::bail!("`{}` ran no test", check.commands()),
+        Some(count) => Ok(format!("{count} tests")),
+        None => Ok(output.trim().lines().last().unwrap_or_default().to_owned()),
+    }
+}
+
+fn read_log(log: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned()
+}
+
+/// Sums libtest's `test result:` lines. Returns `None` if the output has none.
+fn passed_tests(output: &str) -> Option<usize> {
+    let passed = |line: &str| {
+        line.strip_prefix("test result: ok. ")?
+            .split(' ')
+            .next()?
+            .parse::<usize>()
+            .ok()
+    };
+    output.lines().filter_map(passed).reduce(|sum, count| sum + count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn totals(title: &str, is_ci: bool) -> Totals {
+        let absent = Need::Program("a-program-that-no-machine-has", "a test fixture");
+        let checks = vec![
+            Check::new("passes", [Step::new("echo test result: ok. 2 passed")]).load(Load::Background),
+            Check::new("fails", [Step::new("false"), Step::new("true")]).load(Load::Exclusive),
+            Check::new("matches-no-test", [Step::new("echo test result: ok. 0 passed")]),
+            Check::new("lacks-a-tool", [Step::new("true")]).needs(&[absent]),
+        ];
+        run_checks(&Workspace::load().unwrap(), title, checks, is_ci).unwrap()
+    }
+
+    #[test]
+    fn a_missing_tool_is_counted_as_a_skip_outside_ci() {
+        let Totals {
+            passed,
+            failed,
+            skipped,
+        } = totals("self-test-local", false);
+        assert_eq!((passed, failed, skipped), (1, 2, 1));
+    }
+
+    #[test]
+    fn a_missing_tool_is_a_failure_in_ci() {
+        let Totals {
+            passed,
+            failed,
+            skipped,
+        } = totals("self-test-ci", true);
+        assert_eq!((passed, failed, skipped), (1, 3, 0));
+    }
+
+    #[test]
+    fn only_background_checks_run_beside_an_exclusive_one() {
+        use Load::{Background, Exclusive, Shared};
+        assert!(fits(Exclusive, &[Background, Background], 2) && fits(Background, &[Exclusive], 2));
+        assert!(!fits(Exclusive, &[Shared], 2) && !fits(Shared, &[Exclusive], 2));
+        assert!(fits(Shared, &[Shared], 2) && !fits(Shared, &[Shared, Shared], 2));
+    }
+}

@@ -1,0 +1,431 @@
+//! The checks that make up `cargo xtask test` and each suite. Checks start in the order given, so the longest come first.
+
+use clap::ValueEnum;
+
+use crate::Workspace;
+use crate::runner::{Check, Load, Step};
+use crate::tools::Need::{self, AdvisoryDatabase, Conda, Debian, Extracted, Npm, Program, PyPi, Root};
+
+const CHROMIUM: Need = Debian("chromium", "chromium fonts-noto-cjk");
+const CURL: Need = Debian("curl", "curl");
+const FAKETIME: Need = Debian("faketime", "faketime");
+const NODE: Need = Program("node", "Node.js 20 or later");
+const OPENSSL: Need = Debian("openssl", "openssl");
+const PYTHON: Need = Program("python3", "Python 3.11 or later");
+const PROMETHEUS: Need = Extracted("prometheus", "prometheus");
+const SEAWEEDFS: Need = Conda("weed", "seaweedfs=4.18");
+const CARGO_DENY: Need = Conda("cargo-deny", "cargo-deny=0.19");
+const STANDARD_WEBHOOKS: Need = PyPi("standardwebhooks==1.4.2");
+const AXE: Need = Npm("axe-core@4.14.1");
+/// Network namespaces, loop devices and fake clocks.
+const LAB: &[Need] = &[
+    Root,
+    Debian("nft", "nftables iproute2"),
+    Debian("mkfs.xfs", "xfsprogs e2fsprogs mount util-linux"),
+    FAKETIME,
+];
+
+/// A named set of checks.
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+pub(crate) enum Suite {
+    /// The part of the other suites that CI runs, with fixed seeds
+    Smoke,
+    /// Every fault scenario on real processes, and the tests of the fault injectors
+    Chaos,
+    /// Known bugs, switched on one at a time: the simulations and the chaos harness must find each
+    KnownBugs,
+    /// Raft, transport and routing simulations, property tests, and exact results of queueing theory
+    Simulation,
+    /// The web pages in Chromium
+    Browser,
+    /// Email, messaging, SMS, bots, translation and voice against real servers and official SDKs
+    Channels,
+    /// An online shop and a language model. Downloads about 1 GB
+    Integrations,
+    /// Power cuts, S3 and ClamAV
+    Storage,
+    /// Schemathesis, SCIM and webhook verifiers
+    Api,
+    /// Alerts, dashboards and runbooks against Prometheus, Kubernetes manifests, and cargo-deny
+    Ops,
+    /// libFuzzer on every decoder of external input
+    Fuzz,
+    /// Rolling upgrade, rollback and data from earlier formats
+    Upgrade,
+    /// The release build, its Debian package, and instruction counts
+    Release,
+}
+
+impl Suite {
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value()
+            .expect("no suite is hidden")
+            .get_name()
+            .to_owned()
+    }
+
+    /// Returns whether the suite's checks depend on the seed.
+    pub(crate) fn is_randomized(self) -> bool {
+        matches!(
+            self,
+            Self::Chaos | Self::Simulation | Self::Api | Self::Fuzz | Self::Upgrade
+        )
+    }
+
+    pub(crate) fn checks(self, workspace: &Workspace, seed: u32) -> Vec<Check> {
+        let suites = Suites { workspace, seed };
+        match self {
+            Self::Smoke => suites.smoke(),
+            Self::Chaos => suites.chaos(),
+            Self::KnownBugs => suites.known_bugs(),
+            Self::Simulation => suites.simulation(),
+            Self::Browser => suites.browser(),
+            Self::Channels => suites.channels(),
+            Self::Integrations => suites.integrations(),
+            Self::Storage => suites.storage(),
+            Self::Api => suites.api(),
+            Self::Ops => suites.ops(),
+            Self::Fuzz => suites.fuzz(),
+            Self::Upgrade => suites.upgrade(),
+            Self::Release => suites.release(),
+        }
+    }
+}
+
+/// Test binaries that do not have the default load, [`Load::Shared`].
+pub(crate) const TEST_LOADS: &[(&str, Load)] = &[
+    ("kaiwa-chaos-tests/chaos", Load::Exclusive),
+    ("kaiwa-routing/routing", Load::Background),
+    ("kaiwa-cluster/links", Load::Background),
+    ("kaiwa-routing/lib", Load::Background),
+    ("kaiwa-policy/lib", Load::Background),
+    ("kaiwa-protocol/lib", Load::Background),
+    ("xtask/bin", Load::Background),
+];
+
+/// Returns a check for each test binary that `cargo test --workspace` runs, and one for the doctests.
+pub(crate) fn tests(workspace: &Workspace) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for package in workspace.0.workspace_packages() {
+        for target in package.targets.iter().filter(|target| target.test) {
+            let (name, selector) = match target {
+                _ if target.is_lib() => ("lib", "--lib".to_owned()),
+                _ if target.is_bin() => ("bin", format!("--bin {}", target.name)),
+                _ => (target.name.as_str(), format!("--test {}", target.name)),
+            };
+            let test = Step::new(&format!("cargo test --package {} {selector}", package.name));
+            let name = format!("{}/{name}", package.name);
+            let load = TEST_LOADS.iter().find(|(known, _)| *known == name);
+            let check = Check::new(&name, [test]).load(load.map_or(Load::Shared, |(_, load)| *load));
+            checks.push((!target.is_test(), check));
+        }
+    }
+    // Integration tests take the longest.
+    checks.sort_by_key(|(is_unit_test, _)| *is_unit_test);
+    let doctests = Check::new("doctests", [Step::new("cargo test --workspace --doc")]);
+    let checks = checks.into_iter().map(|(_, check)| check).chain([doctests]);
+    checks
+        .map(|check| check.after(Step::new("cargo test --workspace --no-run")))
+        .collect()
+}
+
+/// Builds `kaiwa` and `kaiwa-chaos` with the same features as the tests, which include failpoints.
+pub(crate) fn build_binaries() -> Step {
+    Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-chaos")
+}
+
+/// Returns a check that runs `cargo test <target> -- <filter>`.
+fn cargo_test(name: &str, target: &str, filter: &str) -> Check {
+    let test = Step::new(&format!("cargo test {target} -- {filter}"));
+    Check::new(name, [test]).after(Step::new(&format!("cargo test {target} --no-run")))
+}
+
+/// Like [`cargo_test`], but optimizes the two simulated crates. Dependencies are reused, and assertions stay enabled.
+fn optimized_test(name: &str, target: &str, filter: &str) -> Check {
+    let optimize = |package| format!("--config profile.dev.package.{package}.opt-level=1");
+    let target = format!("{} {} {target}", optimize("kaiwa-routing"), optimize("kaiwa-cluster"));
+    cargo_test(name, &target, filter).load(Load::Background)
+}
+
+struct Suites<'a> {
+    workspace: &'a Workspace,
+    seed: u32,
+}
+
+impl Suites<'_> {
+    fn smoke(&self) -> Vec<Check> {
+        let pick = |checks: Vec<Check>, names: &[&str]| {
+            let named = |name: &&str| checks.iter().find(|check| check.name == *name).cloned();
+            Vec::from_iter(names.iter().map(|name| named(name).expect("the check exists")))
+        };
+        let quickstart = cargo_test("quickstart", "--package kaiwa --test node", "--ignored first_chat::");
+        [
+            vec![self.harness("chaos", "smoke")],
+            pick(self.browser(), &["administrator", "tasks", "widget"]),
+            pick(self.channels(), &["mail", "sms"]),
+            pick(self.storage(), &["power-cuts"]),
+            pick(self.ops(), &["alerts", "kubernetes"]),
+            vec![quickstart.needs(&[CURL, NODE, PYTHON])],
+        ]
+        .concat()
+    }
+
+    fn chaos(&self) -> Vec<Check> {
+        let disk = cargo_test("disk-faults", "--package kaiwa-chaos-tests --lib", "--ignored lab::");
+        let network = cargo_test("network-faults", "--package kaiwa-chaos-tests --test lab_net", "");
+        vec![
+            self.harness("scenarios", &format!("suite --seed {}", self.seed)),
+            disk.needs(LAB).load(Load::Exclusive),
+            network.needs(LAB).needs(&[PYTHON]).load(Load::Exclusive),
+        ]
+    }
+
+    fn known_bugs(&self) -> Vec<Check> {
+        let simulated = |name| {
+            optimized_test(
+                name,
+                &format!("--package kaiwa-{name} --test known_bugs"),
+                "--nocapture",
+            )
+        };
+        vec![
+            self.harness("processes", "bugs"),
+            simulated("cluster"),
+            simulated("routing"),
+        ]
+    }
+
+    fn simulation(&self) -> Vec<Check> {
+        let first = u64::from(self.seed);
+        let seeded = |name, target, filter, count: u64| {
+            optimized_test(name, target, filter).env("KAIWA_SIMULATION_SEEDS", format!("{first}..{}", first + count))
+        };
+        let properties = |name, target| {
+            optimized_test(name, target, "--skip simulation::")
+                .env("PROPTEST_RNG_SEED", self.seed)
+                .env("PROPTEST_CASES", 256)
+        };
+        vec![
+            seeded("raft", "--package kaiwa-cluster --test cluster", "simulation::", 200),
+            seeded("routing", "--package kaiwa-routing --test routing", "simulation::", 24),
+            seeded("transport", "--package kaiwa-cluster --test links", "", 24),
+            properties("properties", "--package kaiwa-routing --lib --test routing"),
+            optimized_test(
+                "queueing-theory",
+                "--package kaiwa-bench --bin kaiwa-bench",
+                "--ignored sim::",
+            ),
+        ]
+    }
+
+    fn browser(&self) -> Vec<Check> {
+        let page = |name| {
+            let script = Step::new(&format!("node chaos-tests/browser/{name}.mjs"));
+            self.with_binary(name, script).needs(&[NODE, CHROMIUM, AXE])
+        };
+        let mut checks = vec![
+            page("away"),
+            page("supervisor").needs(&[FAKETIME]),
+            page("first-chat").needs(&[CURL, PYTHON]),
+            page("login").needs(&[Npm("oidc-provider@9.16.1")]),
+            page("notify").needs(&[Npm("web-push-testing@1.2.2")]),
+        ];
+        let others =
+            "administrator tasks widget drafts visit company bots practice languages surveys joined transcript quotes";
+        checks.extend(others.split(' ').map(page));
+        checks
+    }
+
+    fn channels(&self) -> Vec<Check> {
+        let voice = [
+            Debian("kamailio", "kamailio"),
+            Debian("rtpengine", "rtpengine-daemon"),
+            Debian("baresip", "baresip-core"),
+            Debian("sipp", "sip-tester"),
+            Debian("turnserver", "coturn"),
+            PyPi("aiosmtpd==1.4.6"),
+        ];
+        let mail = [
+            Root,
+            Debian("postfix", "postfix"),
+            Debian("dovecot", "dovecot-imapd dovecot-lmtpd"),
+            PyPi("dkimpy==1.1.8"),
+        ];
+        let messaging = [
+            PyPi("line-bot-sdk==3.27.0 slack_sdk==3.53.0 pywa==4.5.0 fbmessenger==6.0.0"),
+            Npm("telegram-test-api@4.2.1"),
+        ];
+        vec![
+            // It judges audio by the tones that arrive, in real time.
+            self.counterpart("voice")
+                .needs(&voice)
+                .needs(&[NODE, CHROMIUM, AXE])
+                .load(Load::Exclusive),
+            self.counterpart("messaging").needs(&messaging).needs(&[NODE]),
+            self.counterpart("bots").needs(&[STANDARD_WEBHOOKS, PyPi("mcp==2.4.1")]),
+            self.counterpart("mail").needs(&mail).needs(&[OPENSSL]),
+            self.counterpart("sms")
+                .needs(&[Debian("bearerbox", "kannel"), PyPi("smpp34==1.5.0")]),
+            self.counterpart("translation")
+                .needs(&[Debian("apertium", "apertium apertium-eng-spa")]),
+        ]
+    }
+
+    fn integrations(&self) -> Vec<Check> {
+        let model = [
+            Conda("llama-server", "llama.cpp"),
+            PyPi("gguf==0.19.0 huggingface_hub==2.8.0"),
+        ];
+        vec![
+            self.counterpart("model").needs(&model).load(Load::Exclusive),
+            self.counterpart("shop")
+                .needs(&[NODE, Npm("@vendure/core@3.8.2 sql.js@1.17.0")]),
+        ]
+    }
+
+    fn storage(&self) -> Vec<Check> {
+        let files = |name, test| {
+            cargo_test(
+                name,
+                "--package kaiwa --test node",
+                &format!("--ignored kept_files::{test}"),
+            )
+        };
+        vec![
+            files("s3-files", "files_are_in_the_store").needs(&[SEAWEEDFS]),
+            self.counterpart("s3").needs(&[SEAWEEDFS, PyPi("boto3==1.45.8")]),
+            files("clamav", "what_clamd_finds").needs(&[Debian("clamd", "clamav-daemon")]),
+            cargo_test(
+                "power-cuts",
+                "--package kaiwa-cluster --test cluster",
+                "--ignored power_cut::",
+            )
+            .needs(&[Root, Debian("mkfs.ext4", "e2fsprogs mount")]),
+        ]
+    }
+
+    fn api(&self) -> Vec<Check> {
+        let schemathesis = Step::new(&format!("python3 chaos-tests/counterparts/api.py --seed {}", self.seed));
+        let verifiers = [
+            NODE,
+            STANDARD_WEBHOOKS,
+            Npm("standardwebhooks@1.0.0 cloudevents@10.0.0"),
+        ];
+        vec![
+            self.with_binary("schemathesis", schemathesis)
+                .needs(&[PYTHON, PyPi("schemathesis==4.32.5")]),
+            self.counterpart("scim")
+                .needs(&[PyPi("scim2-client[httpx2]==0.14.1 scim2-tester==0.6.5")]),
+            self.counterpart("webhooks").needs(&verifiers),
+        ]
+    }
+
+    fn ops(&self) -> Vec<Check> {
+        let prometheus = |name, script| {
+            let script = Step::new(&format!("python3 chaos-tests/dashboards/{script}.py"));
+            self.with_binary(name, script).needs(&[PYTHON, PROMETHEUS])
+        };
+        let tool = |name, line, needs: &[Need]| Check::new(name, [Step::new(line)]).needs(needs).load(Load::Background);
+        vec![
+            prometheus("runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
+            prometheus("dashboards", "check"),
+            tool(
+                "alerts",
+                "promtool test rules ops/prometheus/alerts.test.yml",
+                &[Extracted("promtool", "prometheus")],
+            ),
+            tool(
+                "kubernetes",
+                "kubernetes-validate --kubernetes-version 1.31.0 --strict ops/kubernetes/kaiwa.yaml",
+                &[PYTHON, PyPi("kubernetes-validate==1.37.0")],
+            ),
+            tool("licenses", "cargo-deny check licenses bans sources", &[CARGO_DENY]),
+            tool(
+                "advisories",
+                "cargo-deny check --disable-fetch advisories",
+                &[CARGO_DENY, AdvisoryDatabase],
+            ),
+        ]
+    }
+
+    fn fuzz(&self) -> Vec<Check> {
+        let build = Step::new("cargo build --workspace --bin kaiwa-fuzz --features kaiwa-fuzz/libfuzzer").env(
+            "RUSTC_WORKSPACE_WRAPPER",
+            self.workspace.0.workspace_root.join("chaos-tests/fuzz/rustc"),
+        );
+        let run = Step::new("chaos-tests/fuzz/run")
+            .path(self.workspace.target("debug/kaiwa-fuzz"))
+            .path(self.workspace.target("fuzz"))
+            .args([format!("-seed={}", self.seed)]);
+        vec![
+            Check::new("decoders", [run])
+                .after(build)
+                .needs(&[Debian("c++", "g++")]),
+        ]
+    }
+
+    fn upgrade(&self) -> Vec<Check> {
+        let scenario = |name| self.harness(name, &format!("run {name} --for 10 --seed {}", self.seed));
+        let node = cargo_test(
+            "nodes",
+            "--package kaiwa --test node",
+            "upgrade:: undecodable:: frozen_format:: old_data::",
+        );
+        vec![scenario("upgrade"), scenario("operations"), node]
+    }
+
+    fn release(&self) -> Vec<Check> {
+        /// Instructions per message in the debug build: 20% above the measurement, and 50% where batch sizes matter.
+        const BOUNDS: &str = "read=55000,engine=68000,apply=555000,apply.state=56000,hub=9000,write=108000";
+        let target = |path| self.workspace.target(path);
+        let instructions = [
+            // With debug information, valgrind takes longer to load the binary than a node may take to start.
+            Step::new("strip -g -o")
+                .path(target("debug/kaiwa-stripped"))
+                .path(target("debug/kaiwa")),
+            Step::program(target("debug/kaiwa-bench"))
+                .args([
+                    "instructions",
+                    "--conversations",
+                    "2",
+                    "--waves",
+                    "15",
+                    "--at-most",
+                    BOUNDS,
+                    "--binary",
+                ])
+                .path(target("debug/kaiwa-stripped")),
+        ];
+        let package = Step::new("ops/debian/test").path(target("release/kaiwa"));
+        vec![
+            Check::new("package", [package])
+                .after(Step::new("cargo build --release --locked --package kaiwa"))
+                .needs(&[Program("dpkg-deb", "Debian's dpkg")]),
+            Check::new("instructions", instructions)
+                .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
+                .needs(&[Debian("valgrind", "valgrind binutils")])
+                .load(Load::Exclusive),
+        ]
+    }
+
+    /// Returns a check that runs `kaiwa-chaos <arguments>`.
+    fn harness(&self, name: &str, arguments: &str) -> Check {
+        let run = Step::program(self.workspace.target("debug/kaiwa-chaos")).args(arguments.split(' '));
+        Check::new(name, [run])
+            .after(build_binaries())
+            .needs(LAB)
+            .load(Load::Exclusive)
+    }
+
+    /// Returns a check that runs a script from `chaos-tests/counterparts`.
+    fn counterpart(&self, name: &str) -> Check {
+        let script = Step::new(&format!("python3 chaos-tests/counterparts/{name}.py"));
+        self.with_binary(name, script).needs(&[PYTHON])
+    }
+
+    /// Returns a check that passes the debug build of `kaiwa` to `script`.
+    fn with_binary(&self, name: &str, script: Step) -> Check {
+        let script = script.args(["--kaiwa"]).path(self.workspace.target("debug/kaiwa"));
+        Check::new(name, [script]).after(build_binaries())
+    }
+}

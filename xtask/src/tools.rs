@@ -1,0 +1,200 @@
+//! Installs and detects the prerequisites of checks.
+//!
+//! Debian packages are installed system-wide, which requires root. Everything else goes into `target/tools`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::Workspace;
+use crate::runner::Step;
+
+/// A prerequisite of a check. The variants are installed in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Need {
+    /// Root privileges.
+    Root,
+    /// A program that is not installed automatically, and where to get it.
+    Program(&'static str, &'static str),
+    /// Debian packages, separated by spaces. On other systems, the program in the first field stands for all of them.
+    Debian(&'static str, &'static str),
+    /// A program and the Debian package to extract it from. Installing that package would start a server.
+    Extracted(&'static str, &'static str),
+    /// A program and its conda-forge package.
+    Conda(&'static str, &'static str),
+    /// Pinned PyPI packages, separated by spaces.
+    PyPi(&'static str),
+    /// Pinned npm packages, separated by spaces.
+    Npm(&'static str),
+    /// The RustSec advisory database, in the place where cargo-deny keeps it.
+    AdvisoryDatabase,
+}
+
+/// Returns the environment variables with which commands find the installed tools.
+pub(crate) fn environment(workspace: &Workspace) -> [(&'static str, OsString); 2] {
+    let path = env::join_paths(search_path(workspace)).expect("directories on the PATH contain no separator");
+    [
+        ("PATH", path),
+        ("NODE_PATH", workspace.target("tools/node_modules").into()),
+    ]
+}
+
+fn search_path(workspace: &Workspace) -> Vec<PathBuf> {
+    let mut directories = vec![workspace.target("tools/python/bin")];
+    directories.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
+    directories.extend(["/usr/sbin".into(), "/sbin".into()]);
+    directories.extend(["tools/debian/usr/bin", "tools/conda/bin"].map(|path| workspace.target(path)));
+    directories
+}
+
+/// Installs whatever is missing. Returns the needs that are still unmet, each with a description of what to install.
+pub(crate) fn install<'a>(workspace: &Workspace, needs: impl Iterator<Item = &'a Need>) -> BTreeMap<Need, String> {
+    let mut installer = Installer {
+        workspace,
+        has_package_lists: false,
+    };
+    let needs: BTreeSet<Need> = needs.copied().collect();
+    let unmet = |need| Some((need, format!("{:#}", installer.provide(need).err()?)));
+    needs.into_iter().filter_map(unmet).collect()
+}
+
+struct Installer<'a> {
+    workspace: &'a Workspace,
+    has_package_lists: bool,
+}
+
+impl Installer<'_> {
+    fn provide(&mut self, need: Need) -> Result<()> {
+        let tools = self.workspace.target("tools");
+        fs::create_dir_all(&tools)?;
+        // Suites may run at the same time, and neither apt nor pip tolerates a second instance.
+        let lock = File::create(tools.join("lock"))?;
+        lock.lock()?;
+        match need {
+            Need::Root => ensure!(self.is_root(), "root"),
+            Need::Program(program, source) => ensure!(self.has(program), "`{program}` ({source})"),
+            Need::Debian(program, packages) => self
+                .install_debian(program, packages)
+                .with_context(|| format!("`{program}` (apt-get install {packages})"))?,
+            Need::Extracted(program, _) | Need::Conda(program, _) if self.has(program) => {}
+            Need::Extracted(program, package) => self
+                .extract_debian(package)
+                .with_context(|| format!("`{program}` (Debian package {package})"))?,
+            Need::Conda(program, package) => {
+                let exists = tools.join("conda/conda-meta").exists();
+                let micromamba = Step::new(if exists {
+                    "micromamba install"
+                } else {
+                    "micromamba create"
+                })
+                .args(["--yes", "--quiet", "--channel", "conda-forge", package, "--prefix"]);
+                self.output(&micromamba.path(tools.join("conda")))
+                    .with_context(|| format!("`{program}` (conda-forge package {package})"))?;
+            }
+            Need::PyPi(packages) => self
+                .install_python(packages)
+                .with_context(|| format!("the PyPI packages {packages}"))?,
+            Need::Npm(packages) => {
+                // Install scripts would spend minutes compiling optional native modules.
+                let npm = Step::new("npm install --no-audit --no-fund --ignore-scripts --prefer-offline --prefix");
+                self.output(&npm.path(tools).args(packages.split(' ')))
+                    .with_context(|| format!("the npm packages {packages}"))?;
+            }
+            Need::AdvisoryDatabase => {
+                // An earlier copy is used when the machine is offline.
+                if let Err(error) = self.output(&Step::new("cargo-deny fetch db")) {
+                    let mut copies = fs::read_dir(cargo_home().join("advisory-dbs"))
+                        .into_iter()
+                        .flatten()
+                        .flatten();
+                    if !copies.any(|copy| copy.path().join("crates").is_dir()) {
+                        return Err(error.context("the RustSec advisory database"));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn install_debian(&mut self, program: &str, packages: &str) -> Result<()> {
+        let can_install = self.has("apt-get") && self.is_root();
+        if !can_install {
+            ensure!(self.has(program), "installing it requires root and apt-get");
+            return Ok(());
+        }
+        // A single package may have been replaced by another build of the program, such as Node.js from its own installer.
+        let is_complete = !packages.contains(' ') || self.are_installed(packages);
+        if !(self.has(program) && is_complete) {
+            self.update_package_lists()?;
+            let apt = Step::new("apt-get install --yes --no-install-recommends").args(packages.split(' '));
+            self.output(&apt.env("DEBIAN_FRONTEND", "noninteractive"))?;
+        }
+        Ok(())
+    }
+
+    fn are_installed(&self, packages: &str) -> bool {
+        let query = Step::new(r"dpkg-query --show --showformat=${db:Status-Status}\n").args(packages.split(' '));
+        self.output(&query)
+            .is_ok_and(|states| states.lines().all(|state| state == "installed"))
+    }
+
+    fn extract_debian(&mut self, package: &str) -> Result<()> {
+        if self.is_root() {
+            self.update_package_lists()?;
+        }
+        let script = r#"cd "$1" && apt-get download "$2" && dpkg-deb --extract "$2"_*.deb debian && rm "$2"_*.deb"#;
+        let shell = Step::new("sh -c").args([script, "sh"]);
+        self.output(&shell.path(self.workspace.target("tools")).args([package]))?;
+        Ok(())
+    }
+
+    fn update_package_lists(&mut self) -> Result<()> {
+        if !self.has_package_lists {
+            self.output(&Step::new("apt-get update"))?;
+            self.has_package_lists = true;
+        }
+        Ok(())
+    }
+
+    fn install_python(&self, packages: &str) -> Result<()> {
+        let environment = self.workspace.target("tools/python");
+        let pip = environment.join("bin/pip");
+        if !pip.exists() {
+            self.output(&Step::new("python3 -m venv").path(environment))?;
+        }
+        self.output(&Step::program(pip).args(["install"]).args(packages.split(' ')))?;
+        Ok(())
+    }
+
+    fn has(&self, program: &str) -> bool {
+        let directories = search_path(self.workspace);
+        directories.iter().any(|directory| directory.join(program).is_file())
+    }
+
+    fn is_root(&self) -> bool {
+        self.output(&Step::new("id -u")).is_ok_and(|id| id.trim() == "0")
+    }
+
+    /// Returns the standard output of `step`, or an error with the end of its error output.
+    fn output(&self, step: &Step) -> Result<String> {
+        let program = &step.words[0];
+        let output = self.workspace.command(step).stdin(Stdio::null()).output();
+        let output = output.with_context(|| format!("cannot start {program}"))?;
+        if !output.status.success() {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let lines: Vec<&str> = errors.trim().lines().collect();
+            bail!("{program} failed: {}", lines[lines.len().saturating_sub(3)..].join(" "));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+fn cargo_home() -> PathBuf {
+    let default = || env::home_dir().unwrap_or_default().join(".cargo");
+    env::var_os("CARGO_HOME").map_or_else(default, PathBuf::from)
+}

@@ -1,4 +1,4 @@
-//! The faults that every change is tried against; `cargo xtask suite chaos` has many more.
+//! Failover and membership changes on loopback, with real-time deadlines: `cargo xtask suite chaos failover`. Needs no root.
 
 use tokio::sync::{Mutex, MutexGuard};
 

@@ -251,9 +251,8 @@ impl Inner {
         };
         tracing::error!(%shard, %why, "the replica stays closed");
         self.leaderships.lock().entry(shard).or_default();
-        self.closed
-            .lock()
-            .insert(shard, ShardStatus::closed(shard, why.clone()));
+        let status = ShardStatus::closed(shard, why.clone());
+        self.closed.lock().insert(shard, status);
         if why == Closed::Refill {
             self.fill_later(shard);
         }

@@ -37,6 +37,7 @@ fn log() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn nothing_is_lost_and_service_comes_back() {
     log();
     let seeds = crate::seeds::range(SEEDS);
@@ -78,6 +79,7 @@ fn nothing_is_lost_and_service_comes_back() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn equal_seeds_give_equal_runs() {
     let mut traces = BTreeSet::new();
     for seed in [3, 8] {
@@ -88,6 +90,7 @@ fn equal_seeds_give_equal_runs() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn a_node_with_a_fast_clock_does_not_go_on_leading() {
     for seed in 0..3 {
         let settings = Settings {

@@ -96,6 +96,7 @@ async fn assert_third_stops(cluster: &LocalCluster, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "restarts every node several times: cargo xtask suite upgrade"]
 async fn nodes_can_roll_back_until_finalization_and_an_outdated_node_stops_after_it() {
     let mut nodes = Nodes::with_tenant(3, PLAIN).await;
     let cluster = &mut nodes.cluster;

@@ -153,6 +153,7 @@ fn measure(mut world: World, company: &Company, reply: Option<Reply>) -> (u32, [
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn half_wait_no_longer_than_the_median_and_nine_of_ten_than_the_ninth_decile() {
     let company = Company {
         load: 1.15,
@@ -167,6 +168,7 @@ fn half_wait_no_longer_than_the_median_and_nine_of_ten_than_the_ninth_decile() {
 
 /// Half of all go before them, and fill half of the agents' time.
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn who_is_overtaken_is_told_so() {
     let company = Company {
         load: 1.0,
@@ -181,6 +183,7 @@ fn who_is_overtaken_is_told_so() {
 
 /// Whoever finds an agent free waits until that one has answered the offer.
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn the_time_that_agents_take_to_answer_is_part_of_the_wait() {
     let company = Company {
         load: 0.6,

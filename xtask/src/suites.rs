@@ -94,9 +94,7 @@ impl Suite {
 
 /// Test binaries that do not have the default load, [`Load::Shared`].
 pub(crate) const TEST_LOADS: &[(&str, Load)] = &[
-    ("kaiwa-chaos-tests/chaos", Load::Exclusive),
     ("kaiwa-routing/routing", Load::Background),
-    ("kaiwa-cluster/links", Load::Background),
     ("kaiwa-routing/lib", Load::Background),
     ("kaiwa-policy/lib", Load::Background),
     ("kaiwa-protocol/lib", Load::Background),
@@ -158,6 +156,11 @@ impl Suites<'_> {
             let named = |name: &&str| checks.iter().find(|check| check.name == *name).cloned();
             Vec::from_iter(names.iter().map(|name| named(name).expect("the check exists")))
         };
+        let raft = cargo_test(
+            "raft",
+            "--package kaiwa-cluster --test cluster",
+            "--ignored simulation::nothing_is_lost",
+        );
         let quickstart = cargo_test("quickstart", "--package kaiwa --test node", "--ignored first_chat::");
         [
             vec![self.harness("chaos", "smoke")],
@@ -165,16 +168,19 @@ impl Suites<'_> {
             pick(self.channels(), &["mail", "sms"]),
             pick(self.storage(), &["power-cuts"]),
             pick(self.ops(), &["alerts", "kubernetes"]),
+            vec![raft.env("KAIWA_SIMULATION_SEEDS", "0..2").load(Load::Background)],
             vec![quickstart.needs(&[CURL, NODE, PYTHON])],
         ]
         .concat()
     }
 
     fn chaos(&self) -> Vec<Check> {
+        let failover = cargo_test("failover", "--package kaiwa-chaos-tests --test chaos", "");
         let disk = cargo_test("disk-faults", "--package kaiwa-chaos-tests --lib", "--ignored lab::");
         let network = cargo_test("network-faults", "--package kaiwa-chaos-tests --test lab_net", "");
         vec![
             self.harness("scenarios", &format!("suite --seed {}", self.seed)),
+            failover.after(build_binaries()).load(Load::Exclusive),
             disk.needs(LAB).load(Load::Exclusive),
             network.needs(LAB).needs(&[PYTHON]).load(Load::Exclusive),
         ]
@@ -201,12 +207,17 @@ impl Suites<'_> {
             optimized_test(name, target, filter).env("KAIWA_SIMULATION_SEEDS", format!("{first}..{}", first + count))
         };
         let properties = |name, target| {
-            optimized_test(name, target, "--skip simulation::")
+            optimized_test(name, target, "--include-ignored --skip simulation::")
                 .env("PROPTEST_RNG_SEED", self.seed)
                 .env("PROPTEST_CASES", 256)
         };
         vec![
-            seeded("raft", "--package kaiwa-cluster --test cluster", "simulation::", 200),
+            seeded(
+                "raft",
+                "--package kaiwa-cluster --test cluster",
+                "--include-ignored simulation::",
+                200,
+            ),
             seeded("routing", "--package kaiwa-routing --test routing", "simulation::", 24),
             seeded("transport", "--package kaiwa-cluster --test links", "", 24),
             properties("properties", "--package kaiwa-routing --lib --test routing"),
@@ -369,7 +380,7 @@ impl Suites<'_> {
         let node = cargo_test(
             "nodes",
             "--package kaiwa --test node",
-            "upgrade:: undecodable:: frozen_format:: old_data::",
+            "--include-ignored upgrade:: undecodable:: frozen_format:: old_data::",
         );
         vec![scenario("upgrade"), scenario("operations"), node]
     }

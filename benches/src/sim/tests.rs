@@ -38,14 +38,14 @@ fn agree(cases: &[Case], arrivals: u64) {
 
 /// Names of the values that are found to be wrong.
 fn differ(case: &Case) -> Vec<String> {
-    let runs = run(std::slice::from_ref(case), 5_000);
+    let runs = run(std::slice::from_ref(case), 30_000);
     let rows = runs[0].rows.iter();
     let wrong = rows.filter(|row| verdict(row, runs[0].rows.len()) == Verdict::Differs);
     wrong.map(|row| row.name.clone()).collect()
 }
 
 #[test]
-#[ignore = "minutes unless optimized: cargo xtask suite simulation"]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn one_class() {
     let chats = Rates {
         mu: 0.125,
@@ -66,7 +66,7 @@ fn one_class() {
 }
 
 #[test]
-#[ignore = "minutes unless optimized: cargo xtask suite simulation"]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn several_classes() {
     let cases = [
         case::priorities(&[4.0, 6.0], rates(10)).expect("rates"),
@@ -78,13 +78,14 @@ fn several_classes() {
 }
 
 #[test]
-#[ignore = "minutes unless optimized: cargo xtask suite simulation"]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn customers_that_follow_a_sine() {
     agree(&[case::load(100.0, 60.0, 24.0, 1.0).expect("rates")], SIZE.arrivals);
 }
 
 /// What a model does that is not the one that was solved must not pass for it.
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn a_wrong_core_is_found_out() {
     let mut upside_down = case::priorities(&[4.0, 6.0], rates(10)).expect("rates");
     upside_down.model.classes[0].priority = 0;

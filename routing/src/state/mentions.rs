@@ -44,8 +44,18 @@ pub(crate) fn mention(
     Ok(receipt)
 }
 
-/// Adds entry `seq` to an agent's own list and lets the agent read the conversation. Used for delivery failures.
+/// Adds a delivery failure to an agent's own list. Like a mention, it lets the agent read the conversation after it is closed.
+///
+/// The list holds one unseen failure per conversation, so that a flood of bounces cannot evict other items.
 pub(crate) fn notify(d: &mut Draft<'_>, id: ConversationId, seq: Seq, agent: AgentId) -> Result<(), Rejection> {
+    let added = d.changes.mentions.iter().filter_map(|change| match change {
+        Change::Add(to, mention) if *to == agent => Some(mention),
+        _ => None,
+    });
+    let mut unseen = d.base().mentions(agent).iter().chain(added);
+    if unseen.any(|mention| mention.conversation == id && mention.by == agent) {
+        return Ok(());
+    }
     let position = Value::Number(i64::try_from(seq).unwrap_or(i64::MAX));
     // A conversation without room for another attribute must still record the failure.
     _ = talk::learn(d, id, &[(mentioned(agent), Some(position))].into());

@@ -33,8 +33,6 @@ pub(crate) struct Unsent {
     pub seq: Seq,
     /// Fixed when the message is written. If it followed the customer to another account, that account's sender might have passed it already.
     to: Reach,
-    /// The agent to notify of a failure.
-    author: Option<AgentId>,
     deadline_ms: Millis,
 }
 
@@ -88,7 +86,7 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
         .map(|outsider| format!("{}: {}", outsider.name, no_such_account(&outsider.reach)))
         .collect();
     for why in unreachable {
-        report(d, id, seq, &why, agent)?;
+        report(d, id, seq, &why)?;
     }
     let Some(to) = reach else { return Ok(()) };
     d.conversation_mut(id)?
@@ -107,23 +105,20 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
         let message = Unsent {
             seq,
             to,
-            author: agent,
             deadline_ms: d.at_ms.saturating_add(limits::REACHED_FOR_MS),
         };
         change(d.conversation_mut(id)?, |unsent| unsent.push(message));
         return Ok(());
     };
-    mark_failed(d, id, seq, &why, agent).map(drop)
+    mark_failed(d, id, seq, &why).map(drop)
 }
 
-/// Removes a message from the outbox, if it is there. Returns the agent who wrote it.
-pub(crate) fn remove(d: &mut Draft<'_>, id: ConversationId, seq: Seq) -> Result<Option<AgentId>, Rejection> {
-    let Some(at) = unsent(d.conversation(id)?).iter().position(|one| one.seq == seq) else {
-        return Ok(None);
-    };
-    let mut author = None;
-    change(d.conversation_mut(id)?, |unsent| author = unsent.remove(at).author);
-    Ok(author)
+/// Removes a message from the outbox, if it is there.
+pub(crate) fn remove(d: &mut Draft<'_>, id: ConversationId, seq: Seq) -> Result<(), Rejection> {
+    if let Some(at) = unsent(d.conversation(id)?).iter().position(|one| one.seq == seq) {
+        change(d.conversation_mut(id)?, |unsent| _ = unsent.remove(at));
+    }
+    Ok(())
 }
 
 /// Fails the messages whose delivery deadline has passed.
@@ -150,41 +145,29 @@ fn fail_unsent(
 ) -> Result<(), Rejection> {
     let failing = unsent(d.conversation(id)?).iter().filter(|message| fails(message));
     for seq in failing.map(|message| message.seq).collect::<Vec<_>>() {
-        let author = remove(d, id, seq)?;
-        mark_failed(d, id, seq, why, author)?;
+        remove(d, id, seq)?;
+        mark_failed(d, id, seq, why)?;
     }
     Ok(())
 }
 
 /// Records that message `of` will never reach the customer. Returns the position of the new entry.
-pub(crate) fn mark_failed(
-    d: &mut Draft<'_>,
-    id: ConversationId,
-    of: Seq,
-    why: &str,
-    author: Option<AgentId>,
-) -> Result<Seq, Rejection> {
+pub(crate) fn mark_failed(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     d.conversation_mut(id)?
         .more_mut(|more| keep_last(&mut more.delivery.failed, of));
-    report(d, id, of, why, author)
+    report(d, id, of, why)
 }
 
 /// Appends an `Undelivered` entry and returns its position.
 ///
-/// Since version 4 it also notifies the author, or else the last assignee. By the time a failure is known, the conversation has often
-/// left their desk.
-pub(crate) fn report(
-    d: &mut Draft<'_>,
-    id: ConversationId,
-    of: Seq,
-    why: &str,
-    author: Option<AgentId>,
-) -> Result<Seq, Rejection> {
+/// Since version 4 it also notifies the current or last assignee, because the conversation is often closed by then. A queued
+/// conversation needs no notification: its next agent reads the transcript, and an earlier one must not regain access to it.
+pub(crate) fn report(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     let why = why.to_owned();
     let seq = d.entry(id, EntryKind::Undelivered { of, why })?;
-    let mut candidates = author.into_iter().chain(d.conversation(id)?.offers.last_agent);
-    let agent = candidates.find(|agent| d.agent(*agent).is_ok() && !is_bot(d, *agent));
-    if let Some(agent) = agent.filter(|_| d.since(4)) {
+    let row = d.conversation(id)?;
+    let assignee = row.offers.last_agent.filter(|_| d.since(4) && !row.in_queue());
+    if let Some(agent) = assignee.filter(|agent| d.agent(*agent).is_ok() && !is_bot(d, *agent)) {
         mentions::notify(d, id, seq, agent)?;
     }
     Ok(seq)
@@ -232,10 +215,13 @@ impl Tenant {
         let Some(row) = self.kept.conversations.get(&conversation) else {
             return Route::Settled;
         };
-        let tracked_from = row.more().delivery.outbox.tracked_from;
+        let delivery = &row.more().delivery;
+        // A return to the web chat resets `tracked_from`, but a message that is shown as failed must still never be sent.
+        let is_settled =
+            delivery.outbox.tracked_from.is_some_and(|first| first <= seq) || delivery.failed.contains(&seq);
         match unsent(row).iter().find(|message| message.seq == seq) {
             Some(message) => Route::Unsent(&message.to),
-            None if tracked_from.is_some_and(|first| first <= seq) => Route::Settled,
+            None if is_settled => Route::Settled,
             None => Route::Untracked,
         }
     }

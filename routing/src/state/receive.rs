@@ -210,10 +210,9 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
         // What comes after a failure is about another part of it, or wrong.
         return Ok(d.receipt_for(id));
     }
-    let author = match is_theirs {
-        true => outbox::remove(d, id, seq)?,
-        false => None,
-    };
+    if is_theirs {
+        outbox::remove(d, id, seq)?;
+    }
     let undelivered = |d: &Draft<'_>, entry| Receipt {
         seq: Some(entry),
         ..d.receipt_for(id)
@@ -246,8 +245,8 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
             talk::read(d, id, Reader::Customer, seq)
         }
         Fate::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
-        Fate::Failed(why) => outbox::mark_failed(d, id, seq, why, author).map(|entry| undelivered(d, entry)),
-        Fate::Missed(why) => outbox::report(d, id, seq, why, author).map(|entry| undelivered(d, entry)),
+        Fate::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
+        Fate::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
     }
 }
 

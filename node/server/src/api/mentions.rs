@@ -25,7 +25,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
     OpenApiRouter::new().routes(routes!(list)).routes(routes!(see))
 }
 
-/// A note in which the caller is mentioned, or a failure to deliver one of their messages.
+/// A note in which the caller is mentioned, or a delivery failure in one of their conversations.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MentionShown {
     /// Give it as `until` when it has been seen.

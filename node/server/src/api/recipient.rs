@@ -44,7 +44,7 @@ pub struct Destination {
 /// The account and address that a new conversation's messages are sent to.
 pub(super) struct Recipient {
     reach: Reach,
-    /// No customer has this address yet.
+    /// Whether the address must be saved to the customer's profile.
     is_new: bool,
 }
 
@@ -80,7 +80,9 @@ impl Recipient {
             None => known_address(start, &account, profile.as_ref())?,
         };
         let (channel, address) = campaigns::reached(state, tenant, &name, address.trim().to_owned()).await?;
-        let is_wellformed = account.mail.is_none() || mail::reachable(&address).is_some();
+        // `reachable` would quote a list of addresses, or a display name, into one local part.
+        let is_single = address.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<']);
+        let is_wellformed = account.mail.is_none() || (is_single && mail::reachable(&address).is_some());
         if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !is_wellformed {
             let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
             return Err(Problem::invalid("invalid_address", "/to/address", detail));
@@ -108,7 +110,8 @@ impl Recipient {
             account: name.into(),
             address: address.into(),
         };
-        let is_new = owners.is_empty();
+        // The address may be one that a visitor merely claimed. Saving it would show them its real owner's later email.
+        let is_new = owners.is_empty() && account.mail.is_none();
         Ok(Some(Self { reach, is_new }))
     }
 

@@ -34,12 +34,24 @@ pub(crate) type ByAddress = Arc<HashMap<String, MailBoxOf>>;
 pub(crate) struct Boxes(Mutex<Option<(Instant, ByAddress)>>);
 
 impl Boxes {
-    /// By address. Those that cannot be read now are not known to be missing.
+    /// Returns the mailboxes by address, at most [`MADE_KEPT_FOR`] out of date, or `None` if the cluster is unavailable.
     pub(crate) async fn all(&self, state: &ApiState) -> Option<ByAddress> {
         let known = self.0.lock().clone();
-        if let Some((_, boxes)) = known.filter(|(since, _)| since.elapsed() < MADE_KEPT_FOR) {
-            return Some(boxes);
+        match known.filter(|(since, _)| since.elapsed() < MADE_KEPT_FOR) {
+            Some((_, boxes)) => Some(boxes),
+            None => self.reload(state).await,
         }
+    }
+
+    /// Like [`Self::all`], but never omits `address` because of the cache. An unknown address bounces the email for good.
+    pub(crate) async fn including(&self, state: &ApiState, address: &str) -> Option<ByAddress> {
+        match self.all(state).await? {
+            boxes if boxes.contains_key(address) => Some(boxes),
+            _ => self.reload(state).await,
+        }
+    }
+
+    async fn reload(&self, state: &ApiState) -> Option<ByAddress> {
         let mut boxes = HashMap::new();
         let mut tenants: Vec<TenantId> = state.backend.directory().tenants.keys().copied().collect();
         tenants.sort_unstable();

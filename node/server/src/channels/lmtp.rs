@@ -144,10 +144,11 @@ impl Session {
         if self.to.len() >= MAIL_RECIPIENTS_MAX {
             return "452 4.5.3 no more at once".to_owned();
         }
-        let Some(boxes) = self.boxes.all(&self.state).await else {
+        let (mailbox, _) = untagged(address);
+        let Some(boxes) = self.boxes.including(&self.state, &mailbox).await else {
             return "451 4.3.0 the cluster has no leader: come again".to_owned();
         };
-        match boxes.get(&untagged(address).0) {
+        match boxes.get(&mailbox) {
             Some(known) => {
                 self.to.push((known.clone(), address.to_owned()));
                 "250 2.1.5 known".to_owned()

@@ -222,6 +222,7 @@ export class Talk {
     const detail = answer.detail?.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
     if (command.type === "start" && answer.type === "error") {
       this.banner(say.not_started(detail));
+      this.$("availability").textContent = ""; // It may still invite the visitor to write.
       this.moveDraft();
     }
     if (command.type === "message" && answer.type === "error") {

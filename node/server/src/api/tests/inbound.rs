@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::rig::{AIKO, OURS, QUEUE, Rig, customer, supervisor};
-use crate::channels::letterbox::{MailBoxOf, Taken, take};
+use crate::channels::letterbox::{Boxes, MailBoxOf, Taken, take};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/{rest}")
@@ -39,6 +39,16 @@ async fn with_accounts() -> Rig {
 
 fn mailbox() -> Value {
     json!({"address": "support@shop.example", "smtp": "smtp://127.0.0.1:25"})
+}
+
+#[tokio::test]
+async fn a_new_mailbox_is_known_at_once() {
+    let (rig, boxes) = (Rig::new().await, Boxes::default());
+    assert!(boxes.all(&rig.state).await.unwrap().is_empty());
+    let account = json!({"channel": "email", "mail": mailbox()});
+    put(&rig, "documents/channel/mailbox", account).await;
+    let known = boxes.including(&rig.state, "support@shop.example").await.unwrap();
+    assert!(known.contains_key("support@shop.example"));
 }
 
 /// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.

@@ -93,6 +93,12 @@ async fn a_start_without_a_route_is_refused() {
     )
     .await;
     add_address(&rig, "kai", "email", "kai@home.example").await;
+    refused(
+        json!({"to": {"address": "a@example.org, b@example.org"}}),
+        422,
+        "invalid_address",
+    )
+    .await;
     add_address(&rig, "kai", "email", "kai@work.example").await;
     refused(json!({}), 422, "ambiguous_address").await;
     put(&rig, "channel/sales", mailbox(false)).await;
@@ -161,6 +167,18 @@ async fn the_answer_to_a_started_conversation_joins_it() {
 }
 
 #[tokio::test]
+async fn writing_to_an_email_address_does_not_assign_it_to_the_customer() {
+    let rig = Rig::new().await;
+    let mailbox = json!({"address": "help@shop.example", "smtp": "smtp://127.0.0.1:25"});
+    put(&rig, "channel/help", json!({"channel": "email", "mail": mailbox})).await;
+    id_of(start(&rig, "email", "visitor", json!({"to": {"address": "hana@example.org"}})).await);
+
+    // Otherwise all later email from this address would be readable with the visitor's token.
+    let again = start(&rig, "email", "visitor", json!({})).await;
+    assert_eq!(again.problem(), (422, "no_address"));
+}
+
+#[tokio::test]
 async fn replies_fail_visibly_when_their_account_is_deleted() {
     let rig = Rig::new().await;
     // The rig's agents only take this channel.
@@ -189,8 +207,9 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
     let listed = listed["mentions"].as_array().unwrap().iter();
     let listed: Vec<&Value> = listed.map(|mention| &mention["entry"]["content"]).collect();
     assert_eq!(
-        listed, failures,
-        "the desk shows them after the conversation has left it"
+        listed,
+        failures[..1],
+        "the desk shows one notification per conversation, also after it was closed"
     );
 }
 

@@ -477,6 +477,8 @@ def webhook_behind(cluster):
 
 
 WALKS = {
+    # First, while the log is complete. Later the node could not rebuild its rows, and would refuse to start.
+    "KaiwaFilesDamaged": files_damaged,
     "KaiwaNodeDown": node_down,
     "KaiwaShardWithoutLeader": majority_lost,
     "KaiwaNodeNotReady": majority_lost,
@@ -494,7 +496,6 @@ WALKS = {
     "KaiwaCommitsSlow": commits_slow,
     "KaiwaCommitsMissObjective": commits_slow,
     "KaiwaStorageFails": storage_fails,
-    "KaiwaFilesDamaged": files_damaged,
     "KaiwaQueueStuck": queue_stuck,
     "KaiwaInvariantViolated": invariant_violated,
     "KaiwaActorsRestart": actors_restart,

@@ -194,6 +194,7 @@ impl Ann {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "replicates 10 MB in a debug build: cargo xtask suite storage"]
 async fn who_has_begun_to_get_a_file_gets_all_of_it_from_a_node_that_is_left_alone() {
     let mut nodes = Nodes::with_tenant(3, &file("\"support\"")).await;
     let (ann, node) = (Ann::begins(&nodes).await, nodes.cluster.api_url(1).unwrap());
@@ -202,7 +203,9 @@ async fn who_has_begun_to_get_a_file_gets_all_of_it_from_a_node_that_is_left_alo
     let (status, sent) = ann.sends(&node, content.clone()).await;
     assert_eq!(status, 201, "{sent}");
     let url = format!("{node}/v1/files/{}", sent["file"].as_str().unwrap());
-    let mut got = ann.request(Method::GET, url).send().await.unwrap();
+    // The deadline applies to each read. The time for the whole file depends on how busy the machine is.
+    let http = reqwest::Client::builder().read_timeout(PATIENCE).build().unwrap();
+    let mut got = http.get(url).bearer_auth(&ann.token).send().await.unwrap();
     let mut read = got.chunk().await.unwrap().unwrap().to_vec();
     nodes.cluster.kill(2).unwrap();
     nodes.cluster.kill(3).unwrap();

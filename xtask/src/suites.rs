@@ -304,6 +304,7 @@ impl Suites<'_> {
         };
         vec![
             files("s3-files", "files_are_in_the_store").needs(&[SEAWEEDFS]),
+            files("download-without-quorum", "who_has_begun_to_get_a_file"),
             self.counterpart("s3").needs(&[SEAWEEDFS, PyPi("boto3==1.45.8")]),
             files("clamav", "what_clamd_finds").needs(&[Debian("clamd", "clamav-daemon")]),
             cargo_test(

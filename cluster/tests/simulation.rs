@@ -49,8 +49,8 @@ fn nothing_is_lost_and_service_comes_back() {
         all.add(&report);
         if !report.violations.is_empty() {
             eprintln!(
-                "seed {seed}: {:#?}\nagain: KAIWA_SIMULATION_SEEDS={seed}..{} cargo test -p kaiwa-cluster --test cluster simulation:: \
-                 nothing_is_lost -- --nocapture",
+                "seed {seed}: {:#?}\nagain: KAIWA_SIMULATION_SEEDS={seed}..{} cargo test -p kaiwa-cluster --test cluster \
+                 simulation::nothing_is_lost -- --include-ignored --nocapture",
                 report.violations,
                 seed + 1
             );

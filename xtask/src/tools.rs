@@ -99,6 +99,8 @@ impl Installer<'_> {
             Need::PyPi(packages) => self
                 .install_python(packages)
                 .with_context(|| format!("the PyPI packages {packages}"))?,
+            // npm rearranges `node_modules` even when nothing is missing, which would break a suite that is already running.
+            Need::Npm(packages) if packages.split(' ').all(|package| self.has_npm_package(package)) => {}
             Need::Npm(packages) => {
                 // Install scripts would spend minutes compiling optional native modules.
                 let npm = Step::new("npm install --no-audit --no-fund --ignore-scripts --prefer-offline --prefix");
@@ -174,6 +176,17 @@ impl Installer<'_> {
     fn has(&self, program: &str) -> bool {
         let directories = search_path(self.workspace);
         directories.iter().any(|directory| directory.join(program).is_file())
+    }
+
+    /// Returns whether `name@version` is installed.
+    fn has_npm_package(&self, package: &str) -> bool {
+        let (name, version) = package.rsplit_once('@').expect("npm packages are pinned");
+        let manifest = self
+            .workspace
+            .target("tools/node_modules")
+            .join(name)
+            .join("package.json");
+        fs::read_to_string(manifest).is_ok_and(|text| text.contains(&format!(r#""version": "{version}""#)))
     }
 
     fn is_root(&self) -> bool {

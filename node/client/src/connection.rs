@@ -330,6 +330,8 @@ impl Connection {
         let text = match message {
             Message::Text(text) => text,
             Message::Close(frame) => {
+                // tungstenite queues the reply that completes the closing handshake, but only a flush sends it.
+                let _ = timeout(Duration::from_secs(1), socket.flush()).await;
                 let (code, reason) = frame
                     .map(|f| (u16::from(f.code), f.reason.to_string()))
                     .unwrap_or((1005, String::new()));
@@ -500,5 +502,27 @@ async fn write_text(socket: &mut Socket, text: String) -> Result<(), End> {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(End::Broken(error.to_string())),
         Err(_) => Err(End::Broken("the node takes nothing".to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::Client;
+
+    #[tokio::test]
+    async fn a_close_frame_from_the_server_is_answered() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("ws://{}", listener.local_addr().unwrap());
+        let _client = Client::connect(vec![url], "token", 1);
+
+        let (stream, _) = listener.accept().await.unwrap();
+        let mut socket = tokio_tungstenite::accept_async(stream).await.unwrap();
+        let welcome = r#"{"v":1,"type":"welcome","node":1,"nodes":[],"role":"customer","subject":"a","name":"a","at_ms":1,"expires_at_ms":2}"#;
+        socket.send(Message::text(welcome)).await.unwrap();
+        socket.close(None).await.unwrap();
+        while !matches!(socket.next().await.unwrap().unwrap(), Message::Close(_)) {}
     }
 }

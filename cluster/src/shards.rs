@@ -667,7 +667,7 @@ impl Shards {
     /// read it. Gives what is on then; there is no way back. May be repeated when it was cut short.
     pub async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         let to = to.unwrap_or(self.inner.versions.reads.newest);
-        self.inner.switch_version(to).await?;
+        self.inner.switch_version(to, versions::SWITCH_DEADLINE).await?;
         let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
         for &shard in &here {
             // A replica that follows may not have it yet. What it then does not say is said by `to`.

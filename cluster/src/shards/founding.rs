@@ -148,7 +148,8 @@ impl Inner {
         // repeated switches nothing on: the cluster may have lived since.
         if self.versions.reads.newest > FIRST && !frame.is_member {
             let version = self.common_version().await;
-            match self.switch_version(version).await {
+            // Nodes that have only just started can be slow to answer, and giving up leaves features disabled.
+            match self.switch_version(version, FOUND_DEADLINE).await {
                 Ok(()) => tracing::info!(version, "the cluster begins"),
                 Err(error) => {
                     tracing::warn!(%error, "a shard begins with an older version: the newer can be switched on later")

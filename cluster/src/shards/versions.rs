@@ -166,11 +166,11 @@ impl Inner {
         common(join_all(asked).await.into_iter().flatten()).unwrap_or(FIRST)
     }
 
-    /// Switches a version on in every shard, by way of the leaders, unless it or a newer one is.
-    pub(super) async fn switch_version(&self, to: u16) -> Result<(), MembershipError> {
+    /// Asks each shard's leader to enable version `to`, allowing `timeout` per shard. Shards at a newer version are unchanged.
+    pub(super) async fn switch_version(&self, to: u16, timeout: Duration) -> Result<(), MembershipError> {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
-            let deadline = Instant::now() + SWITCH_DEADLINE;
+            let deadline = Instant::now() + timeout;
             self.change_by(shard, ChangeFrame::Switch(to), deadline).await?;
         }
         Ok(())

@@ -282,10 +282,14 @@ pub const ALL: &[Scenario] = &[
     },
 ];
 
-/// Those of the usual suite: the rest is for the gate and for soaking.
+/// The scenarios that `cargo xtask suite upgrade` runs by name.
+const UPGRADE_SUITE: [&str; 2] = ["upgrade", "operations"];
+
+/// Returns the scenarios of `kaiwa-chaos suite`: all except those of the CI gate, the upgrade suite and soak tests.
 pub fn suite() -> impl Iterator<Item = &'static Scenario> {
-    ALL.iter()
-        .filter(|scenario| scenario.name != SMOKE && !scenario.name.starts_with("everything"))
+    ALL.iter().filter(|Scenario { name, .. }| {
+        *name != SMOKE && !UPGRADE_SUITE.contains(name) && !name.starts_with("everything")
+    })
 }
 
 /// The scenario of this name.
@@ -308,7 +312,7 @@ mod tests {
                 assert!(*weight > 0);
             }
         }
-        for scenario in super::suite() {
+        for scenario in super::suite().chain(super::UPGRADE_SUITE.map(|name| super::named(name).unwrap())) {
             used.extend(scenario.faults.iter().map(|(name, _)| *name));
         }
         for kind in faults::all() {

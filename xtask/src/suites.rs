@@ -30,7 +30,7 @@ const LAB: &[Need] = &[
 pub(crate) enum Suite {
     /// The part of the other suites that CI runs, with fixed seeds
     Smoke,
-    /// Every fault scenario on real processes, and the tests of the fault injectors
+    /// Fault scenarios on real processes, and the tests of the fault injectors
     Chaos,
     /// Known bugs, switched on one at a time: the simulations and the chaos harness must find each
     KnownBugs,

@@ -35,6 +35,8 @@ RULES = [
     "two views of the same work",
     "are not in order of time",
     "a rule needs at least one part",
+    "no_channel_account",
+    "cannot be combined with",
 ]
 
 # Schemathesis forgets the pattern of a header that may be left out; and a key that is used twice gets the first answer again.

@@ -49,6 +49,11 @@ pub enum Looked {
     NotApplicable(String),
 }
 
+/// The violation that is reported when a run produced no input for an invariant.
+pub const NOTHING_TO_CHECK: &str = "the run gave it nothing to check";
+/// Part of the violation that is reported when the linearizability search ends without a result.
+pub const OUT_OF_BUDGET: &str = "the search ran out of its budget";
+
 /// All of them.
 pub const ALL: &[Invariant] = &[
     Invariant {

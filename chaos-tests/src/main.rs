@@ -361,7 +361,7 @@ fn bugs(only: &[String], common: &Common) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs with the bug until an invariant does not hold.
+/// Runs with the bug enabled until one of the bug's invariants is violated.
 fn find(bug: &known_bugs::Bug, common: &Common) -> Result<Option<(u64, char, String)>> {
     let common = Common {
         out: common.out.join(format!("bug-{}", bug.name.replace("::", "-"))),
@@ -375,8 +375,8 @@ fn find(bug: &known_bugs::Bug, common: &Common) -> Result<Option<(u64, char, Str
             more.extend(["--only", bug.only]);
         }
         let outcome = child(bug.scenario, seed, &common, &more)?;
-        let violation = outcome.and_then(|outcome| outcome.violations.into_iter().next());
-        if let Some((letter, how)) = violation {
+        let mut violations = outcome.into_iter().flat_map(|outcome| outcome.violations);
+        if let Some((letter, how)) = violations.find(|(letter, how)| bug.is_shown_by(*letter, how)) {
             return Ok(Some((seed, letter, how)));
         }
     }

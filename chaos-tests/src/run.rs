@@ -83,11 +83,7 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
         outcome.violations.extend(verdict.violated);
         for (letter, looked) in verdict.held {
             match looked {
-                Looked::At(0) => drop(
-                    outcome
-                        .violations
-                        .insert(letter, "the run gave it nothing to check".into()),
-                ),
+                Looked::At(0) => drop(outcome.violations.insert(letter, invariants::NOTHING_TO_CHECK.into())),
                 Looked::At(count) => drop(outcome.held.insert(letter, count)),
                 Looked::NotApplicable(why) => drop(outcome.not_looked_at.insert(letter, why)),
             }

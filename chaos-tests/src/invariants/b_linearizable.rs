@@ -38,7 +38,8 @@ pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Looked
     }
     if let Some(first) = findings.undecided.first() {
         bail!(
-            "the search ran out of its budget of {} steps on {} of {} objects; the first is {}",
+            "{} of {} steps on {} of {} objects; the first is {}",
+            super::OUT_OF_BUDGET,
             budget.steps,
             findings.undecided.len(),
             findings.objects,

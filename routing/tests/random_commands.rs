@@ -358,6 +358,7 @@ impl World {
             now_ms: 1_000_000,
             applied: BTreeMap::new(),
         };
+        world.state.enter(routing::command::VERSION);
         world.apply(
             Command::PutTenant {
                 name: "acme".to_owned(),

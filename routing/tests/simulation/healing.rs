@@ -112,7 +112,7 @@ impl World {
             self.apply_up_to(replica, usize::MAX)?;
         }
         let mut states: Vec<&State> = self.replicas.iter().map(|replica| &replica.state).collect();
-        let mut again = State::new();
+        let mut again = super::log::initial_state();
         if self.term.is_multiple_of(4) {
             for (entry, index) in self.log.entries.iter().zip(1..) {
                 for proposal in &entry.proposals {

@@ -63,14 +63,31 @@ pub(super) struct Log {
     pub applied: Vec<Applied>,
 }
 
+/// Returns an empty state with the current version enabled, as in a new cluster.
+pub(super) fn initial_state() -> State {
+    let mut state = State::new();
+    state.enter(routing::command::VERSION);
+    state
+}
+
 /// One replica's state.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Replica {
     pub state: State,
     /// It applies nothing before.
     pub paused_until_ms: Millis,
     /// Its next look at the log is planned.
     pub planned: bool,
+}
+
+impl Default for Replica {
+    fn default() -> Self {
+        Self {
+            state: initial_state(),
+            paused_until_ms: 0,
+            planned: false,
+        }
+    }
 }
 
 impl Replica {

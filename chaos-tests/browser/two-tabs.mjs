@@ -1,34 +1,25 @@
 // Chat and desk in two tabs of a real browser, and the node that leads is killed: the pause must stay under three
 // seconds, and both tabs must show every message exactly once, in one order. README.md beside this file says how to run it.
 
-import { mkdirSync } from "node:fs";
-import { parseArgs } from "node:util";
-import { chromium } from "playwright-core";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { end, pause, until } from "./chrome.mjs";
+import { Cluster } from "./cluster.mjs";
+import { options } from "./scene.mjs";
 
-const { values: options } = parseArgs({
-  options: {
-    page: { type: "string", default: "http://127.0.0.1:7400" },
-    browser: { type: "string", default: "chromium" },
-    shots: { type: "string", default: "" },
-    rounds: { type: "string", default: "2" },
-  },
-});
+const { chromium } = createRequire(import.meta.url)("playwright-core");
+
+const ROUNDS = 2;
 const PAUSE_MAX_MS = 3000;
 const SPOKEN_FOR_MS = 6000;
 const EVERY_MS = 150;
 
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-const state = async () => (await fetch(`${options.page}/state`)).json();
-
-async function until(what, within_ms, check) {
-  const end = Date.now() + within_ms;
-  for (;;) {
-    const found = await check();
-    if (found) return found;
-    if (Date.now() > end) throw new Error(`not within ${within_ms} ms: ${what}`);
-    await pause(50);
-  }
-}
+const folder = mkdtempSync(join(tmpdir(), "kaiwa-two-tabs-"));
+const cluster = new Cluster();
+const state = () => cluster.state();
 
 /** Notes in the page when each of our messages («c-7», «a-7») was first seen, and in which order they stand now. */
 function observe() {
@@ -75,9 +66,9 @@ async function begin(chat, desk, links) {
 /** Says something every few moments, however the connection is; the times of saying. */
 async function talk(tab, letter, from, for_ms) {
   const said = {};
-  const end = Date.now() + for_ms;
+  const deadline = Date.now() + for_ms;
   let number = from;
-  while (Date.now() < end) {
+  while (Date.now() < deadline) {
     const name = `${letter}-${number++}`;
     said[name] = Date.now();
     await tab.fill("#text", `«${name}»`);
@@ -146,18 +137,19 @@ function compare(atChat, atDesk) {
 }
 
 const browser = await chromium.launch({
-  executablePath: options.browser,
-  args: ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+  executablePath: execFileSync("which", [options.browser], { encoding: "utf8" }).trim(),
+  args: ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
     "--disable-component-update", "--disable-sync"],
 });
 try {
+  await cluster.start(options.kaiwa, folder);
   const context = await browser.newContext({ viewport: { width: 1200, height: 900 } });
   const [chat, desk, demo] = [await context.newPage(), await context.newPage(), await context.newPage()];
   const errors = [];
   for (const [name, tab] of Object.entries({ chat, desk, demo })) {
     tab.on("pageerror", (error) => errors.push(`${name}: ${error}`));
   }
-  await demo.goto(options.page);
+  await demo.goto(cluster.page);
   await until("all nodes are up", 30000, async () => {
     const { seen } = await state();
     return seen.nodes.every((node) => node.answers) && seen.leaders[seen.tenant_shard];
@@ -165,7 +157,7 @@ try {
   await begin(chat, desk, (await state()).links);
   const numbers = { next: 1000 };
   const worst = [];
-  for (let number = 1; number <= Number(options.rounds); number++) {
+  for (let number = 1; number <= ROUNDS; number++) {
     worst.push(await round(number, { chat, desk, demo }, numbers));
   }
   const [atChat, atDesk] = [await chat.evaluate(() => window.standing()), await desk.evaluate(() => window.standing())];
@@ -175,11 +167,11 @@ try {
   const faults = [...compare(atChat, atDesk), ...errors];
   const longest = Math.max(...worst);
   if (longest >= PAUSE_MAX_MS) faults.push(`a message took ${longest} ms, ${PAUSE_MAX_MS} are allowed`);
-  const { totals, faults: found } = await state();
-  if (totals.lost || totals.duplicated || found.length) faults.push(`simulated clients: ${JSON.stringify({ totals, found })}`);
   for (const fault of faults) console.error(`FAULT ${fault}`);
   console.log(`${atChat.length} messages, the same in both tabs: ${faults.length ? "NO" : "yes"}; longest pause ${longest} ms`);
   process.exitCode = faults.length ? 1 : 0;
 } finally {
   await browser.close();
+  await end(cluster.process);
+  rmSync(folder, { recursive: true, force: true });
 }

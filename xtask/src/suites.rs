@@ -206,11 +206,16 @@ impl Suites<'_> {
         let seeded = |name, target, filter, count: u64| {
             optimized_test(name, target, filter).env("KAIWA_SIMULATION_SEEDS", format!("{first}..{}", first + count))
         };
-        let properties = |name, target| {
-            optimized_test(name, target, "--include-ignored --skip simulation::")
-                .env("PROPTEST_RNG_SEED", self.seed)
-                .env("PROPTEST_CASES", 256)
-        };
+        // `PROPTEST_CASES` overrides the count that a test declares, so tests that declare more have their own check.
+        let properties =
+            |check: Check, cases: u32| check.env("PROPTEST_RNG_SEED", self.seed).env("PROPTEST_CASES", cases);
+        let routing = |name, filter| optimized_test(name, "--package kaiwa-routing --lib --test routing", filter);
+        let others = "--include-ignored --skip simulation:: --skip batch:: --skip matching:: --skip overtaking::";
+        let linearizability = cargo_test(
+            "linearizability",
+            "--package kaiwa-chaos-tests --lib",
+            "linearizability::",
+        );
         vec![
             seeded(
                 "raft",
@@ -220,7 +225,12 @@ impl Suites<'_> {
             ),
             seeded("routing", "--package kaiwa-routing --test routing", "simulation::", 24),
             seeded("transport", "--package kaiwa-cluster --test links", "", 24),
-            properties("properties", "--package kaiwa-routing --lib --test routing"),
+            properties(routing("properties", others), 256),
+            properties(
+                routing("matching", "--include-ignored batch:: matching:: overtaking::"),
+                800,
+            ),
+            properties(linearizability.load(Load::Background), 1000),
             optimized_test(
                 "queueing-theory",
                 "--package kaiwa-bench --bin kaiwa-bench",
@@ -244,6 +254,8 @@ impl Suites<'_> {
         let others =
             "administrator tasks widget drafts visit company bots practice languages surveys joined transcript quotes";
         checks.extend(others.split(' ').map(page));
+        let playwright = [Npm("playwright-core@1.64.1")];
+        checks.push(page("two-tabs").needs(&playwright).load(Load::Exclusive));
         checks
     }
 

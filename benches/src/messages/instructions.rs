@@ -1,6 +1,6 @@
 //! `kaiwa-bench instructions`: what a message costs a node, in instructions as callgrind counts them, from the sender's socket through
 //! engine, Raft, `apply` and hub to both readers' sockets. It is a real process, whose timers and batches differ from run to run:
-//! by a tenth on a busy machine, where times differ by half. Its [`PARTS`] hardly depend on those, and CI holds them to bounds.
+//! by a tenth on a busy machine, where times differ by half. Its [`PARTS`] hardly depend on those, and the `release` suite checks their bounds.
 //!
 //! One node: under callgrind it is too slow to stay the leader of others. Messages go in waves that fill its batches. The threads that
 //! write log and rows to the disk are left out: how much they do goes by the clock.

@@ -6,7 +6,7 @@ until it is over.
 
 On ports of loopback, with a Prometheus beside it; as root, for a small disk; with a C compiler, for a bad one; by a build of the tests, which has fail points.
 Alerts fire at once here, and look back for seconds instead of minutes; what must be many or long is less so.
-Exit code 1: one did not fire, or went on after it was mended.
+Exit code 1: one did not fire, or went on after the fix.
 """
 
 import argparse
@@ -97,6 +97,8 @@ class Cluster:
         for node in self.nodes:
             node.environment["SECRET"] = "a secret for this cluster alone, of more than 32 bytes"
             node.environment |= {"LD_PRELOAD": f"{folder}/disk.so", "KAIWA_TEST_DISK": f"{folder}/disk-{node.number}"}
+            # One walk slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/storage.md).
+            node.environment |= {"KAIWA_CLUSTER__ELECTION_MIN_MS": "1000", "KAIWA_CLUSTER__ELECTION_MAX_MS": "1400"}
             node.start()
         members = [word for node in self.nodes for word in ("--node", f"{node.number}=127.0.0.1:{node.cluster}")]
         one.run("cluster", "init", *members)
@@ -525,7 +527,7 @@ def walk(cluster, alert):
     next(steps, None)
     over = until(lambda: not cluster.fires(alert) and not cluster.wrong(), OVER_WITHIN)
     told = [f"{seconds:.0f} s" if seconds is not None else "NOT AT ALL" for seconds in (fired, over)]
-    print(f"{alert}: fired after {told[0]}, over {told[1]} after it was mended", flush=True)
+    print(f"{alert}: fired after {told[0]}, over {told[1]} after the fix", flush=True)
     return fired is not None and over is not None
 
 

@@ -299,8 +299,8 @@ pub async fn get(State(state): State<ApiState>, Staff(identity): Staff, At(custo
 )]
 pub async fn patch(
     State(state): State<ApiState>,
-    key: RequestKey,
     Staff(identity): Staff,
+    key: RequestKey,
     At(customer): At<String>,
     Given(news): Given<CustomerNews>,
 ) -> Reply<ReceiptBody> {
@@ -386,8 +386,8 @@ async fn same(
 )]
 pub async fn merge(
     State(state): State<ApiState>,
-    key: RequestKey,
     Staff(identity): Staff,
+    key: RequestKey,
     At(customer): At<String>,
     Given(other): Given<OtherCustomer>,
 ) -> Reply<ReceiptBody> {
@@ -402,8 +402,8 @@ pub async fn merge(
 )]
 pub async fn unmerge(
     State(state): State<ApiState>,
-    key: RequestKey,
     Staff(identity): Staff,
+    key: RequestKey,
     At(customer): At<String>,
     Given(other): Given<OtherCustomer>,
 ) -> Reply<ReceiptBody> {

@@ -54,6 +54,7 @@ pub enum ExportFormat {
 #[serde(deny_unknown_fields, default)]
 pub struct Wanted {
     /// `json` unless given.
+    #[param(inline)]
     pub format: ExportFormat,
 }
 
@@ -117,8 +118,8 @@ const ANSWERS_MS: u64 = 7 * 24 * 3_600_000;
 )]
 pub async fn mail(
     State(state): State<ApiState>,
-    key: RequestKey,
     Staff(identity): Staff,
+    key: RequestKey,
     At(conversation): At<ConversationId>,
     Given(MailedTo { address }): Given<MailedTo>,
 ) -> Reply<ReceiptBody> {

@@ -37,6 +37,19 @@ pub fn moment<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     Ok(ms)
 }
 
+/// Deserializes an optional integer query parameter within the range that the OpenAPI description declares.
+///
+/// # Errors
+/// The value is not an integer, or exceeds [`JSON_WHOLE_MAX`].
+pub fn optional_integer<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    match u64::deserialize(from)? {
+        number @ ..=JSON_WHOLE_MAX => Ok(Some(number)),
+        number => Err(de::Error::custom(format!(
+            "{number} exceeds the maximum of {JSON_WHOLE_MAX}"
+        ))),
+    }
+}
+
 /// The JSON body of a request as it is, for a type that is known only when it is looked at.
 pub struct Tree(pub Item);
 

@@ -61,7 +61,10 @@ pub struct Wanted {
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
     /// By what lines are told apart: any of `quarter`, `queue`, `agent`, `channel`, with commas between them. None: one line.
-    #[param(example = "queue,quarter")]
+    #[param(
+        example = "queue,quarter",
+        pattern = "^((quarter|queue|agent|channel|tenant)(,|$))*$"
+    )]
     pub by: Option<String>,
     /// With `by=quarter`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
@@ -74,7 +77,7 @@ pub struct Wanted {
     #[param(value_type = Option<String>)]
     pub channel: Option<Channel>,
     /// `json` or `csv`; otherwise `Accept: text/csv` gives CSV.
-    #[param(example = "csv")]
+    #[param(example = "csv", pattern = "^(json|csv)$")]
     pub format: Option<String>,
 }
 

@@ -28,6 +28,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
 #[serde(deny_unknown_fields, default)]
 pub struct RecordsAsked {
     /// The `number` of the last record that is known; without it, from the oldest that is kept.
+    #[serde(default, deserialize_with = "crate::api::input::optional_integer")]
     pub after: Option<u64>,
     /// Records of one page, 1–500; 100 unless given.
     #[param(minimum = 1, maximum = 500)]

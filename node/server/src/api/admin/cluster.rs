@@ -276,7 +276,7 @@ pub async fn remove_node(
 #[serde(deny_unknown_fields)]
 pub struct ReplicasBody {
     /// So many hold each shard; absent: all of them.
-    #[schema(minimum = 3)]
+    #[schema(minimum = 3, maximum = 65_535)]
     pub replicas: Option<u16>,
 }
 

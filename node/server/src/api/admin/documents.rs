@@ -94,6 +94,7 @@ pub struct DocumentsAsked {
 #[serde(deny_unknown_fields)]
 pub struct VersionsAsked {
     /// `next_cursor` of the page before.
+    #[serde(default, deserialize_with = "crate::api::input::optional_integer")]
     pub cursor: Option<u64>,
     /// Rows, 1–500; 100 unless given.
     #[param(minimum = 1, maximum = 500)]
@@ -106,6 +107,7 @@ pub struct VersionsAsked {
 #[serde(deny_unknown_fields)]
 pub struct VersionAsked {
     /// As it was then; as it is, unless given.
+    #[serde(default, deserialize_with = "crate::api::input::optional_integer")]
     pub version: Option<u64>,
 }
 

@@ -7,12 +7,13 @@ use policy::document::{complete, tag_of};
 use serde_json::{Map, Value, json};
 
 /// Parameters that are ids, wherever they are.
-const IDS: [(&str, &str); 5] = [
+const IDS: [(&str, &str); 6] = [
     ("tenant", "TenantId"),
     ("conversation", "ConversationId"),
     ("agent", "AgentId"),
     ("queue", "QueueId"),
     ("calendar", "CalendarId"),
+    ("file", "FileId"),
 ];
 
 fn reference(name: &str) -> Value {
@@ -79,8 +80,6 @@ fn parameters(document: &mut Value) {
         let schema = match name {
             "kid" => Some(json!({"type": "string", "pattern": "^[A-Za-z0-9._-]{1,64}$"})),
             "skill" => Some(json!({"type": "string", "minLength": 1, "maxLength": 64})),
-            "format" => Some(json!({"type": "string", "enum": ["json", "csv"]})),
-            "by" => Some(json!({"type": "string", "pattern": "^((quarter|queue|agent|channel|tenant)(,|$))*$"})),
             "node" | "shard" if of_path => Some(json!({"type": "integer", "minimum": 1, "maximum": u32::MAX})),
             _ => id,
         };

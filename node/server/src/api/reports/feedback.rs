@@ -45,6 +45,7 @@ pub struct FeedbackWanted {
     pub until_ms: Millis,
     /// Lines by the last queue (unless given), the channel, the last agent, or each topic: tags, and the attribute `topic`.
     #[param(inline)]
+    #[param(inline)]
     pub by: Option<FeedbackBy>,
     /// `trend` and `words` are of this line alone.
     pub line: Option<String>,

@@ -295,3 +295,20 @@ fn no_two_types_have_one_name() {
     }
     assert!(names.len() > 100, "{}", names.len());
 }
+
+#[test]
+fn parameters_that_share_a_name_keep_their_own_schemas() {
+    let document = document();
+    let schema = |path: &str, name: &str| {
+        let parameters = document["paths"][path]["get"]["parameters"].as_array().unwrap();
+        let parameter = parameters.iter().find(|parameter| parameter["name"] == name);
+        parameter.unwrap()["schema"].to_string()
+    };
+    let export = schema("/v1/conversations/{conversation}/export", "format");
+    assert!(export.contains("vcon") && !export.contains("csv"), "{export}");
+    let feedback = schema("/v1/reports/feedback", "by");
+    assert!(
+        feedback.contains("topic") && !feedback.contains("quarter"),
+        "{feedback}"
+    );
+}

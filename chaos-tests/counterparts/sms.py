@@ -5,6 +5,7 @@ Needs Debian's kannel, and PyPI's smpp34. `cargo xtask suite channels sms` build
 """
 
 import asyncio
+import re
 import subprocess
 import sys
 import threading
@@ -136,6 +137,11 @@ class Gateway:
             process.kill()  # asked to end, it waits for its carrier
             process.wait()
 
+    def accepted(self):
+        """Returns the messages that Kannel accepted for sending, in order, as its log shows them."""
+        log = (self.folder / "smsbox.log").read_text(errors="replace")
+        return re.findall(r"sendsms sender:.* msg:<(.*)>", log)
+
     def read(self):
         """What the customer's telephone shows: parts put together by their headers."""
         whole, parts = [], {}
@@ -174,7 +180,10 @@ def story(cluster, gateway, say):
     heard = until("all of it is heard", lambda: len(cluster.heard(conversation)) > 5 and cluster.heard(conversation))
     assert sorted(heard[1:]) == said, heard
     until("all answers are on the telephone", lambda: len(gateway.read()) > 5)
-    assert gateway.read()[1:] == [f"to {text}" for text in said], gateway.read()
+    replies = [f"to {text}" for text in said]
+    # Kannel can reorder what it has accepted (findings/kannel_sends_its_backlog_newest_first.sh), so order is checked at its input.
+    assert gateway.accepted()[parts:] == replies, gateway.accepted()
+    assert sorted(gateway.read()[1:]) == replies, gateway.read()
     say("5 messages, the number written in three ways, and 5 answers meanwhile: each once, in the same conversation")
     gateway.carrier.refuses = 1
     refused = cluster.say(conversation, "x" * 300)

@@ -193,11 +193,35 @@ impl Clients {
 
     /// Signs every agent in again. An outage longer than an agent's lease signs the agent out, and the queue would never empty.
     pub fn sign_agents_in(&self) {
-        for (name, client) in &self.agents {
-            if let Some(agent) = self.subjects.lock().get(name) {
-                tokio::spawn(record(sign_in(&self.recorder, agent.as_str().into()), client.sign_in()));
-            }
+        for (agent, client) in self.connected_agents() {
+            tokio::spawn(record(sign_in(&self.recorder, agent), client.sign_in()));
         }
+    }
+
+    /// Signs the agents in one at a time, `interval` apart. Returns their number.
+    pub async fn sign_agents_in_gradually(&self, interval: Duration) -> u64 {
+        let agents = self.connected_agents();
+        for (agent, client) in &agents {
+            tokio::spawn(record(sign_in(&self.recorder, agent.clone()), client.sign_in()));
+            tokio::time::sleep(interval).await;
+        }
+        agents.len() as u64
+    }
+
+    /// Signs every agent out, without waiting for the acknowledgments.
+    pub fn sign_agents_out(&self) {
+        for (agent, client) in self.connected_agents() {
+            tokio::spawn(record(sign_out(&self.recorder, agent), client.sign_out()));
+        }
+    }
+
+    /// Returns the id and the client of each agent that has connected at least once.
+    fn connected_agents(&self) -> Vec<(Name, &Client)> {
+        let subjects = self.subjects.lock();
+        let agents = self.agents.iter();
+        agents
+            .filter_map(|(name, client)| Some((subjects.get(name)?.as_str().into(), client)))
+            .collect()
     }
 
     /// Acknowledgements so far.
@@ -259,9 +283,12 @@ impl Drop for Clients {
 /// Signs an agent out and in again, and writes it down.
 fn come_and_go(recorder: &Recorder, client: &Client, agent: &str) {
     let name = Name::from(agent);
-    let out = recorder.call(name.clone(), Input::SignOut { agent: name.clone() });
-    tokio::spawn(record(out, client.sign_out()));
+    tokio::spawn(record(sign_out(recorder, name.clone()), client.sign_out()));
     tokio::spawn(record(sign_in(recorder, name), client.sign_in()));
+}
+
+fn sign_out(recorder: &Recorder, agent: Name) -> Pending {
+    recorder.call(agent.clone(), Input::SignOut { agent })
 }
 
 fn sign_in(recorder: &Recorder, agent: Name) -> Pending {

@@ -85,8 +85,8 @@ pub const ALL: &[Bug] = &[
     },
     Bug {
         name: "queue_manager::newest_first",
-        scenario: "kills",
-        only: "kill-one",
+        scenario: "clients",
+        only: "shift-change",
         seeds: 2,
         invariants: "J",
     },

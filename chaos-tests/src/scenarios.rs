@@ -187,6 +187,7 @@ pub const ALL: &[Scenario] = &[
         clocks: &[],
         faults: &[
             ("agents-flap", 2),
+            ("shift-change", 1),
             ("reconnect-storm", 2),
             ("clients-stall", 1),
             ("slow-loris", 1),

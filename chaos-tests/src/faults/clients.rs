@@ -29,6 +29,16 @@ pub(super) const KINDS: &[Kind] = &[
         make: || Box::new(Flap { stop: None, flaps: 0 }),
     },
     Kind {
+        name: "shift-change",
+        about: "all agents sign out until a queue has formed, then sign in one at a time",
+        holds: "CDIJ",
+        takes: Takes::Nothing,
+        // Longer than a chat, so that the queue holds conversations that were never offered.
+        lasts_ms: (13_000, 15_000),
+        alone: false,
+        make: || Box::new(ShiftChange),
+    },
+    Kind {
         name: "reconnect-storm",
         about: "all connections of clients break at once, several times",
         holds: "CDEIL",
@@ -76,6 +86,25 @@ impl Fault for Flap {
             self.flaps = task.await?;
         }
         Ok(Met::new(self.flaps, "comings and goings"))
+    }
+}
+
+/// The only fault that guarantees a queue. Without one, invariant J holds for any queue order.
+struct ShiftChange;
+
+#[async_trait(?Send)]
+impl Fault for ShiftChange {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+        testbed.clients.sign_agents_out();
+        Ok(Some("all agents sign out".to_owned()))
+    }
+
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+        let agents = testbed
+            .clients
+            .sign_agents_in_gradually(Duration::from_millis(600))
+            .await;
+        Ok(Met::new(agents, "agents who signed in again"))
     }
 }
 

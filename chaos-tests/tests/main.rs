@@ -1,4 +1,4 @@
-//! Failover and membership changes on loopback, with real-time deadlines: `cargo xtask suite chaos failover`. Needs no root.
+//! Failover and membership changes on loopback, with real-time deadlines: `cargo xtask suite failover`. Needs no root.
 
 use tokio::sync::{Mutex, MutexGuard};
 

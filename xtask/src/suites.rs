@@ -32,6 +32,8 @@ pub(crate) enum Suite {
     Smoke,
     /// Fault scenarios on real processes, and the tests of the fault injectors
     Chaos,
+    /// Failover and membership changes on loopback, with hundreds of conversations and deadlines in flight
+    Failover,
     /// Known bugs, switched on one at a time: the simulations and the chaos harness must find each
     KnownBugs,
     /// Raft, transport and routing simulations, property tests, and exact results of queueing theory
@@ -77,6 +79,7 @@ impl Suite {
         match self {
             Self::Smoke => suites.smoke(),
             Self::Chaos => suites.chaos(),
+            Self::Failover => suites.failover(),
             Self::KnownBugs => suites.known_bugs(),
             Self::Simulation => suites.simulation(),
             Self::Browser => suites.browser(),
@@ -175,15 +178,18 @@ impl Suites<'_> {
     }
 
     fn chaos(&self) -> Vec<Check> {
-        let failover = cargo_test("failover", "--package kaiwa-chaos-tests --test chaos", "");
         let disk = cargo_test("disk-faults", "--package kaiwa-chaos-tests --lib", "--ignored lab::");
         let network = cargo_test("network-faults", "--package kaiwa-chaos-tests --test lab_net", "");
         vec![
             self.harness("scenarios", &format!("suite --seed {}", self.seed)),
-            failover.after(build_binaries()).load(Load::Exclusive),
             disk.needs(LAB).load(Load::Exclusive),
             network.needs(LAB).needs(&[PYTHON]).load(Load::Exclusive),
         ]
+    }
+
+    fn failover(&self) -> Vec<Check> {
+        let tests = cargo_test("loopback", "--package kaiwa-chaos-tests --test chaos", "");
+        vec![tests.after(build_binaries()).load(Load::Exclusive)]
     }
 
     fn known_bugs(&self) -> Vec<Check> {

@@ -103,6 +103,7 @@ fn one_queue(agents: &[String], concurrent: u16) -> String {
     let queue = r#"
 [[queue]]
 name = "general"
+order = "strict_priority" # the default order ranks by age, which hides the known bug `queue_manager::newest_first`
 offer_timeout = "2s"
 decline_exclude = "1s"
 timeouts_until_away = 0

@@ -305,10 +305,11 @@ impl Suites<'_> {
             Conda("llama-server", "llama.cpp"),
             PyPi("gguf==0.19.0 huggingface_hub==2.8.0"),
         ];
+        // If another check has installed Express 4, npm nests Vendure's Express adapter where NestJS cannot load it.
+        let shop = Npm("@vendure/core@3.8.2 sql.js@1.17.0 express@5.3.0 @as-integrations/express5@1.1.2");
         vec![
             self.counterpart("model").needs(&model).load(Load::Exclusive),
-            self.counterpart("shop")
-                .needs(&[NODE, Npm("@vendure/core@3.8.2 sql.js@1.17.0")]),
+            self.counterpart("shop").needs(&[NODE, shop]),
         ]
     }
 

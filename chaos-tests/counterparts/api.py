@@ -47,6 +47,8 @@ RULES = [
     "no_queue",
     "unknown_version",
     "bad_cursor",
+    "customers have no field",
+    "replay_failed",
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.

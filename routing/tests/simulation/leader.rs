@@ -176,7 +176,10 @@ impl Leader {
         if decisions.len() < limit && rested && counts.happenings.is_multiple_of(3) {
             let next = self.told.clone().next();
             must('I', next.is_none(), || {
-                format!("{next:?} could be offered at {now_ms}, and nobody decides it")
+                let demand = next
+                    .as_ref()
+                    .and_then(|(conversation, _)| self.told.demands.get(conversation));
+                format!("{next:?} could be offered at {now_ms}, and nobody decides it: {demand:?}")
             })?;
         }
         Ok(decisions)

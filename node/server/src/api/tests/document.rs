@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::Value;
 
-use super::rig::{API_KEY, Rig, customer};
+use super::rig::{API_KEY, Rig, customer, supervisor};
 use crate::api::openapi;
 
 const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
@@ -118,14 +118,18 @@ async fn every_documented_operation_is_there_and_every_other_method_is_refused_w
 async fn an_idempotency_key_is_documented_where_it_is_read() {
     let rig = Rig::new().await;
     for (path, method, operation) in operations(&document()) {
-        let (router, key) = match path.starts_with("/v1/admin/") || path == "/metrics" {
-            true => (&rig.admin, API_KEY.to_owned()),
-            false => (&rig.public, customer("ann")),
+        let (router, keys) = match path.starts_with("/v1/admin/") || path == "/metrics" {
+            true => (&rig.admin, vec![API_KEY.to_owned()]),
+            // Routes for staff refuse a customer before they read the header.
+            false => (&rig.public, vec![customer("ann"), supervisor()]),
         };
-        let mut request = Rig::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
-        let headers = request.headers_mut();
-        headers.insert("idempotency-key", "no key".parse().unwrap());
-        let is_read = Rig::send(router, request).await.json["code"] == "bad_idempotency_key";
+        let mut is_read = false;
+        for key in keys {
+            let mut request = Rig::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
+            let headers = request.headers_mut();
+            headers.insert("idempotency-key", "no key".parse().unwrap());
+            is_read |= Rig::send(router, request).await.json["code"] == "bad_idempotency_key";
+        }
         let given = operation["parameters"].as_array().into_iter().flatten();
         let is_documented = given.into_iter().any(|one| one["name"] == "Idempotency-Key");
         assert_eq!(is_documented, is_read, "{method} {path}");

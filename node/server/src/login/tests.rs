@@ -173,6 +173,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     let attempt = Attempt::read(signed, &key).unwrap();
     let other = logins.finish(&attempt, ("another", "code"), &login, &key).await;
     assert!(matches!(other, Err(LoginError::NotBegun)));
+    let before_s = unix_now_s();
     let signed_in = logins.finish(&attempt, (&asked["state"], "code"), &login, &key).await;
     let SignedIn { token, session } = signed_in.unwrap();
     let read = |token: &str| -> Claims {
@@ -185,7 +186,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
 
     let exchanged_for = exchanged.lock().clone();
     let session = session.unwrap();
-    assert_eq!(session.until_s - claims["nbf"].as_u64().unwrap(), 10 * 3_600);
+    assert!((before_s..=claims["nbf"].as_u64().unwrap()).contains(&(session.until_s - 10 * 3_600)));
     let renewed = logins.renew((TENANT, &key), session.clone(), &login).await.unwrap();
     assert_eq!(
         [&read(&renewed.token)["sub"], &read(&renewed.token)["role"]],

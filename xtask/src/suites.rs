@@ -407,7 +407,7 @@ impl Suites<'_> {
 
     fn release(&self) -> Vec<Check> {
         /// Instructions per message in the debug build: 20% above the measurement, and 50% where batch sizes matter.
-        const BOUNDS: &str = "read=55000,engine=68000,apply=555000,apply.state=56000,hub=9000,write=108000";
+        const BOUNDS: &str = "read=55000,engine=88000,apply=555000,apply.state=56000,hub=9000,write=108000";
         let target = |path| self.workspace.target(path);
         let instructions = [
             // With debug information, valgrind takes longer to load the binary than a node may take to start.

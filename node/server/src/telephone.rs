@@ -21,11 +21,12 @@ use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+use text::phone;
 
 use self::wire::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use crate::api::ApiState;
 use crate::api::problem::Problem;
-use crate::channels::{named, text_message};
+use crate::channels::named;
 use crate::error::EngineError;
 use crate::query::{Answer, Query};
 use crate::requests::Start;
@@ -209,12 +210,12 @@ impl Line {
         }
     }
 
-    /// As E.164 has it; `None`: it is withheld, or no number.
+    /// Returns the E.164 form of a caller ID, or `None` if it is withheld, an extension or not a phone number.
     fn number(&self, given: &str) -> Option<String> {
-        let number = text_message::number(given, &self.said.country);
-        let digits = number.strip_prefix('+')?;
-        let is_one = (7..=15).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit());
-        is_one.then_some(number)
+        let number = phone::to_e164(given, self.said.country.parse().ok()?)?;
+        (7..=15)
+            .contains(&number.trim_start_matches('+').len())
+            .then_some(number)
     }
 
     fn callback(&self, view: &ConversationView, report: &CallReport) -> Option<String> {

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use routing::documents::Needed;
 use serde::{Deserialize, Serialize};
+use text::phone::Country;
 use utoipa::ToSchema;
 
 use super::{Document, Secret, id_of};
@@ -43,7 +44,8 @@ pub struct HttpService {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub hello: Option<String>,
-    /// Customers are known by their telephone numbers, which services write in several ways: the code of the country of those without one, `81`.
+    /// Set this if addresses are phone numbers, to normalize them to E.164. It is the country of numbers that have no country calling code:
+    /// an ISO 3166 code (`JP`) or a calling code (`81`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 3)]
     pub country: Option<String>,
@@ -429,6 +431,9 @@ impl Document for ChannelAccount {
                 if !http.secrets.contains_key(&http.signature.secret) {
                     let wrong = format!("`secrets` names no `{}`", http.signature.secret);
                     return Some(("http", wrong));
+                }
+                if let Some(Err(error)) = http.country.as_deref().map(str::parse::<Country>) {
+                    return Some(("http", format!("http.country: {error}")));
                 }
                 if http.receive.file.is_some() && http.receive.file_from.is_empty() {
                     return Some((

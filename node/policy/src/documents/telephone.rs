@@ -1,5 +1,6 @@
 use routing::documents::Needed;
 use serde::{Deserialize, Serialize};
+use text::phone::Country;
 use utoipa::ToSchema;
 
 use super::{Document, Model, Secret, id_of};
@@ -11,8 +12,8 @@ pub struct Telephone {
     /// The name of the secret by which the bridge and the nodes know each other.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
-    /// The country code of numbers that come without one.
-    #[schema(min_length = 1, max_length = 3, example = "81")]
+    /// The country of numbers that have no country calling code: an ISO 3166 code (`JP`) or a calling code (`81`).
+    #[schema(min_length = 1, max_length = 3, example = "JP")]
     pub country: String,
     /// Where the nodes reach the bridge, for agents who use the desk as their phone.
     #[schema(min_length = 1, max_length = 2000, example = "http://10.0.0.9:7600")]
@@ -49,8 +50,8 @@ impl Document for Telephone {
 
     fn mistake(&self) -> Option<(&'static str, String)> {
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        if !is_digits(&self.country) {
-            return Some(("country", "it is written with digits alone: 81".to_owned()));
+        if let Err(error) = self.country.parse::<Country>() {
+            return Some(("country", error.to_string()));
         }
         let mut prefixes = self.callback_prefixes.iter();
         if let Some(wrong) = prefixes.find(|prefix| !prefix.strip_prefix('+').is_some_and(is_digits)) {

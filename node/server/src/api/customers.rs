@@ -13,6 +13,7 @@ use routing::command::{Command, Value};
 use routing::customers::Known;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use serde::{Deserialize, Serialize};
+use text::phone::{self, Country};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -24,7 +25,6 @@ use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::channels::as_mail_has_it;
-use crate::channels::text_message::number;
 use crate::customers::Profile;
 use crate::query::{Answer, Query, is_full};
 use crate::requests::documents_of;
@@ -199,7 +199,7 @@ pub(super) async fn profile(state: &ApiState, tenant: TenantId, customer: String
 }
 
 /// What may be told of customers, by the tenant's fields; and the countries of telephone numbers, by channel.
-pub(super) struct Fields(BTreeMap<String, CustomerField>, BTreeMap<String, String>);
+pub(super) struct Fields(BTreeMap<String, CustomerField>, BTreeMap<String, Country>);
 
 impl Fields {
     pub(super) async fn of(state: &ApiState, tenant: TenantId) -> Result<Self, Problem> {
@@ -213,7 +213,7 @@ impl Fields {
         let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
         let countries = accounts.iter().filter_map(|account| {
             let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
-            Some((said.channel, said.http?.country?))
+            Some((said.channel, said.http?.country?.parse::<Country>().ok()?))
         });
         Ok(Self(said.collect(), countries.collect()))
     }
@@ -221,7 +221,7 @@ impl Fields {
     /// An address as messages come from it, however it is written.
     fn one_form(&self, channel: &str, address: String) -> String {
         match self.1.get(channel) {
-            Some(country) => number(&address, country),
+            Some(country) => phone::normalize_address(address, *country),
             None => as_mail_has_it(address),
         }
     }

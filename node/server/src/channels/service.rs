@@ -15,6 +15,7 @@ use serde_json::{Map, Value, json};
 use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
+use text::phone::{self, Country};
 use tokio::time::{Instant, sleep_until};
 
 use super::request::{Request, Unanswered, at_most, client, expression, short};
@@ -149,7 +150,7 @@ pub struct Service {
     pub takes_places: bool,
     /// The time between two calls, and when the next may be made.
     pace: Option<(Duration, Mutex<Instant>)>,
-    country: Option<String>,
+    country: Option<Country>,
     file_from: Vec<String>,
     secrets: Value,
     signature: Signature,
@@ -195,10 +196,11 @@ impl Service {
                 why: some(&receipts.why, &EVENT)?,
             })
         });
+        let country = country.as_deref().map(str::parse::<Country>).transpose();
         Ok(Self {
             channel: account.said.channel.clone(),
             window_hours: *window_hours,
-            country: country.clone(),
+            country: country.map_err(|error| error.to_string())?,
             file_from: receive.file_from.clone(),
             text_messages: send.text_messages,
             choices_max: send.choices_max,
@@ -315,8 +317,8 @@ impl Service {
 
     /// An address as it is known here, however it is written.
     pub fn one_form(&self, address: String) -> String {
-        match &self.country {
-            Some(country) => text_message::number(&address, country),
+        match self.country {
+            Some(country) => phone::normalize_address(address, country),
             None => as_mail_has_it(address),
         }
     }

@@ -82,20 +82,6 @@ fn places(text: &str) -> usize {
     text.chars().map(|c| if TWICE.contains(c) { 2 } else { 1 }).sum()
 }
 
-/// A number as `+` and its country begin it, whatever a gateway makes of it: `090…`, `81…` and `+81…` are one customer.
-pub fn number(given: &str, country: &str) -> String {
-    let digits: String = given.chars().filter(char::is_ascii_digit).collect();
-    match digits.as_str() {
-        _ if digits.is_empty() || given.chars().any(char::is_alphabetic) => given.to_owned(),
-        _ if given.trim_start().starts_with('+') || digits.starts_with(country) => format!("+{digits}"),
-        all => match (all.strip_prefix("00"), all.strip_prefix('0')) {
-            (Some(abroad), _) => format!("+{abroad}"),
-            (_, Some(near)) => format!("+{country}{near}"),
-            _ => format!("+{country}{all}"),
-        },
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,14 +108,5 @@ mod tests {
         assert_eq!(all[1].header.as_bytes(), [5, 0, 3, 200 & 0x7f, 2, 2]);
         assert!(all[0].seven_bits);
         assert_eq!(parts("hello", 7)[0].header, "");
-    }
-
-    #[test]
-    fn a_number_has_one_form() {
-        for given in ["+81 90-0000-0001", "09000000001", "819000000001", "00819000000001"] {
-            assert_eq!(number(given, "81"), "+819000000001");
-        }
-        assert_eq!(number("2025550123", "1"), "+12025550123");
-        assert_eq!(number("Bank24", "81"), "Bank24");
     }
 }

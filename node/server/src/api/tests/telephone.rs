@@ -55,6 +55,21 @@ async fn answered(rig: &Rig) -> (String, u64) {
     (id, turn)
 }
 
+#[tokio::test]
+async fn a_line_needs_a_known_country() {
+    let rig = rig().await;
+    let path = format!("/v1/admin/tenants/{OURS}/documents/telephone/main");
+    for (country, status) in [("JP", 200), ("UK", 422)] {
+        let mut settings = line("main");
+        settings["country"] = json!(country);
+        assert_eq!(
+            rig.admin("PUT", &path, Some(settings)).await.status,
+            status,
+            "{country}"
+        );
+    }
+}
+
 async fn upload(rig: &Rig, line: &str, id: &str) -> Got {
     rig.post(
         &format!("/v1/telephones/{OURS}/{line}/files?conversation={id}&at_ms=5"),

@@ -1,0 +1,3 @@
+//! Text utilities that depend on no other kaiwa crate.
+
+pub mod phone;

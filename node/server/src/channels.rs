@@ -11,7 +11,6 @@ pub mod out;
 pub mod push;
 pub(crate) mod request;
 pub mod service;
-pub mod text_message;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -1,3 +1,4 @@
 //! Text utilities that depend on no other kaiwa crate.
 
 pub mod phone;
+pub mod sms;

@@ -7,6 +7,7 @@ use routing::channels::{OUTSIDER_ATTRIBUTES, Outsider, Reach};
 use routing::command::Command;
 use routing::ids::{Channel, ConversationId};
 use serde::{Deserialize, Serialize};
+use text::sms;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -18,7 +19,7 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply, files};
-use crate::channels::{as_mail_has_it, named, text_message};
+use crate::channels::{as_mail_has_it, named};
 use crate::query::{Answer, Query};
 use crate::requests::documents_of;
 use crate::systems::{self, Card};
@@ -265,6 +266,6 @@ pub struct Parts {
     post, path = "/v1/text-messages/parts", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
 )]
 pub async fn parts(_: Caller, Given(TextBody { text }): Given<TextBody>) -> Reply<Parts> {
-    let (parts, room) = text_message::measure(&text);
+    let (parts, room) = sms::measure(&text);
     Ok(axum::Json(Parts { parts, room }))
 }

@@ -17,12 +17,13 @@ use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
 use serde::Deserialize;
 use serde_json::json;
+use text::sms;
 
 use super::mail::Mailer;
 use super::push::{Pusher, Subscription};
 use super::request::{at_most, client, short};
 use super::service::{Answered, Service, cut};
-use super::{Account, Extras, mail, parts, text_message};
+use super::{Account, Extras, mail, parts};
 use crate::actors::supervisor::LeaderContext;
 use crate::api::files;
 use crate::metrics;
@@ -541,15 +542,13 @@ async fn by_service(
         }
         _ => text,
     };
-    let carried = service
-        .text_messages
-        .then(|| text_message::parts(&text, going.seq as u8));
+    let carried = service.text_messages.then(|| sms::parts(&text, going.seq as u8));
     let texts = match &carried {
         Some(parts) => parts.iter().map(|part| part.text.clone()).collect(),
         None => cut(&text, service.length_max),
     };
     let of = texts.len();
-    if carried.is_some() && of > text_message::PARTS_MAX {
+    if carried.is_some() && of > sms::PARTS_MAX {
         return Took::Refused(format!("it is too long: {of} text messages"));
     }
     for (number, text) in (1..).zip(&texts) {

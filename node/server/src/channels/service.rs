@@ -16,10 +16,10 @@ use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use text::phone::{self, Country};
+use text::sms::Part;
 use tokio::time::{Instant, sleep_until};
 
 use super::request::{Request, Unanswered, at_most, client, expression, short};
-use super::text_message::{self, Part};
 use super::{Account, Came, as_mail_has_it};
 use crate::channels::out::Took;
 
@@ -541,7 +541,7 @@ fn unhex(text: &str) -> Vec<u8> {
 impl Service {
     /// Where a call would go, and with what.
     fn made(&self, to: &str, text: &str, file: Option<&Value>) -> (String, Value) {
-        let part = &text_message::parts(text, 0)[0];
+        let part = &text::sms::parts(text, 0)[0];
         let answered = Answered {
             to,
             text,

@@ -48,7 +48,7 @@ const mugs = (site) => `
   [[campaign]]
   name = "how was it"
   account = "sms"
-  text = "How was it? {link}"
+  text = "How was it? {{ link }}"
   time_zone = "${process.env.TZ}"
   queue = "sales"
   [[survey]]

@@ -24,7 +24,7 @@ const mugs = (site, later) => `
   [[campaign]]
   name = "how was it"
   account = "sms"
-  text = "How was it, {name}?"
+  text = "How was it, {{ name }}?"
   time_zone = "${process.env.TZ}"
   queue = "support"
   per_minute_max = 200

@@ -200,7 +200,7 @@ values = "bool"
 [[campaign]]
 name = "reminder"
 account = "sms"
-text = "Good day, {name}. Your parcel comes {when}."
+text = "Good day, {{ name }}. Your parcel comes {{ when }}."
 consent = "offers"
 time_zone = "UTC"
 from = "00:00"

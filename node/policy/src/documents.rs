@@ -37,7 +37,7 @@ mod widget;
 pub use article::Article;
 pub use assistant::Assistant;
 pub use bot::Bot;
-pub use campaign::Campaign;
+pub use campaign::{Campaign, CampaignMessage};
 pub use canned_answer::Macro;
 pub use channel::{
     ChannelAccount, Dkim, HttpService, MailBox, PushService, Receipts, Receives, Sends, SentAs, Signature, SignedBy,
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn a_document_says_what_it_names() {
         let queue = QueueId(5);
-        let said = json!({"text": "Good day, {customer}.", "queues": [queue]});
+        let said = json!({"text": "Good day, {{ customer }}.", "queues": [queue]});
         let mut faults = Vec::new();
         let tree = json_tree(said.to_string().as_bytes()).expect("JSON");
         let read = Kind::named("macro").expect("a kind").read(&tree, &NoNames, &mut faults);

@@ -1,8 +1,11 @@
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use jiff::civil::Time;
 use routing::documents::Needed;
 use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
+use text::template::{self, Template, TemplateError};
 use utoipa::ToSchema;
 
 use super::{ChannelAccount, CustomerField, Document, id_of};
@@ -16,14 +19,14 @@ pub struct Campaign {
     /// The account that sends them: a document of the kind `channel`.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
-    /// What they say. `{name}` is what is said under that name with each message.
+    /// The message template. `{{ name }}` inserts the value that is supplied under that name with each recipient.
     #[schema(
         min_length = 1,
         max_length = 4096,
-        example = "Good day, {name}. Your parcel comes {when}."
+        example = "Good day, {{ name }}. Your parcel comes {{ when }}."
     )]
     pub text: String,
-    /// What a mail is about.
+    /// The template of the email subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 200)]
     pub subject: Option<String>,
@@ -86,6 +89,11 @@ impl Document for Campaign {
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
+        for (field, source) in [("text", Some(&self.text)), ("subject", self.subject.as_ref())] {
+            if let Some(Err(error)) = source.map(|source| Template::parse(source)) {
+                return Some((field, error.to_string()));
+            }
+        }
         if let Err(wrong) = self.waits_ms(&self.time_zone, 0) {
             return Some(("time_zone", wrong));
         }
@@ -99,7 +107,30 @@ impl Document for Campaign {
     }
 }
 
+/// A campaign's message for one recipient.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CampaignMessage {
+    /// The body, as plain text.
+    pub text: String,
+    /// The email subject, on one line.
+    pub subject: Option<String>,
+}
+
 impl Campaign {
+    /// Renders the text and the subject with a recipient's values.
+    ///
+    /// # Errors
+    /// Returns an error if a template needs a missing value, or if its result is blank or too large.
+    pub fn render(&self, values: &BTreeMap<String, String>) -> Result<CampaignMessage, TemplateError> {
+        let values = serde_json::json!(values);
+        let subject = self.subject.as_deref().filter(|subject| !subject.is_empty());
+        let subject = subject.map(|subject| template::render(subject, &values)).transpose()?;
+        Ok(CampaignMessage {
+            text: template::render(&self.text, &values)?,
+            subject: subject.map(|subject| subject.replace(char::is_control, " ")),
+        })
+    }
+
     /// How long it is until customers in a time zone may be written to, in milliseconds; 0: now.
     ///
     /// # Errors
@@ -130,6 +161,31 @@ impl Campaign {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn campaign(text: &str, subject: &str) -> Campaign {
+        let settings = serde_json::json!({
+            "account": "mail", "text": text, "subject": subject, "time_zone": "UTC", "queue": QueueId(1),
+        });
+        serde_json::from_value(settings).unwrap()
+    }
+
+    #[test]
+    fn the_text_and_the_subject_are_templates() {
+        let values = BTreeMap::from([("name".to_owned(), "{Hana}\nBcc: x".to_owned())]);
+        let message = campaign("Hello, {{ name }}", "For {{ name }}").render(&values).unwrap();
+        assert_eq!(message.text, "Hello, {Hana}\nBcc: x");
+        assert_eq!(message.subject.as_deref(), Some("For {Hana} Bcc: x"));
+        let missing = TemplateError::MissingValue(vec!["when".to_owned()]);
+        assert_eq!(campaign("Hello", "{{ when }}").render(&values), Err(missing));
+    }
+
+    #[test]
+    fn single_braces_are_rejected_on_save() {
+        for (field, campaign) in [("text", campaign("{name}", "x")), ("subject", campaign("x", "{name}"))] {
+            let (at, error) = campaign.mistake().unwrap();
+            assert!(at == field && error.contains("`{{ name }}`"), "{at}: {error}");
+        }
+    }
 
     #[test]
     fn customers_are_not_woken() {

@@ -1,21 +1,28 @@
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use routing::documents::Needed;
 use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
+use text::template::Template;
 use utoipa::ToSchema;
 
 use super::Document;
+
+/// The placeholders that the agent workspace fills in. It has no template engine, so this must match `answers` in `desk.js`.
+static PLACEHOLDER: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
 
 /// A canned answer: what agents say often, and choose by its name. They may change it before they send it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Macro {
-    /// What it says. `{customer}` and `{agent}` stand for the names of those who talk.
+    /// The text. `{{ customer }}` and `{{ agent }}` insert their names. Other template syntax is not supported here.
     #[schema(
         min_length = 1,
         max_length = 8000,
-        example = "Good day, {customer}. How can I help you?"
+        example = "Good day, {{ customer }}. How can I help you?"
     )]
     pub text: String,
     /// Answers that the customer may give with one click.
@@ -42,5 +49,38 @@ impl Document for Macro {
 
     fn needs(&self) -> Vec<Needed> {
         self.queues.iter().copied().map(Needed::Queue).collect()
+    }
+
+    fn mistake(&self) -> Option<(&'static str, String)> {
+        if let Err(error) = Template::parse(&self.text) {
+            return Some(("text", error.to_string()));
+        }
+        let rest = PLACEHOLDER.replace_all(&self.text, " ");
+        let has_other_tags = ["{{", "{%", "{#"].into_iter().any(|tag| rest.contains(tag));
+        let error = "a canned response supports only `{{ customer }}` and `{{ agent }}`";
+        has_other_tags.then(|| ("text", error.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error_of(text: &str) -> Option<String> {
+        let response: Macro = serde_json::from_value(serde_json::json!({ "text": text })).unwrap();
+        response.mistake().map(|(_, error)| error)
+    }
+
+    #[test]
+    fn only_placeholders_that_the_workspace_fills_are_accepted() {
+        assert_eq!(error_of("Hello, {{ customer }}. I am {{agent}}."), None);
+        assert!(
+            error_of("Hello, {customer}.")
+                .unwrap()
+                .contains("write `{{ customer }}`")
+        );
+        for text in ["{{ order }}", "{{ agent | upper }}", "{% if agent %}x{% endif %}"] {
+            assert!(error_of(text).unwrap().contains("supports only"), "{text}");
+        }
     }
 }

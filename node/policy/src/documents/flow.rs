@@ -4,6 +4,7 @@ use routing::documents::Needed;
 use routing::ids::{AgentId, QueueId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use text::template::Template;
 use utoipa::ToSchema;
 
 use super::mask::{compiled, wrong};
@@ -11,7 +12,7 @@ use super::{Document, Secret, SentAs, id_of};
 use crate::language::{folded, is_unspaced, narrowed};
 use crate::mapping::Mapping;
 
-/// What a bot says and does, step by step. Its texts are by language, and `{order}` in them stands for that attribute. Expressions are CEL, over
+/// What a bot says and does, step by step. Its messages are templates by language, in which `{{ order }}` inserts that attribute. Expressions are CEL, over
 /// `attributes`, `trusted`, `channel`, `text` (what the customer has just said), `greets` (that asks nothing yet), and
 /// `open` and `staffed` (of the bot's queue for people).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -256,6 +257,13 @@ impl Flow {
         if let Some(pattern) = step.ask.as_ref().and_then(|ask| ask.pattern.as_ref()) {
             compiled(pattern).map_err(|error| format!("`pattern`: {}", wrong(&error)))?;
         }
+        for source in step
+            .say
+            .values()
+            .chain(step.ask.iter().flat_map(|ask| ask.retry.values()))
+        {
+            Template::parse(source).map_err(|error| error.to_string())?;
+        }
         let compiles = |text: &String, more: &[&str]| {
             let made = Mapping::new(text, &[&Self::OVER[..], more].concat());
             made.map(drop).map_err(|error| format!("`{text}`: {error}"))
@@ -411,6 +419,11 @@ mod tests {
         for (step, told) in [
             (json!({"next": "strat"}), "`start`"),
             (json!({"name": "start"}), "same name"),
+            (json!({"say": {"en": "Order {order}"}}), "write `{{ order }}`"),
+            (
+                json!({"say": {"en": "?"}, "ask": {"into": "x", "retry": {"ja": "{{ x"}}}),
+                "invalid template",
+            ),
             (json!({"ask": {"into": "x"}}), "question is missing"),
             (json!({"end": {}, "hand_over": {}}), "at most one"),
             (json!({"set": {"tag.vip": "true"}}), "cannot be set"),

@@ -63,7 +63,7 @@ pub struct SurveyLater {
     // The feed, which tells of ends, is kept for seven.
     #[schema(minimum = 0, maximum = 432_000_000)]
     pub after_ms: u64,
-    /// A document of the kind `campaign`, whose text may have `{link}` and `{name}`. Its consent, hours and pace hold.
+    /// A document of the kind `campaign`, whose text may have `{{ link }}` and `{{ name }}`. Its consent, hours and pace hold.
     #[schema(min_length = 1, max_length = 64, example = "how was it")]
     pub campaign: String,
     /// Where customers reach the cluster; the first node's `api_advertise` unless given.

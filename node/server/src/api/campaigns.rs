@@ -48,7 +48,7 @@ pub struct Recipient {
     /// Where they are reached by the campaign's account.
     #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
     pub address: String,
-    /// What stands in the text for `{name}`, `{when}` and the like.
+    /// The values for the campaign's templates, by variable name.
     #[serde(default)]
     #[schema(example = json!({"name": "Hana", "when": "tomorrow"}))]
     pub values: BTreeMap<String, String>,
@@ -101,7 +101,9 @@ pub(crate) async fn write_to(
     to: Recipient,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
-    let text = filled_in(&campaign.text, &to.values)?;
+    let message = campaign
+        .render(&to.values)
+        .map_err(|error| Problem::invalid("invalid_value", "/values", error.to_string()))?;
     let (channel, address) = reached(state, tenant, &campaign.account, to.address).await?;
     let question = Query::CustomerAt {
         channel: channel.clone(),
@@ -138,7 +140,7 @@ pub(crate) async fn write_to(
         .collect();
     let mut start = Start::new(identity, customer, channel, attributes, None)?;
     start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
-    if let Some(subject) = campaign.subject {
+    if let Some(subject) = message.subject {
         start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
     }
     let command = Command::BeginOutbound {
@@ -151,7 +153,7 @@ pub(crate) async fn write_to(
         customer: start.customer,
         attributes: start.attributes,
         queue: campaign.queue,
-        body: Text::plain(&text).into(),
+        body: Text::plain(&message.text).into(),
         answers_ms: u64::from(campaign.answers_hours) * 60 * MINUTE_MS,
         pace_ms,
     };
@@ -180,21 +182,6 @@ pub(super) async fn reached(
     })?;
     let service = Service::new(&account).map_err(|why| Problem::unprocessable("channel_unusable", why))?;
     Ok((channel, service.one_form(address)))
-}
-
-fn filled_in(text: &str, values: &BTreeMap<String, String>) -> Result<String, Problem> {
-    let mut filled = String::new();
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once('{') {
-        let (name, after) = after.split_once('}').unwrap_or((after, ""));
-        let value = values.get(name).ok_or_else(|| {
-            let wrong = format!("the text has {{{name}}}, and there is no such value");
-            Problem::invalid("invalid_value", "/values", wrong)
-        })?;
-        filled = filled + before + value;
-        rest = after;
-    }
-    Ok(filled + rest)
 }
 
 fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
@@ -286,15 +273,5 @@ mod tests {
             assert_eq!((problem.status, problem.code), (429, code));
             assert!(problem.retry_after_ms.is_some());
         }
-    }
-
-    #[test]
-    fn a_text_says_what_is_given() {
-        let values = BTreeMap::from([("name".to_owned(), "{Hana}".to_owned())]);
-        assert_eq!(
-            filled_in("Hello, {name}: {name}!", &values).unwrap(),
-            "Hello, {Hana}: {Hana}!"
-        );
-        assert_eq!(filled_in("{when}", &values).unwrap_err().status, 422);
     }
 }

@@ -12,6 +12,7 @@ use routing::turn::{MESSAGES_MAX, Then};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use text::template;
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
 
@@ -113,16 +114,6 @@ fn written(value: &Value) -> String {
     }
 }
 
-/// In one pass: braces that a customer wrote stand for nothing.
-fn filled(text: &str, attributes: &Value) -> String {
-    let mut parts = text.split('{');
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |all, part| match part.split_once('}') {
-        Some((name, rest)) if Flow::may_set(name).is_ok() => all + &written(&attributes[name]) + rest,
-        _ => all + "{" + part,
-    })
-}
-
 impl Run<'_> {
     /// See [`FlowPlace::answers`].
     fn answers(&self) -> String {
@@ -209,15 +200,19 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn say(&mut self, texts: &BTreeMap<String, String>, step: &FlowStep) {
+    fn say(&mut self, texts: &BTreeMap<String, String>, step: &FlowStep) -> Result<(), String> {
         let language = &self.talk.language;
-        let Some(text) = pick(texts, language) else { return };
+        let Some(text) = pick(texts, language) else {
+            return Ok(());
+        };
         let options = step.choose.iter().flat_map(|choose| &choose.options);
         let choices: Vec<_> = options
             .map(|one| pick(&one.label, language).unwrap_or(&one.value).to_owned())
             .collect();
         let [attributes, _] = self.talk.known();
-        self.talk.say(&filled(text, &attributes), &choices);
+        let message = template::render(text, &attributes).map_err(|error| error.to_string())?;
+        self.talk.say(&message, &choices);
+        Ok(())
     }
 
     /// The next step; `None`: the turn is over.
@@ -244,7 +239,7 @@ impl Run<'_> {
                 return Ok(next);
             }
         }
-        self.say(&step.say, step);
+        self.say(&step.say, step)?;
         if let Some(article) = &step.article {
             return Ok(if self.article().await? {
                 next
@@ -319,7 +314,7 @@ impl Run<'_> {
             .map(|ask| &ask.retry)
             .filter(|retry| !retry.is_empty());
         match self.place.tries < TRIES_MAX {
-            true => self.say(retry.unwrap_or(&step.say), step),
+            true => self.say(retry.unwrap_or(&step.say), step)?,
             false => self.talk.give_up("the bot did not understand the customer's answers"),
         }
         Ok(None)

@@ -2,6 +2,7 @@
 //! for each conversation that ended. Its place in the feed is in the log, and each message has the number of its event as idempotency key: the next
 //! leader leaves nobody out, and asks nobody twice.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -9,6 +10,8 @@ use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyLater,
 use routing::command::Command;
 use routing::event::{EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
+use serde_json::Value;
+use text::template::Template;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ticket::Ticket;
@@ -63,8 +66,8 @@ async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Prob
         .document(tenant, &later.campaign)
         .await?
         .ok_or_else(Problem::internal)?;
-    if !campaign.text.contains("{link}") {
-        campaign.text += "\n{link}";
+    if !Template::parse(&campaign.text).is_ok_and(|template| template.uses("link")) {
+        campaign.text += "\n{{ link }}";
     }
     let mut sender = Sender {
         campaign,
@@ -105,6 +108,21 @@ async fn sent_later_since(state: &ApiState, tenant: TenantId, name: &str) -> Res
             return Ok(since_ms.unwrap_or(Millis::MAX));
         }
     }
+}
+
+/// Returns the link, and the customer's name and text fields. Values become attributes of the conversation, so unused ones are left out.
+fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTreeMap<String, String> {
+    let sources = campaign.subject.iter().chain([&campaign.text]);
+    let templates: Vec<Template<'_>> = sources.filter_map(|source| Template::parse(source).ok()).collect();
+    let fields = customer["fields"].as_object().into_iter().flatten();
+    let mut values: BTreeMap<String, String> = fields
+        .map(|(name, value)| (name.as_str(), value))
+        .chain([("name", &customer["name"])])
+        .filter(|(name, _)| templates.iter().any(|template| template.uses(name)))
+        .filter_map(|(name, value)| Some((name.to_owned(), value.as_str()?.to_owned())))
+        .collect();
+    values.insert("link".to_owned(), link);
+    values
 }
 
 struct Sender<'a> {
@@ -186,24 +204,16 @@ impl Sender<'_> {
         let first_node = || state.backend.directory().nodes.values().next().cloned();
         let site = self.later.site.clone().or_else(first_node).unwrap_or_default();
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
-        // Nobody is there to give the values that the text names.
-        let named = self
-            .campaign
-            .text
-            .split('{')
-            .skip(1)
-            .filter_map(|rest| rest.split('}').next());
-        let value = |name: &str| match name {
-            "link" => link.as_str(),
-            "name" => customer["name"].as_str().unwrap_or_default(),
-            field => customer["fields"][field].as_str().unwrap_or_default(),
-        };
-        let values = named.map(|name| (name, value(name))).chain([(ASKS, self.name)]);
+        let mut values = template_values(&self.campaign, &customer, link);
+        // Retrying cannot supply a missing value, and would hold up every later customer.
+        if let Err(error) = self.campaign.render(&values) {
+            tracing::warn!(%tenant, survey = self.name, %conversation, %error, "skipped a survey invitation");
+            return Ok(None);
+        }
+        values.insert(ASKS.to_owned(), self.name.to_owned());
         Ok(Some(Recipient {
             address: address.to_owned(),
-            values: values
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .collect(),
+            values,
             time_zone: None,
         }))
     }
@@ -245,5 +255,28 @@ impl Sender<'_> {
             (self.revision, self.noted) = (self.revision + 1, self.read);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_invitation_gets_only_the_values_that_it_uses() {
+        let campaign: Campaign = serde_json::from_value(json!({
+            "account": "mail", "time_zone": "UTC", "queue": "que_00000000000000000000000000000001",
+            "subject": "{{ name }}", "text": "{{ home_store }} {{ plan | default('basic') }} {{ link }}",
+        }))
+        .unwrap();
+        let customer = json!({ "name": "Hana", "fields": { "home store": "Ginza", "link": "forged", "unused": "x" } });
+        let values = template_values(&campaign, &customer, "https://x".to_owned());
+        assert_eq!(
+            json!(values),
+            json!({ "name": "Hana", "home store": "Ginza", "link": "https://x" })
+        );
+        assert_eq!(campaign.render(&values).unwrap().text, "Ginza basic https://x");
     }
 }

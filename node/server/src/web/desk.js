@@ -722,7 +722,7 @@ function answers() {
   const known = chats.get(chosen);
   const names = { customer: titled(known), agent: myName };
   return forQueue("macro", known).map(({ name, document }) => {
-    const text = document.text.replace(/\{(customer|agent)\}/g, (_, who) => names[who]);
+    const text = document.text.replace(/\{\{ *(customer|agent) *\}\}/g, (_, who) => names[who]);
     return { text: name, hint: text, does: () => composer.add(text, document) };
   });
 }

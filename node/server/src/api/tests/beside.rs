@@ -155,7 +155,7 @@ async fn nobody_is_written_to_who_does_not_want_it() {
         .await
         .ok();
     let campaign = json!({
-        "account": "pigeon", "text": "Good day, {name}.", "consent": "offers", "time_zone": "UTC", "from": "00:00", "until": "23:59",
+        "account": "pigeon", "text": "Good day, {{ name }}.", "consent": "offers", "time_zone": "UTC", "from": "00:00", "until": "23:59",
         "queue": QUEUE, "per_minute_max": 60000,
     });
     rig.document("campaign", "october", campaign).await.ok();

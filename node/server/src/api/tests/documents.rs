@@ -12,7 +12,7 @@ fn path(rest: &str) -> String {
 #[tokio::test]
 async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
     let rig = Rig::new().await;
-    let said = json!({ "text": "Good day, {customer}.", "queues": [QUEUE] });
+    let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
     let greeting = path("/macro/good%20day");
     let with = async |method: &str, header: (&str, &str), body: Option<&Value>| {
         let mut request = Rig::request(method, &greeting, Some(API_KEY), body.map(Value::to_string));

@@ -226,10 +226,10 @@ async fn tried(rig: &Rig, steps: &Value, said: &[&str]) -> Value {
 #[tokio::test]
 async fn a_flow_keeps_nobody_for_ever_and_gives_nothing_away() {
     let rig = Rig::new().await;
-    let ask = |values| json!([{ "say": { "en": "?" }, "ask": { "into": "x", "values": values } }, { "say": { "en": "{x}!" }, "end": {} }]);
+    let ask = |values| json!([{ "say": { "en": "?" }, "ask": { "into": "x", "values": values } }, { "say": { "en": "{{ x }}!" }, "end": {} }]);
     assert_eq!(
-        tried(&rig, &ask("text"), &["", "{risk}"]).await["say"],
-        json!(["{risk}!"])
+        tried(&rig, &ask("text"), &["", "{{ risk }}"]).await["say"],
+        json!(["{{ risk }}!"])
     );
     assert_eq!(
         tried(&rig, &ask("number"), &["", "a", "b", "７"]).await["say"],
@@ -249,6 +249,11 @@ async fn a_flow_keeps_nobody_for_ever_and_gives_nothing_away() {
             "look-ups",
         ),
         (json!([{ "set": { "y": "attributes.missing" } }]), &[""], "step 1"),
+        (
+            json!([{ "say": { "en": "Order {{ order }}" } }]),
+            &[""],
+            "no value for `order`",
+        ),
     ] {
         let last = tried(&rig, &steps, said).await;
         assert!(

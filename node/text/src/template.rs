@@ -1,0 +1,360 @@
+//! Message templates: a subset of Jinja with variables, filters and conditions. `docs/templates.md` is the reference.
+//!
+//! The output is plain text. Values are inserted as they are and are never evaluated, so they may come from customers.
+
+use std::collections::BTreeMap;
+
+use minijinja::machinery::{Instruction, Token, get_compiled_template, tokenize};
+use minijinja::syntax::SyntaxConfig;
+use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value, filters};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// The longest rendered text, which is also the limit of a message body.
+const OUTPUT_MAX_BYTES: usize = 32 << 10;
+/// Bounds the time and memory of one rendering. One unit pays for an instruction or for 64 bytes of data.
+const FUEL: u64 = 5_000;
+/// The compiler recurses over chains of operators and of `elif`s. These two limits keep it from overflowing the stack.
+const TAG_TOKENS_MAX: usize = 64;
+const STATEMENTS_MAX: usize = 64;
+
+const STATEMENTS: [&str; 4] = ["if", "elif", "else", "endif"];
+/// Must match [`environment`].
+const FILTERS: [&str; 7] = ["default", "upper", "lower", "title", "capitalize", "trim", "urlencode"];
+const TESTS: [&str; 2] = ["defined", "undefined"];
+
+/// Everything except the unreserved characters of RFC 3986.
+const URL_COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The reason that a template is invalid or cannot be rendered.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TemplateError {
+    /// The template has a placeholder in single braces, which would otherwise be sent as it is.
+    #[error("`{written}` is not a placeholder: write `{replacement}`")]
+    SingleBraces {
+        /// The placeholder as it appears in the template.
+        written: String,
+        /// The same placeholder in template syntax.
+        replacement: String,
+    },
+    /// The template has a syntax error, uses an unsupported feature, or applies an operator to the wrong type.
+    #[error("invalid template: {0}")]
+    Invalid(String),
+    /// The template used a missing value. Holds the names of all of its variables that have no value.
+    #[error("the template has no value for `{}`: supply one, or use the `default` filter", .0.join("`, `"))]
+    MissingValue(Vec<String>),
+    /// Rendering exceeded the limit on output or on work.
+    #[error("the template produces too much text")]
+    TooLarge,
+    /// The rendered text is blank.
+    #[error("the template produces no text")]
+    Empty,
+}
+
+impl From<minijinja::Error> for TemplateError {
+    fn from(error: minijinja::Error) -> Self {
+        if error.kind() == ErrorKind::OutOfFuel {
+            return Self::TooLarge;
+        }
+        let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
+        Self::Invalid(format!("line {}: {detail}", error.line().unwrap_or(1)))
+    }
+}
+
+/// A validated template.
+///
+/// ```
+/// use text::template::Template;
+///
+/// let template = Template::parse("Hello, {{ name | default('there') }}.")?;
+/// assert_eq!(template.render(&serde_json::json!({ "name": "Hana" }))?, "Hello, Hana.");
+/// assert_eq!(template.render(&serde_json::json!({}))?, "Hello, there.");
+/// # Ok::<(), text::template::TemplateError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Template<'a> {
+    source: &'a str,
+    /// Sorted.
+    variables: Vec<String>,
+}
+
+impl<'a> Template<'a> {
+    /// Validates `source`.
+    ///
+    /// # Errors
+    /// Returns [`TemplateError::SingleBraces`] or [`TemplateError::Invalid`].
+    pub fn parse(source: &'a str) -> Result<Self, TemplateError> {
+        check_tokens(source)?;
+        let environment = environment();
+        let template = environment.template_from_str(source)?;
+        // minijinja resolves these names only when it executes them, which for a rare branch could be months later.
+        let instructions = &get_compiled_template(&template).instructions;
+        for instruction in (0..=u32::MAX).map_while(|index| instructions.get(index)) {
+            match instruction {
+                Instruction::ApplyFilter(name, ..) => check_name("filter", name, &FILTERS)?,
+                Instruction::PerformTest(name, ..) => check_name("test", name, &TESTS)?,
+                Instruction::CallFunction(..)
+                | Instruction::CallMethod(..)
+                | Instruction::CallObject(..)
+                | Instruction::FastRecurse
+                | Instruction::GetAttr(..) => {
+                    let detail = "function calls and `.` are not supported";
+                    return Err(TemplateError::Invalid(detail.to_owned()));
+                }
+                _ => {}
+            }
+        }
+        let mut variables = Vec::from_iter(template.undeclared_variables(false));
+        variables.sort();
+        Ok(Self { source, variables })
+    }
+
+    /// Returns whether the template refers to the value with this name.
+    pub fn uses(&self, name: &str) -> bool {
+        self.variables.contains(&variable_name(name))
+    }
+
+    /// Renders the template with the members of the JSON object `values`.
+    ///
+    /// Strings, numbers and booleans are values. Anything else, and the empty string, counts as missing. A name that is not an
+    /// identifier is available with underscores: `first name` is `first_name`.
+    ///
+    /// # Errors
+    /// Returns [`TemplateError::MissingValue`] if a missing value is used other than by `default` or as a condition. Also fails
+    /// if the result is blank or too large.
+    pub fn render(&self, values: &serde_json::Value) -> Result<String, TemplateError> {
+        let context = context(values);
+        let missing = self.variables.iter().filter(|name| !context.contains_key(*name));
+        let missing: Vec<String> = missing.cloned().collect();
+        let rendered = environment().render_str(self.source, Value::from_pairs(context));
+        match rendered {
+            Ok(text) if text.len() > OUTPUT_MAX_BYTES => Err(TemplateError::TooLarge),
+            Ok(text) if text.trim().is_empty() => Err(TemplateError::Empty),
+            Ok(text) => Ok(text),
+            Err(error) if error.kind() == ErrorKind::UndefinedError && !missing.is_empty() => {
+                Err(TemplateError::MissingValue(missing))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Parses and renders a template in one step.
+///
+/// # Errors
+/// See [`Template::parse`] and [`Template::render`].
+pub fn render(source: &str, values: &serde_json::Value) -> Result<String, TemplateError> {
+    Template::parse(source)?.render(values)
+}
+
+fn environment<'source>() -> Environment<'source> {
+    let mut environment = Environment::empty();
+    environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+    environment.set_fuel(Some(FUEL));
+    environment.add_filter("default", filters::default);
+    environment.add_filter("upper", filters::upper);
+    environment.add_filter("lower", filters::lower);
+    environment.add_filter("title", filters::title);
+    environment.add_filter("capitalize", filters::capitalize);
+    environment.add_filter("trim", filters::trim);
+    environment.add_filter("urlencode", urlencode);
+    environment.add_test("defined", minijinja::tests::is_defined);
+    environment.add_test("undefined", minijinja::tests::is_undefined);
+    environment
+}
+
+/// Unlike the built-in filter, this one escapes `/` and rejects a missing value.
+fn urlencode(value: String) -> String {
+    utf8_percent_encode(&value, URL_COMPONENT).to_string()
+}
+
+fn context(values: &serde_json::Value) -> BTreeMap<String, Value> {
+    let mut context = BTreeMap::new();
+    for (name, value) in values.as_object().into_iter().flatten() {
+        let value = match value {
+            serde_json::Value::String(text) if !text.is_empty() => Value::from(text.as_str()),
+            serde_json::Value::Bool(flag) => Value::from(*flag),
+            serde_json::Value::Number(number) => match number.as_i64() {
+                Some(integer) => Value::from(integer),
+                None => Value::from(number.as_f64()),
+            },
+            _ => continue,
+        };
+        // An exact name wins, so that a customer's `order-status` cannot shadow the `order_status` that staff set.
+        let variable = variable_name(name);
+        if variable == *name || values.get(&variable).is_none() {
+            context.insert(variable, value);
+        }
+    }
+    context
+}
+
+fn variable_name(name: &str) -> String {
+    name.replace(|c: char| !c.is_alphanumeric(), "_")
+}
+
+/// Runs the checks that must come before compilation, or that need the literal text.
+fn check_tokens(source: &str) -> Result<(), TemplateError> {
+    let (mut tag_tokens, mut statements, mut starts_statement) = (0, 0, false);
+    for token in tokenize(source, false, SyntaxConfig::default()) {
+        let (token, _) = token?;
+        match &token {
+            Token::TemplateData(text) => check_literal(text)?,
+            Token::VariableStart | Token::BlockStart => tag_tokens = 0,
+            Token::Ident(name) if starts_statement => {
+                check_name("statement", name, &STATEMENTS)?;
+                statements += 1;
+            }
+            _ => tag_tokens += 1,
+        }
+        starts_statement = matches!(token, Token::BlockStart);
+        if tag_tokens > TAG_TOKENS_MAX || statements > STATEMENTS_MAX {
+            return Err(TemplateError::Invalid(format!(
+                "the limits are {STATEMENTS_MAX} statements, and {TAG_TOKENS_MAX} tokens in each tag"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_name(kind: &str, name: &str, supported: &[&str]) -> Result<(), TemplateError> {
+    if supported.contains(&name) {
+        return Ok(());
+    }
+    let detail = format!(
+        "the {kind} `{name}` is not supported: use one of {}",
+        supported.join(", ")
+    );
+    Err(TemplateError::Invalid(detail))
+}
+
+fn check_literal(text: &str) -> Result<(), TemplateError> {
+    for (inner, _) in text.split('{').skip(1).filter_map(|rest| rest.split_once('}')) {
+        let name = inner.trim();
+        if !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c)) {
+            return Err(TemplateError::SingleBraces {
+                written: format!("{{{inner}}}"),
+                replacement: format!("{{{{ {} }}}}", variable_name(name)),
+            });
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn renders_values_filters_and_conditions() {
+        let values =
+            json!({ "name": "hana", "items": 2, "total": 249.9, "vip": true, "first name": "Hana", "注文": "A7" });
+        for (source, expected) in [
+            ("Hello, {{ name }}: {{name}}!", "Hello, hana: hana!"),
+            ("{{ name | upper }} {{ name | title }}", "HANA Hana"),
+            ("{{ 'A B' | lower | capitalize }}{{ ' c ' | trim }}", "A bc"),
+            ("{{ items }} for {{ total }}", "2 for 249.9"),
+            (
+                "{% if items > 2 %}many{% elif vip %}few{% else %}none{% endif %}",
+                "few",
+            ),
+            ("{{ first_name }} {{ 注文 }}", "Hana A7"),
+            (r#"{"a": 1} {} {{ "{name}" }}"#, r#"{"a": 1} {} {name}"#),
+        ] {
+            assert_eq!(render(source, &values).as_deref(), Ok(expected), "{source}");
+        }
+    }
+
+    #[test]
+    fn a_missing_value_is_an_error_unless_the_template_handles_it() {
+        for values in [json!({}), json!({ "name": null }), json!({ "name": "" })] {
+            for source in [
+                "Hi {{ name }}",
+                "Hi {{ name | upper }}",
+                "Hi {{ name | urlencode }}",
+                "{% if name == 'x' %}a{% endif %}b",
+            ] {
+                let missing = TemplateError::MissingValue(vec!["name".to_owned()]);
+                assert_eq!(render(source, &values), Err(missing), "{source}");
+            }
+            for source in [
+                "Hi{{ name | default('') }}",
+                "Hi{% if name %} {{ name }}{% endif %}",
+                "Hi{% if name is defined and name == 'x' %}!{% endif %}",
+                "{% if name is undefined %}Hi{% endif %}",
+            ] {
+                assert_eq!(render(source, &values).as_deref(), Ok("Hi"), "{source}");
+            }
+        }
+    }
+
+    #[test]
+    fn values_are_neither_evaluated_nor_escaped() {
+        let name = "{{ secret }} {% if %} {secret} <b> & \"x\"";
+        let values = json!({ "name": name, "secret": "s3cret" });
+        assert_eq!(render("{{ name }}", &values).as_deref(), Ok(name));
+    }
+
+    #[test]
+    fn urlencode_escapes_a_url_component() {
+        let rendered = render(
+            "https://shop.example/{{ id | urlencode }}",
+            &json!({ "id": "../a b?c=é&d#" }),
+        );
+        assert_eq!(rendered.unwrap(), "https://shop.example/..%2Fa%20b%3Fc%3D%C3%A9%26d%23");
+    }
+
+    #[test]
+    fn an_exact_name_is_not_shadowed() {
+        let values = json!({ "a-b": "forged", "a_b": "real", "a~b": "forged" });
+        assert_eq!(render("{{ a_b }}", &values).unwrap(), "real");
+    }
+
+    #[test]
+    fn single_braces_are_rejected_with_the_new_form() {
+        let error = Template::parse("{{ a }}, dear {first name}!").unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "`{first name}` is not a placeholder: write `{{ first_name }}`"
+        );
+    }
+
+    #[test]
+    fn invalid_templates_are_rejected_before_rendering() {
+        let deep = format!("{{{{ {}a }}}}", "not ".repeat(10_000));
+        let long = format!("{{% if a %}}{}{{% endif %}}", "{% elif a %}".repeat(5_000));
+        for (source, expected) in [
+            ("a\n{{ name", "line 2"),
+            ("{% if a %}b", "invalid template"),
+            ("{% if a %}{{ a | uper }}{% endif %}", "filter `uper`"),
+            ("{{ a is odd }}", "test `odd`"),
+            ("{% for a in b %}{% endfor %}", "statement `for`"),
+            ("{% include 'x' %}", "statement `include`"),
+            ("{{ range(9) }}", "function calls"),
+            ("{{ customer.name }}", "`.`"),
+            (deep.as_str(), "limits"),
+            (long.as_str(), "limits"),
+        ] {
+            let error = Template::parse(source).unwrap_err().to_string();
+            assert!(error.contains(expected), "{source:.40}: {error}");
+        }
+    }
+
+    #[test]
+    fn output_is_bounded_and_never_blank() {
+        let values = json!({ "a": "x".repeat(OUTPUT_MAX_BYTES), "b": "x" });
+        assert_eq!(render("{{ a }}", &values).unwrap().len(), OUTPUT_MAX_BYTES);
+        assert_eq!(render("{{ a }}!", &values), Err(TemplateError::TooLarge));
+        let wasteful = "{% if b * 50000000 %}short{% endif %}";
+        assert_eq!(render(wasteful, &values), Err(TemplateError::TooLarge));
+        assert_eq!(render(" {% if c %}c{% endif %}", &values), Err(TemplateError::Empty));
+    }
+
+    #[test]
+    fn reports_the_values_that_it_uses() {
+        let template = Template::parse("link {% if customer_since %}{{ name }}{% endif %}").unwrap();
+        assert!(template.uses("name") && template.uses("customer since"));
+        assert!(!template.uses("link"));
+    }
+}

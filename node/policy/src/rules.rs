@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use cel::objects::{Key, Map};
 use cel::{Context, Env, ExecutionError, Program};
-use parking_lot::Mutex;
+use moka::sync::Cache;
 use routing::command::Value;
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
 use routing::limits::{ADMISSION_QUEUES_MAX, PRIORITY_DEFAULT, REQUIREMENTS_MAX};
@@ -27,8 +27,8 @@ use protocol::attribute::origin::for_rules;
 pub use check::{Position, RuleError, check, check_all, constant};
 pub(crate) use check::{check_expression, compile_over, without_values};
 
-/// Compiled programs that are kept; past it the cache begins anew.
-const PROGRAMS_KEPT: usize = 4_096;
+/// The capacity of the cache of compiled programs.
+const PROGRAMS_KEPT: u64 = 4_096;
 
 /// What rules may look at.
 #[derive(Clone, Copy, Debug)]
@@ -82,14 +82,14 @@ pub enum ClassifyError {
 /// Classifies, with a cache of compiled programs. One per node.
 pub struct Classifier {
     env: Arc<Env>,
-    programs: Mutex<HashMap<String, Option<Arc<Program>>>>,
+    programs: Cache<String, Option<Arc<Program>>>,
 }
 
 impl Default for Classifier {
     fn default() -> Self {
         Self {
             env: Arc::new(Env::stdlib()),
-            programs: Mutex::default(),
+            programs: Cache::new(PROGRAMS_KEPT),
         }
     }
 }
@@ -192,17 +192,8 @@ impl Classifier {
     }
 
     fn program(&self, when: &str) -> Option<Arc<Program>> {
-        if let Some(known) = self.programs.lock().get(when) {
-            return known.clone();
-        }
-        // Compiled outside the lock: a slow rule of one tenant is not everybody's.
-        let program = check::compile(when).ok().map(Arc::new);
-        let mut programs = self.programs.lock();
-        if programs.len() >= PROGRAMS_KEPT {
-            programs.clear();
-        }
-        programs.insert(when.to_owned(), program.clone());
-        program
+        self.programs
+            .get_with_by_ref(when, || check::compile(when).ok().map(Arc::new))
     }
 }
 

@@ -1,6 +1,7 @@
 //! A tenant's articles on this node: their index, and whether they have helped.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use policy::articles::{FoundArticle, Index};
 use policy::documents::{Article, Document, id_of};
@@ -11,8 +12,7 @@ use utoipa::ToSchema;
 
 use crate::api::ApiState;
 use crate::api::problem::Problem;
-use crate::lately::Lately;
-use crate::one_at_a_time::OneAtATime;
+use crate::cache::TtlCache;
 use crate::requests::documents_of;
 use crate::tally;
 
@@ -20,9 +20,29 @@ use crate::tally;
 pub const UNANSWERED: &str = "unanswered";
 /// Articles that a search gives.
 const FOUND_MAX: usize = 3;
+/// How long an unused index stays in memory.
+const INDEX_TTL: Duration = Duration::from_secs(3_600);
 
-/// Indexes that were used a moment ago, with the versions of the documents that each is made of.
-pub type Articles = Lately<(Vec<u64>, Arc<Index>)>;
+/// The versions of a tenant's articles, and their index.
+type VersionedIndex = (Arc<[u64]>, Arc<Index>);
+
+/// A cache of each tenant's article index. Clones share their entries.
+#[derive(Clone)]
+pub struct Articles {
+    /// Indexes that were recently checked against the articles.
+    current: TtlCache<TenantId, Arc<Index>>,
+    /// The last index that was built, which is reused while the versions are the same.
+    built: TtlCache<TenantId, VersionedIndex>,
+}
+
+impl Default for Articles {
+    fn default() -> Self {
+        Self {
+            current: TtlCache::default(),
+            built: TtlCache::new(INDEX_TTL),
+        }
+    }
+}
 
 /// What customers have said of an article.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -33,13 +53,20 @@ pub struct ArticleVotes {
     pub did_not_help: u64,
 }
 
-/// The index of the articles as they are now; it is made anew only when one has changed.
-pub(crate) async fn refresh(state: &ApiState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
-    let at = (tenant, String::new());
+/// Makes the next search on this node see the latest articles.
+pub(crate) async fn refresh(state: &ApiState, tenant: TenantId) -> Result<(), Problem> {
+    let index = load(state, tenant).await?;
+    state.articles.current.insert(tenant, index).await;
+    Ok(())
+}
+
+/// Returns the index of the latest articles. It is rebuilt only if an article has changed.
+async fn load(state: &ApiState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
     let all = documents_of(&*state.backend, tenant, Article::KIND).await?;
-    let versions: Vec<u64> = all.iter().map(|one| one.version).collect();
-    let index = match state.articles.last(&at).filter(|known| known.0 == versions) {
-        Some(known) => known.1.clone(),
+    let versions: Arc<[u64]> = all.iter().map(|one| one.version).collect();
+    let built = state.articles.built.get(&tenant).await;
+    let index = match built.filter(|(built_from, _)| *built_from == versions) {
+        Some((_, index)) => index,
         None => {
             let read = all
                 .into_iter()
@@ -51,7 +78,11 @@ pub(crate) async fn refresh(state: &ApiState, tenant: TenantId) -> Result<Arc<In
             )
         }
     };
-    state.articles.keep(at, (versions, index.clone()));
+    state
+        .articles
+        .built
+        .insert(tenant, (versions, Arc::clone(&index)))
+        .await;
     Ok(index)
 }
 
@@ -62,14 +93,7 @@ pub(crate) async fn search(
     (question, language): (&str, &str),
     internal: bool,
 ) -> Result<Vec<FoundArticle>, Problem> {
-    // One makes the index, and the others find it made.
-    static LOOKING: OneAtATime<TenantId> = OneAtATime::new();
-    let alone = LOOKING.lock(tenant).await;
-    let index = match state.articles.find(&(tenant, String::new())) {
-        Some(known) => known.1.clone(),
-        None => refresh(state, tenant).await?,
-    };
-    drop(alone);
+    let index = state.articles.current.get_or_load(tenant, load(state, tenant)).await?;
     let (question, language) = (question.to_owned(), language.to_owned());
     let found = spawn_blocking(move || index.search(&question, &language, internal, FOUND_MAX));
     found.await.map_err(|_| Problem::internal())

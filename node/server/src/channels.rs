@@ -37,7 +37,7 @@ use crate::api::caller::RequestKey;
 use crate::api::campaigns;
 use crate::api::files;
 use crate::api::problem::Problem;
-use crate::lately::Lately;
+use crate::cache::ResourceCache;
 use crate::limits::ENTRIES_PAGE_MAX;
 use crate::query::{Answer, Query, is_full};
 use crate::requests::{self, Continues, Start};
@@ -388,8 +388,8 @@ impl Account {
     }
 }
 
-/// Accounts that were called a moment ago.
-pub type Channels = Lately<Service>;
+/// A cache of the services of HTTP channel accounts.
+pub type Channels = ResourceCache<Service>;
 
 impl Channels {
     /// The service of an account.
@@ -397,10 +397,11 @@ impl Channels {
     /// # Errors
     /// There is none of this name that is called over HTTP.
     pub async fn service(&self, state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<Service>, Problem> {
-        let at = (tenant, name.to_owned());
-        if let Some(service) = self.find(&at) {
-            return Ok(service);
-        }
+        self.get_or_load((tenant, name.to_owned()), Self::load(state, tenant, name))
+            .await
+    }
+
+    async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<Service>, Problem> {
         let unknown = || {
             let detail = format!("there is no channel `{name}` of this tenant that is called over HTTP");
             Problem::not_found("unknown_channel", detail)
@@ -415,7 +416,7 @@ impl Channels {
             tracing::warn!(%tenant, channel = name, why, "a channel cannot be used as it is set");
             unknown()
         })?;
-        Ok(self.keep(at, service))
+        Ok(Arc::new(service))
     }
 }
 

@@ -136,10 +136,10 @@ pub const SEARCH_TIME: Duration = Duration::from_millis(150);
 pub const SEARCH_ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Closed conversations that a search reads at a time, before it opens what was said in them.
 pub const SEARCH_SPAN_CONVERSATIONS: usize = 500;
-/// For so long a widget, an account of a channel or another system is taken to be as it was.
-pub const MADE_KEPT_FOR: Duration = Duration::from_secs(5);
-/// How many of each a node has at hand.
-pub const MADE_KEPT_MAX: usize = 10_000;
+/// How long a node caches a value that is derived from tenant configuration, such as a widget or a channel account.
+pub const CACHE_TTL: Duration = Duration::from_secs(5);
+/// The capacity of each such cache.
+pub const CACHE_ENTRIES_MAX: u64 = 10_000;
 /// One mail, in bytes: a file of ten MiB in Base64, and some words.
 pub const MAIL_MAX_BYTES: usize = 16 << 20;
 /// Connections of mail servers, each of which may hold a whole mail; more wait to be accepted.

@@ -1,69 +1,82 @@
-//! What staff has looked at lately on this node: who reads on in a conversation makes one record in the audit log, and not one for each page.
+//! Deduplicates audit records of staff viewing a conversation, so that paging through a transcript is recorded once.
 
-use std::collections::HashMap;
+use std::time::Duration;
 
-use parking_lot::Mutex;
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
 use routing::command::Principal;
 use routing::ids::{ConversationId, TenantId};
-use tokio::time::Instant;
 
 use crate::limits::LOOK_HOLDS;
 
-/// Looks before those that are over are forgotten for the first time.
-const FORGET_FROM: usize = 1_024;
+/// Evicting a view early only causes one more audit record.
+const VIEWS_MAX: u64 = 100_000;
 
-/// Who looked at what.
+/// A view of a conversation by a principal.
 pub type Look = (TenantId, Principal, ConversationId);
 
-/// Looks that the audit log has, and when it got them.
-#[derive(Debug, Default)]
-pub struct Looks(Mutex<Noted>);
+/// The views that this node recorded in the audit log within the last [`LOOK_HOLDS`].
+#[derive(Debug)]
+pub struct Looks(Cache<Look, ()>);
 
-#[derive(Debug, Default)]
-struct Noted {
-    at: HashMap<Look, Instant>,
-    forget_at: usize,
+impl Default for Looks {
+    fn default() -> Self {
+        Self::new(LOOK_HOLDS)
+    }
 }
 
 impl Looks {
-    /// Whether it was noted a short time ago.
-    pub fn has(&self, look: &Look) -> bool {
-        self.0.lock().at.get(look).is_some_and(|at| at.elapsed() < LOOK_HOLDS)
+    fn new(ttl: Duration) -> Self {
+        let cache = Cache::builder()
+            .max_capacity(VIEWS_MAX)
+            .eviction_policy(EvictionPolicy::lru())
+            .time_to_live(ttl)
+            .build();
+        Self(cache)
     }
 
-    /// It is in the log.
+    /// Returns whether the view was recorded recently.
+    pub fn has(&self, look: &Look) -> bool {
+        self.0.contains_key(look)
+    }
+
+    /// Remembers that the view is in the audit log.
     pub fn noted(&self, look: Look) {
-        let mut noted = self.0.lock();
-        if noted.at.len() >= noted.forget_at.max(FORGET_FROM) {
-            noted.at.retain(|_, at| at.elapsed() < LOOK_HOLDS);
-            noted.forget_at = 2 * noted.at.len();
-        }
-        noted.at.insert(look, Instant::now());
+        self.0.insert(look, ());
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::Instant;
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_look_holds_for_a_while_and_is_forgotten() {
-        let (looks, look) = (Looks::default(), |n| {
-            let by = Principal::Admin("root".to_owned());
-            (TenantId(1), by, ConversationId(n))
-        });
-        assert!(!looks.has(&look(1)));
-        looks.noted(look(1));
-        tokio::time::advance(LOOK_HOLDS - Duration::from_secs(1)).await;
-        assert!(looks.has(&look(1)) && !looks.has(&look(2)));
-        tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(!looks.has(&look(1)));
-        for n in 2..10 * FORGET_FROM as u128 {
-            looks.noted(look(n));
-            tokio::time::advance(LOOK_HOLDS / FORGET_FROM as u32).await;
+    fn view(conversation: u128) -> Look {
+        (
+            TenantId(1),
+            Principal::Admin("root".to_owned()),
+            ConversationId(conversation),
+        )
+    }
+
+    #[test]
+    fn a_view_is_remembered_for_its_conversation_only() {
+        let views = Looks::default();
+        assert!(!views.has(&view(1)));
+        views.noted(view(1));
+        assert!(views.has(&view(1)) && !views.has(&view(2)));
+    }
+
+    #[test]
+    fn a_view_expires() {
+        let ttl = Duration::from_millis(20);
+        let (views, noted) = (Looks::new(ttl), Instant::now());
+        views.noted(view(1));
+        while views.has(&view(1)) {
+            assert!(noted.elapsed() < Duration::from_secs(30), "the view did not expire");
+            std::thread::yield_now();
         }
-        assert!(looks.0.lock().at.len() <= 2 * FORGET_FROM + 1);
+        assert!(noted.elapsed() >= ttl);
     }
 }

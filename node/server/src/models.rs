@@ -7,11 +7,13 @@
 pub mod labels;
 pub mod watch;
 
-use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use parking_lot::Mutex;
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
 use policy::documents::{Assistant, Document, Mask, Masks, Model, Secret, id_of};
 use routing::documents::{DocumentId, DocumentVersion};
 use routing::event::Entry;
@@ -32,8 +34,20 @@ pub const TEXT_MAX_BYTES: usize = 12_000;
 const ANSWER_MAX_BYTES: usize = 256 << 10;
 /// In a day, at one node.
 const CALLS_OF_CUSTOMER_MAX: u32 = 50;
-const CUSTOMERS_COUNTED_MAX: usize = 50_000;
+const CUSTOMERS_COUNTED_MAX: u64 = 50_000;
 const DAY_MS: u64 = 24 * 3_600_000;
+
+/// A day since the Unix epoch, and a customer.
+type CustomerDay = (u64, TenantId, CustomerId);
+
+/// The number of model calls that each customer has caused on this node.
+static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::new(|| {
+    Cache::builder()
+        .max_capacity(CUSTOMERS_COUNTED_MAX)
+        .eviction_policy(EvictionPolicy::lru())
+        .time_to_live(Duration::from_millis(DAY_MS))
+        .build()
+});
 
 /// The checkpoint of an `assistant`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -175,14 +189,8 @@ impl<'a> Helper<'a> {
 
     /// Before a call that a customer has caused: one who begins conversations without end must not use up the budget of all.
     fn allow(&self, customer: &CustomerId) -> Result<(), Problem> {
-        static CAUSED: Mutex<BTreeMap<(u64, TenantId, CustomerId), u32>> = Mutex::new(BTreeMap::new());
-        let (mut caused, today) = (CAUSED.lock(), now_ms() / DAY_MS);
-        if caused.len() >= CUSTOMERS_COUNTED_MAX || caused.keys().next().is_some_and(|(day, ..)| *day < today) {
-            caused.clear();
-        }
-        let calls = caused.entry((today, self.tenant, customer.clone())).or_default();
-        if *calls < CALLS_OF_CUSTOMER_MAX {
-            *calls += 1;
+        let calls = CUSTOMER_CALLS.get_with((now_ms() / DAY_MS, self.tenant, customer.clone()), Arc::default);
+        if calls.fetch_add(1, Ordering::Relaxed) < CALLS_OF_CUSTOMER_MAX {
             return Ok(());
         }
         metrics::model_call("over_budget");

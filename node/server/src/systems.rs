@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use policy::documents::{Document, over};
@@ -16,9 +17,9 @@ use utoipa::ToSchema;
 
 use crate::api::ApiState;
 use crate::api::problem::Problem;
+use crate::cache::ResourceCache;
 use crate::channels::request::{Answered, Request, Unanswered, expression};
 use crate::channels::secrets_of;
-use crate::lately::Lately;
 use crate::query::{Answer, Query};
 use protocol::attribute::origin::for_rules;
 
@@ -26,9 +27,25 @@ use protocol::attribute::origin::for_rules;
 const AT_ONCE: usize = 16;
 /// Cards that are shown.
 const CARDS_MAX: usize = 50;
+/// How long an unused integration keeps its concurrency limit. Must be longer than any request.
+const PERMITS_TTL: Duration = Duration::from_secs(600);
 
-/// Systems that were asked a moment ago.
-pub type Systems = Lately<System>;
+/// A cache of integrations. Clones share their entries.
+#[derive(Clone)]
+pub struct Systems {
+    loaded: ResourceCache<System>,
+    /// Outlives `loaded`, so that requests in flight still count after a reload.
+    permits: ResourceCache<Semaphore>,
+}
+
+impl Default for Systems {
+    fn default() -> Self {
+        Self {
+            loaded: ResourceCache::default(),
+            permits: ResourceCache::new(PERMITS_TTL),
+        }
+    }
+}
 
 /// A system, ready to be asked.
 pub struct System {
@@ -58,10 +75,11 @@ pub struct Card {
 /// # Errors
 /// There is none of this name, or it cannot be used as it is set.
 pub(crate) async fn find(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
-    let at = (tenant, name.to_owned());
-    if let Some(known) = state.systems.find(&at) {
-        return Ok(known);
-    }
+    let key = (tenant, name.to_owned());
+    state.systems.loaded.get_or_load(key, load(state, tenant, name)).await
+}
+
+async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
     let said: Option<policy::documents::System> = state.document(tenant, name).await?;
     let said = said.ok_or_else(|| {
         let kind = policy::documents::System::KIND;
@@ -77,10 +95,12 @@ pub(crate) async fn find(state: &ApiState, tenant: TenantId, name: &str) -> Resu
         .map(|(name, document)| (name.clone(), json!(secrets.get(document).map(|secret| &secret.value))));
     let system = System::new(name, &said, Value::Object(secrets.collect()));
     let mut system = system.map_err(|why| Problem::unprocessable("system_unusable", why))?;
-    if let Some(before) = state.systems.last(&at) {
-        system.turns = Arc::clone(&before.turns);
+    let key = (tenant, name.to_owned());
+    if let Some(permits) = state.systems.permits.get(&key).await {
+        system.turns = permits;
     }
-    Ok(state.systems.keep(at, system))
+    state.systems.permits.insert(key, Arc::clone(&system.turns)).await;
+    Ok(Arc::new(system))
 }
 
 /// What expressions know of a conversation's customer, and whether it rests on their word: anybody can type anybody's address into a chat. What tokens and

@@ -280,7 +280,7 @@ fn the_cache_is_bounded() {
     for n in 0..3 {
         classifier.program(&format!("size(channel) == {n}"));
     }
-    assert_eq!(classifier.programs.lock().len(), 3);
+    assert_eq!(classifier.programs.iter().count(), 3);
     let known = classifier.program("size(channel) == 1").unwrap();
     assert!(Arc::ptr_eq(&known, &classifier.program("size(channel) == 1").unwrap()));
 }

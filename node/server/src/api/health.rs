@@ -1,11 +1,12 @@
 //! `/livez`, `/readyz`, `/metrics`: for those who run the node.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use moka::future::Cache;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -101,19 +102,9 @@ pub async fn probe(engine: &Engine) -> Readiness {
 
 /// [`probe`] for [`ApiState::readiness`], asked at most every half second.
 pub fn readiness_of(engine: Engine) -> ReadinessProbe {
-    let last: Arc<tokio::sync::Mutex<Option<(Instant, Readiness)>>> = Arc::default();
+    let cache: Cache<(), Readiness> = Cache::builder().time_to_live(PROBE_KEPT).build();
     Arc::new(move || {
-        let (engine, last) = (engine.clone(), Arc::clone(&last));
-        Box::pin(async move {
-            let mut last = last.lock().await;
-            match &*last {
-                Some((at, readiness)) if at.elapsed() < PROBE_KEPT => readiness.clone(),
-                _ => {
-                    let readiness = probe(&engine).await;
-                    *last = Some((Instant::now(), readiness.clone()));
-                    readiness
-                }
-            }
-        })
+        let (engine, cache) = (engine.clone(), cache.clone());
+        Box::pin(async move { cache.get_with((), probe(&engine)).await })
     })
 }

@@ -23,9 +23,9 @@ use super::input::{At, Given};
 use super::model::why::Availability;
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::cache::ResourceCache;
 use crate::channels::{push, secrets_of};
 use crate::doors::Visitor;
-use crate::lately::Lately;
 use crate::metrics;
 
 /// A visitor's token.
@@ -78,8 +78,8 @@ pub struct VisitorToken {
     pub expires_at_ms: u64,
 }
 
-/// The widgets that pages asked for a moment ago.
-pub type Widgets = Lately<WidgetNow>;
+/// A cache of widgets and their availability.
+pub type Widgets = ResourceCache<WidgetNow>;
 
 /// Id of the key that signs the tokens of a tenant's visitors.
 fn kid(tenant: TenantId) -> String {
@@ -92,14 +92,17 @@ fn unknown(name: &str) -> Problem {
 }
 
 async fn find(state: &ApiState, tenant: TenantId, name: String) -> Result<Arc<WidgetNow>, Problem> {
-    let at = (tenant, name);
-    if let Some(known) = state.widgets.find(&at) {
-        return Ok(known);
-    }
+    state
+        .widgets
+        .get_or_load((tenant, name.clone()), load(state, tenant, &name))
+        .await
+}
+
+async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<WidgetNow>, Problem> {
     if !state.backend.directory().tenants.contains_key(&tenant) {
-        return Err(unknown(&at.1));
+        return Err(unknown(name));
     }
-    let widget: Widget = state.document(tenant, &at.1).await?.ok_or_else(|| unknown(&at.1))?;
+    let widget: Widget = state.document(tenant, name).await?.ok_or_else(|| unknown(name))?;
     let somebody = Identity {
         tenant,
         who: Who::Customer(CustomerId("visitor".to_owned())),
@@ -115,7 +118,7 @@ async fn find(state: &ApiState, tenant: TenantId, name: String) -> Result<Arc<Wi
         availability,
         notifications,
     };
-    Ok(state.widgets.keep(at, now))
+    Ok(Arc::new(now))
 }
 
 /// What a browser needs for those of an account; `None`: they cannot be had as it is set.

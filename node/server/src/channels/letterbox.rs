@@ -3,9 +3,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
-use std::time::Instant;
 
-use parking_lot::Mutex;
 use policy::documents::{ChannelAccount, Document, MailBox};
 use routing::channels::{Fate, Sent};
 use routing::ids::TenantId;
@@ -13,7 +11,8 @@ use routing::ids::TenantId;
 use super::mail::{Mail, read, untagged};
 use super::{is_hopeless, note_fate, receive};
 use crate::api::ApiState;
-use crate::limits::MADE_KEPT_FOR;
+use crate::api::problem::Problem;
+use crate::cache::TtlCache;
 use crate::metrics;
 use crate::requests::documents_of;
 
@@ -31,32 +30,32 @@ pub(crate) type ByAddress = Arc<HashMap<String, MailBoxOf>>;
 
 /// Which mailboxes there are.
 #[derive(Default)]
-pub(crate) struct Boxes(Mutex<Option<(Instant, ByAddress)>>);
+pub(crate) struct Boxes(TtlCache<(), ByAddress>);
 
 impl Boxes {
-    /// Returns the mailboxes by address, at most [`MADE_KEPT_FOR`] out of date, or `None` if the cluster is unavailable.
+    /// Returns the mailboxes by address, at most [`crate::limits::CACHE_TTL`] out of date, or `None` if the cluster is unavailable.
     pub(crate) async fn all(&self, state: &ApiState) -> Option<ByAddress> {
-        let known = self.0.lock().clone();
-        match known.filter(|(since, _)| since.elapsed() < MADE_KEPT_FOR) {
-            Some((_, boxes)) => Some(boxes),
-            None => self.reload(state).await,
-        }
+        self.0.get_or_load((), Self::load(state)).await.ok()
     }
 
     /// Like [`Self::all`], but never omits `address` because of the cache. An unknown address bounces the email for good.
     pub(crate) async fn including(&self, state: &ApiState, address: &str) -> Option<ByAddress> {
-        match self.all(state).await? {
-            boxes if boxes.contains_key(address) => Some(boxes),
-            _ => self.reload(state).await,
+        let cached = self.all(state).await?;
+        if cached.contains_key(address) {
+            return Some(cached);
         }
+        // A load that is already in flight may have started before the mailbox was saved, so this one is not shared.
+        let boxes = Self::load(state).await.ok()?;
+        self.0.insert((), Arc::clone(&boxes)).await;
+        Some(boxes)
     }
 
-    async fn reload(&self, state: &ApiState) -> Option<ByAddress> {
+    async fn load(state: &ApiState) -> Result<ByAddress, Problem> {
         let mut boxes = HashMap::new();
         let mut tenants: Vec<TenantId> = state.backend.directory().tenants.keys().copied().collect();
         tenants.sort_unstable();
         for tenant in tenants {
-            for document in documents_of(&*state.backend, tenant, ChannelAccount::KIND).await.ok()? {
+            for document in documents_of(&*state.backend, tenant, ChannelAccount::KIND).await? {
                 let said = document
                     .body
                     .as_deref()
@@ -80,9 +79,7 @@ impl Boxes {
                 }
             }
         }
-        let boxes = Arc::new(boxes);
-        *self.0.lock() = Some((Instant::now(), Arc::clone(&boxes)));
-        Some(boxes)
+        Ok(Arc::new(boxes))
     }
 }
 

@@ -1,9 +1,5 @@
 //! What a wallboard shows. A node makes it once a second for a tenant, from its own replica, however many ask.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::time::Instant;
-
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -15,7 +11,8 @@ use utoipa::ToSchema;
 use crate::api::ApiState;
 use crate::api::model::report::{PresenceCounts, share};
 use crate::api::problem::Problem;
-use crate::limits::{BOARD_KEPT_FOR, MADE_KEPT_MAX};
+use crate::cache::TtlCache;
+use crate::limits::BOARD_KEPT_FOR;
 use crate::query::{Answer, Query};
 use crate::reports::board::{Board, BoardAgent, BoardCounts, BoardWaiting};
 use crate::wall_clock::now_ms;
@@ -115,36 +112,26 @@ impl BoardBody {
     }
 }
 
-/// Who finds it too old makes the next, and the others wait for that.
-type Last = Arc<tokio::sync::Mutex<Option<(Instant, Bytes)>>>;
+/// A cache of each tenant's wallboard, as JSON. Clones share their entries.
+#[derive(Clone)]
+pub struct Boards(TtlCache<TenantId, Bytes>);
 
-/// The last one of each tenant, as JSON. A cheap clone.
-#[derive(Clone, Default)]
-pub struct Boards(Arc<parking_lot::Mutex<HashMap<TenantId, Last>>>);
-
-impl Boards {
-    fn of(&self, tenant: TenantId) -> Last {
-        let mut all = self.0.lock();
-        if all.len() >= MADE_KEPT_MAX {
-            all.clear();
-        }
-        all.entry(tenant).or_default().clone()
+impl Default for Boards {
+    fn default() -> Self {
+        Self(TtlCache::new(BOARD_KEPT_FOR))
     }
 }
 
 pub(crate) async fn answer(state: &ApiState, tenant: TenantId) -> Result<Response, Problem> {
-    let last = state.boards.of(tenant);
-    let mut last = last.lock().await;
-    let json = match &*last {
-        Some((made, json)) if made.elapsed() < BOARD_KEPT_FOR => json.clone(),
-        _ => {
-            let Answer::Board(board) = state.ask(tenant, Query::Board { now_ms: now_ms() }).await? else {
-                return Err(Problem::internal());
-            };
-            let body = BoardBody::of(*board, state.backend.directory().nodes.values().cloned().collect());
-            let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
-            last.insert((Instant::now(), json.into())).1.clone()
-        }
-    };
+    let json = state.boards.0.get_or_load(tenant, load(state, tenant)).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+async fn load(state: &ApiState, tenant: TenantId) -> Result<Bytes, Problem> {
+    let Answer::Board(board) = state.ask(tenant, Query::Board { now_ms: now_ms() }).await? else {
+        return Err(Problem::internal());
+    };
+    let body = BoardBody::of(*board, state.backend.directory().nodes.values().cloned().collect());
+    let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
+    Ok(json.into())
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use backon::Retryable;
 use bytes::Bytes;
 use cluster::codec;
 use cluster::error::{InvalidCommand, ProposeError, ReadError};
@@ -180,38 +181,34 @@ impl Engine {
     async fn propose(&self, shard: ShardId, group: u64, bytes: Bytes, repeatable: bool) -> Result<Bytes, EngineError> {
         let bytes = crate::next_format::encode(bytes, || self.inner.shards.version(shard));
         let until = Instant::now() + COMMAND_DEADLINE;
-        loop {
-            let left = until.saturating_duration_since(Instant::now());
-            let attempt = if repeatable { left.min(TRY_DEADLINE) } else { left };
-            let error = match self
+        let left = || until.saturating_duration_since(Instant::now());
+        let attempt = || async {
+            let timeout = if repeatable { left().min(TRY_DEADLINE) } else { left() };
+            let proposed = self
                 .inner
                 .shards
-                .propose(shard, group, Lane::Client, bytes.clone(), attempt)
-                .await
-            {
-                Ok(proposed) => return Ok(proposed.reply),
-                Err(ProposeError::OutcomeUnknown) if !repeatable => return Err(EngineError::OutcomeUnknown),
-                Err(ProposeError::OutcomeUnknown) => EngineError::OutcomeUnknown,
-                Err(ProposeError::NoLeader(_)) => EngineError::NoLeader,
-                Err(ProposeError::Overloaded { retry_after_ms }) => {
-                    return Err(EngineError::Overloaded { retry_after_ms });
-                }
-                Err(ProposeError::TooLarge) => {
-                    return Err(too_large("the command, in bytes,", bytes.len(), COMMAND_MAX_BYTES));
-                }
-                Err(ProposeError::DiskFull) => return Err(EngineError::DiskFull),
-                // This node has seen the version switched on, so the leader is about to apply the switch too.
-                Err(ProposeError::Invalid(InvalidCommand::VersionNotOn { needs, on })) => {
+                .propose(shard, group, Lane::Client, bytes.clone(), timeout)
+                .await;
+            proposed.map(|proposed| proposed.reply).map_err(|error| match error {
+                ProposeError::OutcomeUnknown => EngineError::OutcomeUnknown,
+                ProposeError::NoLeader(_) => EngineError::NoLeader,
+                ProposeError::Overloaded { retry_after_ms } => EngineError::Overloaded { retry_after_ms },
+                ProposeError::TooLarge => too_large("the command, in bytes,", bytes.len(), COMMAND_MAX_BYTES),
+                ProposeError::DiskFull => EngineError::DiskFull,
+                ProposeError::Invalid(InvalidCommand::VersionNotOn { needs, on }) => {
                     EngineError::NotSwitchedOn { needs, on }
                 }
-                Err(ProposeError::Invalid(why)) => return Err(EngineError::Rejected(invalid_command(&why))),
-                Err(ProposeError::Stopped) => return Err(EngineError::Stopping),
-            };
-            if until.saturating_duration_since(Instant::now()) <= RETRY_PAUSE {
-                return Err(error);
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+                ProposeError::Invalid(why) => EngineError::Rejected(invalid_command(&why)),
+                ProposeError::Stopped => EngineError::Stopping,
+            })
+        };
+        let may_retry = |error: &EngineError| match error {
+            EngineError::OutcomeUnknown => repeatable && left() > RETRY_PAUSE,
+            // This node has seen the version switched on, so the leader is about to apply the switch too.
+            EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_PAUSE,
+            _ => false,
+        };
+        attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await
     }
 
     /// Whether the log would take the command now; nothing is proposed.
@@ -314,18 +311,17 @@ impl Engine {
             query,
             Query::Why { .. } | Query::Waiting { .. } | Query::Newcomer { .. } | Query::Outlook { .. } | Query::Room(_)
         );
-        loop {
+        let attempt = || async {
             // Who leads is known without a replica, too.
-            let result = if for_leader || !self.inner.shards.is_here(shard) {
+            if for_leader || !self.inner.shards.is_here(shard) {
                 self.ask_leader(tenant, shard, &query).await
             } else {
                 self.answer_here(tenant, shard, query.clone()).await
-            };
-            match result {
-                Err(EngineError::NoLeader) if Instant::now() < until => tokio::time::sleep(RETRY_PAUSE).await,
-                other => return other.inspect_err(metrics::not_served),
             }
-        }
+        };
+        let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
+        let result = attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await;
+        result.inspect_err(metrics::not_served)
     }
 
     /// Two short questions that any replica answers, the second after the first. With a replica here they share one read barrier.

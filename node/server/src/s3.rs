@@ -6,8 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
-use reqwest::{Method, Response, Url, header};
+use reqwest::{Method, RequestBuilder, Response, Url, header};
 pub use rusty_s3::Credentials;
 use rusty_s3::actions::{CompleteMultipartUpload, CreateMultipartUpload, ListObjectsV2};
 use rusty_s3::{Bucket, S3Action, UrlStyle};
@@ -38,6 +39,8 @@ struct Refusal {
     why: String,
     /// As every such store calls it; empty when none has answered.
     code: String,
+    /// Whether the same request may succeed later.
+    is_transient: bool,
 }
 
 /// A place in a bucket.
@@ -91,44 +94,40 @@ impl S3 {
         body: impl Into<Bytes>,
         range: Option<String>,
     ) -> Result<Response, Refusal> {
-        let (body, store) = (body.into(), self.bucket.base_url().origin().ascii_serialization());
-        let mut pause = FIRST_PAUSE;
-        for tries_left in (0..self.patience.tries).rev() {
-            let request = self.http.request(method.clone(), url()).body(body.clone());
-            let request = range
-                .iter()
-                .fold(request, |request, range| request.header(header::RANGE, range));
-            let refusal = match request.send().await {
-                Ok(answer) if answer.status().is_success() => return Ok(answer),
-                Ok(answer) => {
-                    let (status, text) = (answer.status(), answer.text().await.unwrap_or_default());
-                    let refusal = Refusal {
-                        why: format!(
-                            "{store} answered {status}: {}",
-                            within("Message", &text).unwrap_or(&text)
-                        ),
-                        code: within("Code", &text).unwrap_or_default().to_owned(),
-                    };
-                    if !status.is_server_error() {
-                        return Err(refusal);
-                    }
-                    refusal
-                }
-                // Its address is signed: whoever reads it may do what was asked for.
-                Err(error) => Refusal {
-                    why: format!("{store}: {:#}", anyhow::Error::from(error.without_url())),
-                    code: String::new(),
-                },
-            };
-            if tries_left == 0 {
-                return Err(refusal);
+        let body: Bytes = body.into();
+        let attempt = || {
+            let mut request = self.http.request(method.clone(), url()).body(body.clone());
+            if let Some(range) = &range {
+                request = request.header(header::RANGE, range);
             }
-            tokio::time::sleep(pause).await;
-            pause *= 2;
-        }
-        Err(Refusal {
-            why: format!("{store} was not asked"),
+            self.send(request)
+        };
+        let backoff = ExponentialBuilder::new()
+            .with_min_delay(FIRST_PAUSE)
+            .with_max_times(self.patience.tries.saturating_sub(1) as usize);
+        attempt.retry(backoff).when(|refusal| refusal.is_transient).await
+    }
+
+    async fn send(&self, request: RequestBuilder) -> Result<Response, Refusal> {
+        let store = self.bucket.base_url().origin().ascii_serialization();
+        let response = request.send().await.map_err(|error| Refusal {
+            // The URL is signed, so it must not appear in the error.
+            why: format!("{store}: {:#}", anyhow::Error::from(error.without_url())),
             code: String::new(),
+            is_transient: true,
+        })?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        let text = response.text().await.unwrap_or_default();
+        Err(Refusal {
+            why: format!(
+                "{store} answered {status}: {}",
+                within("Message", &text).unwrap_or(&text)
+            ),
+            code: within("Code", &text).unwrap_or_default().to_owned(),
+            is_transient: status.is_server_error(),
         })
     }
 

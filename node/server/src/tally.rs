@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backon::{ExponentialBuilder, Retryable};
 use routing::command::Command;
 use routing::documents::{Checkpoint, DocumentId};
 use routing::ids::TenantId;
@@ -16,8 +17,12 @@ use crate::one_at_a_time::OneAtATime;
 use crate::query::{Answer, Query};
 use crate::requests::Core;
 
-/// When other nodes write at the same moment.
-const TRIES: u64 = 20;
+/// For conflicts with other nodes: 20 attempts within about half a second.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(2))
+    .with_max_delay(Duration::from_millis(25))
+    .with_max_times(19)
+    .with_jitter();
 /// Within a node one waits for the other, rather than propose what will be refused.
 static WRITING: OneAtATime<(TenantId, DocumentId)> = OneAtATime::new();
 /// For those before it.
@@ -45,21 +50,31 @@ pub(crate) async fn change<T: Serialize + DeserializeOwned + Default>(
 ) -> Result<bool, EngineError> {
     let alone = timeout(WAIT_MAX, WRITING.lock((tenant, document.clone()))).await;
     let _alone = alone.map_err(|_| OVERLOADED)?;
-    for tried in 1..=TRIES {
-        let (mut tally, kept) = read(core, tenant, document).await?;
-        if !change(&mut tally) {
-            return Ok(false);
-        }
-        let command = Command::Checkpoint {
-            document: document.clone(),
-            expected: kept.revision,
-            content: json!(tally).to_string().into(),
-        };
-        match core.command(tenant, None, command).await {
-            Err(EngineError::Rejected(Rejection::StaleDocument { .. })) => {}
-            done => return done.map(|_| true),
-        }
-        tokio::time::sleep(Duration::from_millis(rand::random_range(0..5 * tried))).await;
+    let attempt = || try_change::<T>(core, tenant, document, &change);
+    match attempt.retry(BACKOFF).when(is_conflict).await {
+        Err(error) if is_conflict(&error) => Err(OVERLOADED),
+        result => result,
     }
-    Err(OVERLOADED)
+}
+
+async fn try_change<T: Serialize + DeserializeOwned + Default>(
+    core: &dyn Core,
+    tenant: TenantId,
+    document: &DocumentId,
+    change: &impl Fn(&mut T) -> bool,
+) -> Result<bool, EngineError> {
+    let (mut tally, kept) = read::<T>(core, tenant, document).await?;
+    if !change(&mut tally) {
+        return Ok(false);
+    }
+    let command = Command::Checkpoint {
+        document: document.clone(),
+        expected: kept.revision,
+        content: json!(tally).to_string().into(),
+    };
+    core.command(tenant, None, command).await.map(|_| true)
+}
+
+fn is_conflict(error: &EngineError) -> bool {
+    matches!(error, EngineError::Rejected(Rejection::StaleDocument { .. }))
 }

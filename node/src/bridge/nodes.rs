@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use axum::body::Bytes;
+use backon::{ExponentialBuilder, Retryable};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use routing::ids::ConversationId;
 use routing::limits::CALL_KEPT_MS;
@@ -139,21 +140,21 @@ impl Nodes {
             bail!("{UNSENT_MAX_BYTES} bytes of recordings wait already");
         };
         let path = format!("files?conversation={conversation}&at_ms={at_ms}");
-        let (until, mut pause) = (Instant::now() + Duration::from_millis(CALL_KEPT_MS), RETRY_PAUSE);
-        loop {
-            match self
-                .ask(Method::POST, &path, |request| {
-                    request.timeout(UPLOAD_MAX).body(wav.clone())
-                })
-                .await
-            {
-                Err(error) if Instant::now() < until && !is_final(&error) => {
-                    tracing::warn!(%conversation, "a recording is sent again: {error:#}")
-                }
-                done => return done.map(drop),
-            }
-            sleep(pause).await;
-            pause = UPLOAD_PAUSE_MAX.min(2 * pause);
-        }
+        let until = Instant::now() + Duration::from_millis(CALL_KEPT_MS);
+        let backoff = ExponentialBuilder::new()
+            .with_min_delay(RETRY_PAUSE)
+            .with_max_delay(UPLOAD_PAUSE_MAX)
+            .without_max_times();
+        let attempt = || {
+            self.ask(Method::POST, &path, |request| {
+                request.timeout(UPLOAD_MAX).body(wav.clone())
+            })
+        };
+        attempt
+            .retry(backoff)
+            .when(|error| Instant::now() < until && !is_final(error))
+            .notify(|error, _| tracing::warn!(%conversation, "a recording is sent again: {error:#}"))
+            .await
+            .map(drop)
     }
 }

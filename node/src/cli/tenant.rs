@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use backon::{ConstantBuilder, Retryable};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use routing::documents::{DocumentId, Needed};
@@ -650,16 +651,14 @@ pub(super) async fn existing(admin: &Admin, tenant: TenantId) -> Result<Existing
 
 /// A tenant that was made a moment ago may not be known to this node's copy of the directory yet.
 pub(super) async fn asked(admin: &Admin, path: &str) -> Result<Value, CliError> {
-    const TRIES: u32 = 50;
-    const EVERY: std::time::Duration = std::time::Duration::from_millis(100);
-    for _ in 0..TRIES {
-        match admin.call_until_done(Method::GET, path, None).await {
-            Err(CliError::Refused(refusal)) if refusal.code() == "unknown_tenant" => {}
-            other => return other,
-        }
-        tokio::time::sleep(EVERY).await;
-    }
-    admin.call_until_done(Method::GET, path, None).await
+    let backoff = ConstantBuilder::new()
+        .with_delay(std::time::Duration::from_millis(100))
+        .with_max_times(50);
+    let attempt = || admin.call_until_done(Method::GET, path, None);
+    attempt
+        .retry(backoff)
+        .when(|error| matches!(error, CliError::Refused(refusal) if refusal.code() == "unknown_tenant"))
+        .await
 }
 
 async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use backon::{ExponentialBuilder, Retryable};
 use policy::documents::{Bot, Flow, Secret};
 use reqwest::header::CONTENT_TYPE;
 use routing::event::{ConversationView, Entry};
 use routing::turn::Then;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::timeout;
 
 use super::turn::{Talk, spoken};
 use crate::api::ApiState;
@@ -105,36 +106,61 @@ pub(super) async fn ask(
     Ok(Ok(()))
 }
 
-/// Tries until the bot's deadline, so that it can be restarted without anybody noticing.
+/// The reason that one call of a bot failed.
+enum Failure {
+    /// The connection timed out. This says less than any earlier failure.
+    TimedOut,
+    Transient(String),
+    Permanent(String),
+}
+
+/// Retries until the bot's deadline, so that the bot can restart without the customer noticing.
 async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<Reply, String> {
-    let (deadline, mut pause) = (Instant::now() + Duration::from_millis(bot.deadline_ms), PAUSE);
     let mut why = "it is too slow".to_owned();
-    while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-        let request = client()?
-            .post(bot.url.as_deref().unwrap_or_default())
-            .timeout(left)
-            .header(CONTENT_TYPE, "application/json");
-        let request = secret.and_then(|secret| signed(request, secret, id, body));
-        match request.ok_or("the bot's secret is not written `whsec_…`")?.send().await {
-            Ok(answer) if answer.status().is_success() => match at_most(answer, ANSWER_MAX_BYTES).await {
-                Ok(bytes) => match serde_json::from_slice(&bytes)
-                    .map(Value::Object)
-                    .and_then(serde_json::from_value)
-                {
-                    Err(error) if error.is_eof() => why = "its answer broke off".to_owned(),
-                    read => return read.map_err(|error| format!("the bot's answer cannot be read: {error}")),
-                },
-                Err(broken) => why = broken,
-            },
-            Ok(answer) if answer.status().is_server_error() || answer.status() == 429 => {
-                why = answer.status().to_string()
+    let backoff = ExponentialBuilder::new().with_min_delay(PAUSE).without_max_times();
+    let attempt = || call_once(bot, secret, id, body);
+    let retries = attempt
+        .retry(backoff)
+        .when(|failure| !matches!(failure, Failure::Permanent(_)))
+        .notify(|failure, _| {
+            if let Failure::Transient(reason) = failure {
+                why.clone_from(reason);
             }
-            Ok(answer) => return Err(format!("the bot answered {}", answer.status())),
-            Err(error) if error.is_timeout() => {}
-            Err(error) => why = short(&error),
-        }
-        sleep_until(deadline.min(Instant::now() + pause)).await;
-        pause *= 2;
+        });
+    let result = timeout(Duration::from_millis(bot.deadline_ms), retries).await;
+    match result {
+        Ok(Ok(reply)) => Ok(reply),
+        Ok(Err(Failure::Permanent(reason))) => Err(reason),
+        _ => Err(format!("the bot did not answer within {} ms: {why}", bot.deadline_ms)),
     }
-    Err(format!("the bot did not answer within {} ms: {why}", bot.deadline_ms))
+}
+
+async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<Reply, Failure> {
+    let request = client()
+        .map_err(Failure::Permanent)?
+        .post(bot.url.as_deref().unwrap_or_default())
+        // Overrides the client's own timeout, which may be shorter.
+        .timeout(Duration::from_millis(bot.deadline_ms))
+        .header(CONTENT_TYPE, "application/json");
+    let request = secret.and_then(|secret| signed(request, secret, id, body));
+    let request = request.ok_or_else(|| Failure::Permanent("the bot's secret is not written `whsec_…`".to_owned()))?;
+    let response = request.send().await.map_err(|error| match error.is_timeout() {
+        true => Failure::TimedOut,
+        false => Failure::Transient(short(&error)),
+    })?;
+    let status = response.status();
+    if status.is_server_error() || status == 429 {
+        return Err(Failure::Transient(status.to_string()));
+    }
+    if !status.is_success() {
+        return Err(Failure::Permanent(format!("the bot answered {status}")));
+    }
+    let bytes = at_most(response, ANSWER_MAX_BYTES).await.map_err(Failure::Transient)?;
+    let reply = serde_json::from_slice(&bytes)
+        .map(Value::Object)
+        .and_then(serde_json::from_value);
+    reply.map_err(|error| match error.is_eof() {
+        true => Failure::Transient("its answer broke off".to_owned()),
+        false => Failure::Permanent(format!("the bot's answer cannot be read: {error}")),
+    })
 }

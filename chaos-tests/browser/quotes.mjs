@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 
-const source = await readFile(new URL("../../node/server/src/web/quoted.js", import.meta.url), "utf8");
+const source = await readFile(new URL("../../node/web/assets/quoted.js", import.meta.url), "utf8");
 const { parted } = await import(`data:text/javascript;base64,${Buffer.from(source).toString("base64")}`);
 
 const folded = [

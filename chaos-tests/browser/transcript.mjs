@@ -22,7 +22,7 @@ await play("transcript", async (scene) => {
   const site = createServer(({ url }, answer) => {
     const type = { js: "text/javascript", css: "text/css" }[url.split(".").at(-1)];
     answer.setHeader("content-type", type ?? "text/html");
-    answer.end(type ? readFileSync(new URL(`../../node/server/src${url}`, import.meta.url)) : PAGE);
+    answer.end(type ? readFileSync(new URL(`../../node/web/assets/${url.slice("/web/".length)}`, import.meta.url)) : PAGE);
   });
   scene.after(() => site.close().closeAllConnections());
   await new Promise((done) => site.listen(0, "127.0.0.1", done));

@@ -26,6 +26,7 @@ const ARROWS: &[(&str, &str)] = &[
     ("kaiwa-server", "kaiwa-protocol"),
     ("kaiwa-server", "kaiwa-routing"),
     ("kaiwa-server", "kaiwa-text"),
+    ("kaiwa-server", "kaiwa-web"),
     ("kaiwa", "kaiwa-client"),
     ("kaiwa", "kaiwa-cluster"),
     ("kaiwa", "kaiwa-policy"),

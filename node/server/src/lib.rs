@@ -61,6 +61,5 @@ pub mod telephone;
 pub mod tenant_alone;
 pub mod traces;
 pub mod wall_clock;
-pub mod web;
 pub mod webhooks;
 pub mod websocket;

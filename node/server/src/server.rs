@@ -47,7 +47,6 @@ use crate::rosters;
 use crate::scim;
 use crate::systems::Systems;
 use crate::traces;
-use crate::web;
 use crate::websocket::Shutdown;
 use cluster::descriptors::Descriptors;
 use cluster::private;

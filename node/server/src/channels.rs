@@ -42,7 +42,7 @@ use crate::limits::ENTRIES_PAGE_MAX;
 use crate::query::{Answer, Query, is_full};
 use crate::requests::{self, Continues, Start};
 
-/// Messages that are more than a text (`node/web/assets/rich.js`).
+/// Messages that are more than a text (`node/web/README.md`).
 pub const RICH: &str = "application/vnd.kaiwa.rich+json";
 
 /// Something that a customer said.

@@ -1,6 +1,3 @@
-// Timers that keep their time in a tab that nobody looks at. Browsers slow a hidden page's own timers, to one a minute after five
-// minutes; those of its workers they leave alone.
-
 const due = new Map();
 let number = 0;
 

@@ -1,10 +1,3 @@
-// The browser's side of the WebSocket protocol: one connection at a time to one of the nodes, resumed by cursor; commands
-// that were not acknowledged are kept (also across a reload) and repeated with the same number.
-//
-// Who has this page open is there, whether they look at it or not; who has left it is gone. So the page answers the node's pings when
-// they come, with no timer; it closes its socket when it is left or frozen, which a browser alone does not do for a page that it keeps for
-// the Back button; and it begins anew at once when somebody looks again.
-
 import { after } from "/web/clock.js";
 
 const VERSION = 1;

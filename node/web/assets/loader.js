@@ -1,5 +1,3 @@
-// The one script that pages of others have; docs/widget.md says how. What they ask for before it is there waits in `kaiwa`, a list.
-
 (() => {
   const { src, dataset } = document.currentScript;
   const home = new URL(src).origin;

@@ -1,5 +1,3 @@
-// Has the customer's browser tell of answers when they have left the page. Loaded when they ask for it.
-
 const bytes = (text) => Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
 
 const subscription = async () => (await navigator.serviceWorker.getRegistration())?.pushManager.getSubscription();

@@ -1,5 +1,3 @@
-// Small pieces that all pages are made of, and the widget on pages of others.
-
 /** An element with text (never markup). */
 export function element(tag, className, text) {
   const made = document.createElement(tag);
@@ -8,7 +6,6 @@ export function element(tag, className, text) {
   return made;
 }
 
-/** An element with these properties or attributes, and these children. */
 export function make(tag, given = {}, ...children) {
   const made = document.createElement(tag);
   for (const [name, value] of Object.entries(given)) {
@@ -123,7 +120,6 @@ export function sendsFiles(button, area, api, conversation, tell) {
 const files = new Map(); // file → its element, so that a picture is not loaded again with each change of the page
 const LINK_FOR_MS = 50 * 60000;
 
-/** A file in a conversation: a picture is shown, everything else is a link. */
 export function shownFile(api, { file, name, media_type, bytes }) {
   const known = files.get(file);
   if (known && Date.now() - known.at < LINK_FOR_MS) return known.link;

@@ -1,11 +1,3 @@
-// Messages that are more than a text: answers to choose among, cards, a form. Whoever does not know the type may show its `text` alone.
-//
-//   { "text": "When may we come?",
-//     "choices": ["Today", "Tomorrow"],
-//     "place": "35.68, 139.76", "sticker": { "line": "446 1988" },
-//     "cards": [{ "title": "Blue mug", "text": "€ 9", "image": "…", "link": "…" }],
-//     "form": [{ "name": "street", "label": "Street", "required": true }] }
-
 const RICH = "application/vnd.kaiwa.rich+json";
 
 /** What a message says; of a plain one only the text. */

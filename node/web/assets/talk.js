@@ -1,5 +1,3 @@
-// A customer's chat, from the first question to the rating: on the page `/chat`, and in the widget on pages of others.
-
 import { Connection } from "/web/connection.js";
 import { Api, clock, element, make, moment, sendOnEnter, sendsFiles, shownFile, typist } from "/web/parts.js";
 import { partsOf } from "/web/rich.js";
@@ -271,7 +269,6 @@ export class Talk {
     this.show();
   }
 
-  /** Before the first message: whether anybody is there, and how long it takes. */
   async look() {
     if (!this.$("begin").checkVisibility() || document.hidden || performance.now() - this.askedAt < 30000) return;
     this.askedAt = performance.now();

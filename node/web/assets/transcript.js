@@ -1,6 +1,3 @@
-// The entries of a conversation in a list, however many there are: what has not changed is left as it is, and of a long one only the end is there
-// until somebody looks further up.
-
 const PAGE = 200;
 const NEAR_PX = 60; // so near to its end the list follows what comes
 

@@ -1,6 +1,3 @@
-// The widget: a button on a page of others, and the chat behind it. It has nothing of that page but a corner, and gives it nothing but
-// `window.kaiwa`. Whoever does not open it is known to nobody: there is no cookie, and only how often they came is kept, in their browser.
-
 import { Talk } from "/web/talk.js";
 import { Api, element, make } from "/web/parts.js";
 import { own, words } from "/web/words.js";

@@ -1,5 +1,3 @@
-// What customers read, by language. Another language is another entry with the same names; those that it lacks are English.
-
 import { spoken } from "/web/parts.js";
 
 const en = {

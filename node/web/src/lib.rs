@@ -1,8 +1,8 @@
-//! The pages: an index, the customer's chat, the agent's desk, the office of supervisors and administrators, and the widget that pages of others have. Static files inside the binary;
-//! no build step, and nothing fetched from elsewhere.
+//! Serves the web pages and the widget from files that are embedded in the binary. See this crate's `README.md`.
 
+use std::io::{self, Read};
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use axum::Router;
 use axum::body::Bytes;
@@ -10,6 +10,9 @@ use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use flate2::Compression;
+use flate2::read::GzEncoder;
+use rust_embed::RustEmbed;
 
 /// Only what this node serves itself. No inline script, no inline style, no frames, no forms to elsewhere. Sockets and calls go to the nodes
 /// that the directory knows, and nowhere else: a page shows what it is sent as the words of people.
@@ -23,116 +26,67 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// The one page of the admin listener. The public one has it not: nobody is to type an API key there.
 const ADMIN: &str = "/admin";
 
-#[rustfmt::skip]
-const FILES: &[(&str, &str, &str)] = &[
-    ("/", HTML, include_str!("../assets/index.html")),
-    ("/chat", HTML, include_str!("../assets/chat.html")),
-    ("/desk", HTML, include_str!("../assets/desk.html")),
-    ("/office", HTML, include_str!("../assets/office.html")),
-    (ADMIN, HTML, include_str!("../assets/office.html")),
-    ("/survey", HTML, include_str!("../assets/survey.html")),
-    ("/try", HTML, include_str!("../assets/try.html")),
-    ("/widget.js", SCRIPT, include_str!("../assets/loader.js")),
-    ("/web/kaiwa.css", CSS, include_str!("../assets/kaiwa.css")),
-    ("/web/widget.css", CSS, include_str!("../assets/widget.css")),
-    ("/web/desk.css", CSS, include_str!("../assets/desk.css")),
-    ("/web/alerts.js", SCRIPT, include_str!("../assets/alerts.js")),
-    ("/web/answers.js", SCRIPT, include_str!("../assets/answers.js")),
-    ("/web/assist.js", SCRIPT, include_str!("../assets/assist.js")),
-    ("/web/beside.js", SCRIPT, include_str!("../assets/beside.js")),
-    ("/web/call.css", CSS, include_str!("../assets/call.css")),
-    ("/web/call.js", SCRIPT, include_str!("../assets/call.js")),
-    ("/web/call-desk.js", SCRIPT, include_str!("../assets/call-desk.js")),
-    ("/web/call-words.js", SCRIPT, include_str!("../assets/call-words.js")),
-    ("/web/chat.js", SCRIPT, include_str!("../assets/chat.js")),
-    ("/web/clock.js", SCRIPT, include_str!("../assets/clock.js")),
-    ("/web/columns.js", SCRIPT, include_str!("../assets/columns.js")),
-    ("/web/composer.js", SCRIPT, include_str!("../assets/composer.js")),
-    ("/web/connection.js", SCRIPT, include_str!("../assets/connection.js")),
-    ("/web/desk.js", SCRIPT, include_str!("../assets/desk.js")),
-    ("/web/desk-words.js", SCRIPT, include_str!("../assets/desk-words.js")),
-    ("/web/entries.js", SCRIPT, include_str!("../assets/entries.js")),
-    ("/web/notify.js", SCRIPT, include_str!("../assets/notify.js")),
-    ("/web/office/office.css", CSS, include_str!("../assets/office/office.css")),
-    ("/web/office/agents.js", SCRIPT, include_str!("../assets/office/agents.js")),
-    ("/web/office/api.js", SCRIPT, include_str!("../assets/office/api.js")),
-    ("/web/office/board.js", SCRIPT, include_str!("../assets/office/board.js")),
-    ("/web/office/bots.js", SCRIPT, include_str!("../assets/office/bots.js")),
-    ("/web/office/compare.js", SCRIPT, include_str!("../assets/office/compare.js")),
-    ("/web/office/conversation.js", SCRIPT, include_str!("../assets/office/conversation.js")),
-    ("/web/office/day.js", SCRIPT, include_str!("../assets/office/day.js")),
-    ("/web/office/documents.js", SCRIPT, include_str!("../assets/office/documents.js")),
-    ("/web/office/feedback.js", SCRIPT, include_str!("../assets/office/feedback.js")),
-    ("/web/office/form.js", SCRIPT, include_str!("../assets/office/form.js")),
-    ("/web/office/guide.js", SCRIPT, include_str!("../assets/office/guide.js")),
-    ("/web/office/hours.js", SCRIPT, include_str!("../assets/office/hours.js")),
-    ("/web/office/kinds.js", SCRIPT, include_str!("../assets/office/kinds.js")),
-    ("/web/office/look.js", SCRIPT, include_str!("../assets/office/look.js")),
-    ("/web/office/main.js", SCRIPT, include_str!("../assets/office/main.js")),
-    ("/web/office/plot.js", SCRIPT, include_str!("../assets/office/plot.js")),
-    ("/web/office/policy.js", SCRIPT, include_str!("../assets/office/policy.js")),
-    ("/web/office/reports.js", SCRIPT, include_str!("../assets/office/reports.js")),
-    ("/web/office/security.js", SCRIPT, include_str!("../assets/office/security.js")),
-    ("/web/office/words.js", SCRIPT, include_str!("../assets/office/words.js")),
-    ("/web/page.js", SCRIPT, include_str!("../assets/page.js")),
-    ("/web/palette.js", SCRIPT, include_str!("../assets/palette.js")),
-    ("/web/parts.js", SCRIPT, include_str!("../assets/parts.js")),
-    ("/web/past.js", SCRIPT, include_str!("../assets/past.js")),
-    ("/web/person.js", SCRIPT, include_str!("../assets/person.js")),
-    ("/web/quoted.js", SCRIPT, include_str!("../assets/quoted.js")),
-    ("/web/rich.js", SCRIPT, include_str!("../assets/rich.js")),
-    ("/web/socket.js", SCRIPT, include_str!("../assets/socket.js")),
-    ("/web/survey.js", SCRIPT, include_str!("../assets/survey.js")),
-    ("/web/talk.js", SCRIPT, include_str!("../assets/talk.js")),
-    ("/web/ticks.js", SCRIPT, include_str!("../assets/ticks.js")),
-    ("/web/transcript.js", SCRIPT, include_str!("../assets/transcript.js")),
-    ("/web/try.js", SCRIPT, include_str!("../assets/try.js")),
-    ("/web/widget.js", SCRIPT, include_str!("../assets/widget.js")),
-    ("/web/words.js", SCRIPT, include_str!("../assets/words.js")),
-    ("/web/worker.js", SCRIPT, include_str!("../assets/worker.js")),
-];
+#[derive(RustEmbed)]
+#[folder = "assets"]
+struct Embedded;
 
-/// A file as it is sent.
-struct Packed {
-    plain: Bytes,
-    gzip: Bytes,
-    /// Changes with what is in it: a browser asks whether it has the latest.
-    tag: HeaderValue,
+/// An embedded file at one URL path.
+struct Asset {
+    /// The URL path.
+    path: String,
+    /// The path relative to `assets/`.
+    file: String,
+    media_type: &'static str,
+    content: Bytes,
+    /// Compressed on first use. `None` if that failed.
+    gzip: OnceLock<Option<Bytes>>,
+    etag: HeaderValue,
 }
 
-static PACKED: LazyLock<Vec<Packed>> = LazyLock::new(|| {
-    let pack = |&(_, media_type, text): &(&str, &str, &str)| match media_type {
-        SCRIPT => packed(&without_comment_lines(text)),
-        _ => packed(text),
-    };
-    FILES.iter().map(pack).collect()
+static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {
+    let public = Embedded::iter().filter_map(|file| Asset::new(&file, url_path(&file)));
+    public.chain(Asset::new("office.html", ADMIN.to_owned())).collect()
 });
 
-/// Blanks the lines of a script that hold only a comment, so that comments do not count against the widget's size budget. Line
-/// numbers stay the same. This does not parse JavaScript: no line inside a template literal may look like a comment.
-fn without_comment_lines(script: &str) -> String {
-    let is_comment = |line: &str| {
-        line.starts_with("//") || (line.starts_with("/**") && line.find("*/") == Some(line.len() - "*/".len()))
-    };
-    let lines = script.split_inclusive('\n');
-    lines
-        .map(|line| if is_comment(line.trim()) { "\n" } else { line })
-        .collect()
+fn url_path(file: &str) -> String {
+    match (file, file.strip_suffix(".html")) {
+        ("index.html", _) => "/".to_owned(),
+        ("loader.js", _) => "/widget.js".to_owned(),
+        (_, Some(page)) => format!("/{page}"),
+        (_, None) => format!("/web/{file}"),
+    }
 }
 
-/// As a file of gzip (RFC 1952), without name and time.
-fn packed(text: &str) -> Packed {
-    let sum = crc32fast::hash(text.as_bytes());
-    let mut gzip = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
-    gzip.extend(miniz_oxide::deflate::compress_to_vec(text.as_bytes(), 9));
-    gzip.extend(sum.to_le_bytes());
-    gzip.extend((text.len() as u32).to_le_bytes());
-    let tag = HeaderValue::from_str(&format!("\"{sum:08x}\"")).unwrap_or(HeaderValue::from_static("\"\""));
-    Packed {
-        plain: text.to_owned().into(),
-        gzip: gzip.into(),
-        tag,
+impl Asset {
+    /// Returns `None` for a file of an unknown type, such as an editor's backup.
+    fn new(file: &str, path: String) -> Option<Self> {
+        let media_type = match file.rsplit_once('.')?.1 {
+            "html" => HTML,
+            "css" => CSS,
+            "js" => SCRIPT,
+            _ => return None,
+        };
+        let embedded = Embedded::get(file)?;
+        let hash = u64::from_be_bytes(*embedded.metadata.sha256_hash().first_chunk()?);
+        Some(Self {
+            path,
+            file: file.to_owned(),
+            media_type,
+            content: Bytes::from_owner(embedded.data),
+            gzip: OnceLock::new(),
+            etag: HeaderValue::from_str(&format!("\"{hash:016x}\"")).ok()?,
+        })
     }
+
+    fn gzip(&self) -> Option<Bytes> {
+        self.gzip.get_or_init(|| compress(&self.content).ok()).clone()
+    }
+}
+
+fn compress(content: &[u8]) -> io::Result<Bytes> {
+    let mut compressed = Vec::new();
+    GzEncoder::new(content, Compression::best()).read_to_end(&mut compressed)?;
+    Ok(compressed.into())
 }
 
 /// The pages, for the public listener. `nodes`: where the nodes of the cluster are reached, as the directory has it.
@@ -146,16 +100,16 @@ pub fn admin_router() -> Router {
 }
 
 fn serving(is_served: fn(&str) -> bool, nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
-    (0..FILES.len())
-        .filter(|at| is_served(FILES[*at].0))
-        .fold(Router::new(), |router, at| {
-            let nodes = nodes.clone();
-            let answer = move |asked: HeaderMap| async move {
-                let policy = policy(asked.get(header::HOST), &nodes());
-                page(at, &asked, policy)
-            };
-            router.route(FILES[at].0, get(answer))
-        })
+    let mut router = Router::new();
+    for asset in ASSETS.iter().filter(|asset| is_served(&asset.path)) {
+        let nodes = nodes.clone();
+        let handler = move |request: HeaderMap| async move {
+            let policy = policy(request.get(header::HOST), &nodes());
+            respond(asset, &request, policy)
+        };
+        router = router.route(&asset.path, get(handler));
+    }
+    router
 }
 
 /// With these nodes, and the socket of the address by which the page was asked for (some browsers' `'self'` has none).
@@ -184,49 +138,86 @@ fn policy(host: Option<&HeaderValue>, nodes: &[String]) -> HeaderValue {
     HeaderValue::from_str(&policy).unwrap_or(HeaderValue::from_static("default-src 'none'"))
 }
 
-/// For those who work on the pages: a debug build has scripts and style sheets from the folder `KAIWA_PAGES_DIR`, as they are now.
-fn being_written(path: &str) -> Option<String> {
-    let folder = std::env::var_os("KAIWA_PAGES_DIR").filter(|_| cfg!(debug_assertions))?;
-    std::fs::read_to_string(Path::new(&folder).join(path.strip_prefix("/web/")?)).ok()
+/// Reads an asset from the directory `KAIWA_PAGES_DIR`, so that an edit needs no rebuild. Only debug builds do this.
+fn read_from_checkout(asset: &Asset) -> Option<String> {
+    let directory = std::env::var_os("KAIWA_PAGES_DIR").filter(|_| cfg!(debug_assertions))?;
+    std::fs::read_to_string(Path::new(&directory).join(&asset.file)).ok()
 }
 
-fn page(at: usize, asked: &HeaderMap, policy: HeaderValue) -> Response {
-    let (path, media_type, _) = FILES[at];
-    let Packed { plain, gzip, tag } = &PACKED[at];
+fn respond(asset: &Asset, request: &HeaderMap, policy: HeaderValue) -> Response {
     let says = |name: HeaderName, word: &str| {
-        let values = asked.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
+        let values = request
+            .get_all(name)
+            .into_iter()
+            .filter_map(|value| value.to_str().ok());
         values.flat_map(|value| value.split(',')).any(|one| one.trim() == word)
     };
     let headers: [(HeaderName, HeaderValue); 8] = [
-        (header::CONTENT_TYPE, HeaderValue::from_static(media_type)),
+        (header::CONTENT_TYPE, HeaderValue::from_static(asset.media_type)),
         (header::CONTENT_SECURITY_POLICY, policy),
         (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
         (header::REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
         (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
-        (header::ETAG, tag.clone()),
+        (header::ETAG, asset.etag.clone()),
         (header::VARY, HeaderValue::from_static("accept-encoding")),
         // Pages of others have the widget; there is no secret in any of it.
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*")),
     ];
-    if let Some(text) = being_written(path) {
+    if let Some(text) = read_from_checkout(asset) {
         return (headers, text).into_response();
     }
-    if says(header::IF_NONE_MATCH, tag.to_str().unwrap_or_default()) {
+    if says(header::IF_NONE_MATCH, asset.etag.to_str().unwrap_or_default()) {
         return (StatusCode::NOT_MODIFIED, headers).into_response();
     }
-    if says(header::ACCEPT_ENCODING, "gzip") {
-        return (headers, [(header::CONTENT_ENCODING, "gzip")], gzip.clone()).into_response();
+    if says(header::ACCEPT_ENCODING, "gzip")
+        && let Some(gzip) = asset.gzip()
+    {
+        return (headers, [(header::CONTENT_ENCODING, "gzip")], gzip).into_response();
     }
-    (headers, plain.clone()).into_response()
+    (headers, asset.content.clone()).into_response()
 }
 
 #[cfg(test)]
 mod tests {
+    use flate2::read::GzDecoder;
+
     use super::*;
+
+    fn asset(path: &str) -> &'static Asset {
+        let found = ASSETS.iter().find(|asset| asset.path == path);
+        found.unwrap_or_else(|| panic!("nothing is served at {path}"))
+    }
+
+    fn text_of(path: &str) -> &'static str {
+        std::str::from_utf8(&asset(path).content).unwrap()
+    }
+
+    /// Returns the URL path and the text of every asset.
+    fn texts() -> impl Iterator<Item = (&'static str, &'static str)> {
+        ASSETS.iter().map(|asset| (asset.path.as_str(), text_of(&asset.path)))
+    }
+
+    #[test]
+    fn every_embedded_file_has_its_url_and_media_type() {
+        for file in Embedded::iter() {
+            assert_eq!(asset(&url_path(&file)).file, file);
+        }
+        for (path, file, media_type) in [
+            ("/", "index.html", HTML),
+            ("/desk", "desk.html", HTML),
+            ("/office", "office.html", HTML),
+            (ADMIN, "office.html", HTML),
+            ("/widget.js", "loader.js", SCRIPT),
+            ("/web/widget.js", "widget.js", SCRIPT),
+            ("/web/office/office.css", "office/office.css", CSS),
+        ] {
+            assert_eq!((asset(path).file.as_str(), asset(path).media_type), (file, media_type));
+        }
+    }
 
     #[test]
     fn pages_keep_to_their_own_policy() {
-        for (path, _, text) in FILES {
+        for (path, text) in texts() {
             for banned in [
                 "innerHTML",
                 "outerHTML",
@@ -256,8 +247,8 @@ mod tests {
 
     #[test]
     fn the_office_has_its_words_in_japanese() {
-        let words = include_str!("../assets/office/words.js");
-        for (path, _, text) in FILES.iter().filter(|(path, ..)| path.starts_with("/web/office/")) {
+        let words = text_of("/web/office/words.js");
+        for (path, text) in texts().filter(|(path, _)| path.starts_with("/web/office/")) {
             let calls = text
                 .match_indices("t(\"")
                 .filter(|(at, _)| !text[..*at].ends_with(char::is_alphanumeric));
@@ -270,11 +261,10 @@ mod tests {
     #[test]
     fn the_widget_is_small() {
         // Its own files name all that it needs, but for the survey after a chat.
-        let text_of = |file: &str| FILES.iter().find(|(path, _, _)| *path == file).unwrap().2;
         let own = ["/widget.js", "/web/widget.js"].map(text_of);
         let is_its = |path: &str| path.contains('.') && own.iter().any(|text| text.contains(path));
-        let files = FILES.iter().zip(&*PACKED).filter(|((path, _, _), _)| is_its(path));
-        let bytes: Vec<_> = files.map(|((path, _, _), packed)| (path, packed.gzip.len())).collect();
+        let files = ASSETS.iter().filter(|asset| is_its(&asset.path));
+        let bytes: Vec<_> = files.map(|asset| (&asset.path, asset.gzip().unwrap().len())).collect();
         assert_eq!(bytes.len(), 12, "{bytes:?}");
         assert!(
             bytes.iter().map(|(_, bytes)| bytes).sum::<usize>() <= 30_000,
@@ -284,27 +274,22 @@ mod tests {
 
     #[test]
     fn a_browser_gets_less_than_there_is() {
-        let at = FILES.iter().position(|(path, _, _)| *path == "/web/talk.js").unwrap();
+        let talk = asset("/web/talk.js");
         let ask = |name: HeaderName, value: &str| {
             let asked = HeaderMap::from_iter([(name, HeaderValue::from_str(value).unwrap())]);
-            page(at, &asked, HeaderValue::from_static(""))
+            respond(talk, &asked, HeaderValue::from_static(""))
         };
         let packed = ask(header::ACCEPT_ENCODING, "br, gzip");
         assert_eq!(packed.headers()[header::CONTENT_ENCODING], "gzip");
         let tag = packed.headers()[header::ETAG].to_str().unwrap();
         assert_eq!(ask(header::IF_NONE_MATCH, tag).status(), StatusCode::NOT_MODIFIED);
         assert_eq!(ask(header::IF_NONE_MATCH, "\"old\"").status(), StatusCode::OK);
-        // Between its head and its sum.
-        let gzip = &PACKED[at].gzip;
-        let text = miniz_oxide::inflate::decompress_to_vec(&gzip[10..gzip.len() - 8]).unwrap();
-        assert_eq!(text, PACKED[at].plain);
-    }
-
-    #[test]
-    fn only_whole_comment_lines_are_blanked() {
-        let kept = "/** two\n * lines */\n/** a */ run(); /** b */\nget(\"https://host\"); // why\n";
-        let script = format!("// about\n  /** doc */\n{kept}");
-        assert_eq!(without_comment_lines(&script), format!("\n\n{kept}"));
+        assert_ne!(talk.etag, asset("/web/desk.js").etag);
+        let mut text = Vec::new();
+        GzDecoder::new(&talk.gzip().unwrap()[..])
+            .read_to_end(&mut text)
+            .unwrap();
+        assert_eq!(text, talk.content);
     }
 
     #[test]
@@ -329,18 +314,18 @@ mod tests {
             said("* evil"),
             "connect-src 'self' ws://10.0.0.1:80 wss://two.example http://10.0.0.1:80 https://two.example"
         );
-        for (path, _, text) in FILES {
+        for (path, text) in texts() {
             assert!(!text.contains("\"nodes\""), "{path}: a link could name a node");
         }
     }
 
     #[test]
     fn what_pages_ask_for_is_there() {
-        for (path, _, text) in FILES {
+        for (path, text) in texts() {
             for (at, _) in text.match_indices("/web/") {
                 let asked: String = text[at..].chars().take_while(|c| !"\"'`".contains(*c)).collect();
                 assert!(
-                    FILES.iter().any(|(known, _, _)| *known == asked),
+                    ASSETS.iter().any(|asset| asset.path == asked),
                     "{path} asks for {asked}"
                 );
             }

@@ -42,7 +42,7 @@ pub(crate) enum Suite {
     Channels,
     /// An online shop and a language model. Downloads about 1 GB
     Integrations,
-    /// Power cuts, S3 and ClamAV
+    /// Power cuts, S3, age and ClamAV
     Storage,
     /// Schemathesis, SCIM and webhook verifiers
     Api,
@@ -306,6 +306,7 @@ impl Suites<'_> {
             files("s3-files", "files_are_in_the_store").needs(&[SEAWEEDFS]),
             files("download-without-quorum", "who_has_begun_to_get_a_file"),
             self.counterpart("s3").needs(&[SEAWEEDFS, PyPi("boto3==1.45.8")]),
+            self.counterpart("backup_age").needs(&[Debian("age", "age")]),
             files("clamav", "what_clamd_finds").needs(&[Debian("clamd", "clamav-daemon")]),
             cargo_test(
                 "power-cuts",

@@ -1,11 +1,11 @@
 //! `kaiwa backup …` and `kaiwa restore`.
 
-mod sealed;
+mod encryption;
 mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Read, Seek};
+use std::io::{BufReader, BufWriter, Read, Seek};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 
-use self::sealed::{MAGIC, Opened, Sealed};
 use self::store::{Kept, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
@@ -64,7 +63,7 @@ pub(super) enum BackupCommand {
 
 #[derive(Clone, Args)]
 pub(super) struct SecretArg {
-    /// Secret of 32 bytes or more; with it files are encrypted, and without it an encrypted one cannot be read by anybody
+    /// Random passphrase of at least 32 bytes. If set, files are encrypted with age and cannot be read without it
     #[arg(
         long = "backup-key",
         value_name = "SECRET",
@@ -85,7 +84,7 @@ impl std::fmt::Debug for SecretArg {
 }
 
 impl SecretArg {
-    fn bytes(&self) -> Result<Option<&[u8]>, CliError> {
+    fn get(&self) -> Result<Option<&str>, CliError> {
         match self.secret.as_deref().filter(|secret| !secret.is_empty()) {
             Some(short) if short.len() < SECRET_MIN_BYTES => {
                 let why = format!(
@@ -94,7 +93,7 @@ impl SecretArg {
                 );
                 Err(CliError::Usage(why))
             }
-            secret => Ok(secret.map(str::as_bytes)),
+            secret => Ok(secret),
         }
     }
 }
@@ -138,7 +137,7 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
 }
 
 async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
-    let (store, secret) = (Store::at(place)?, key.bytes()?);
+    let (store, secret) = (Store::at(place)?, key.get()?);
     for (shard, files) in some_files(&store, place).await? {
         let mut last = None;
         for file in &files {
@@ -172,7 +171,7 @@ async fn some_files(store: &Store, place: &str) -> Result<BTreeMap<ShardId, Vec<
 }
 
 /// Reads a file to its end.
-fn check(file: File, secret: Option<&[u8]>) -> anyhow::Result<About> {
+fn check(file: File, secret: Option<&str>) -> anyhow::Result<About> {
     Ok(verify(open(file, secret)?)?)
 }
 
@@ -184,15 +183,8 @@ fn when(at_ms: u64) -> String {
     )
 }
 
-fn open(file: File, secret: Option<&[u8]>) -> anyhow::Result<Box<dyn Read + Send>> {
-    let mut from = BufReader::with_capacity(256 << 10, file);
-    let mut magic = [0; 8];
-    from.read_exact(&mut magic)?;
-    if magic != *MAGIC {
-        return Ok(Box::new(io::Cursor::new(magic).chain(from)));
-    }
-    let secret = secret.context("it is encrypted: set KAIWA_BACKUP_KEY")?;
-    Ok(Box::new(Opened::new(from, secret)?))
+fn open(file: File, secret: Option<&str>) -> anyhow::Result<Box<dyn Read + Send>> {
+    encryption::decrypt(BufReader::with_capacity(256 << 10, file), secret)
 }
 
 /// Each shard of the cluster, and a node that holds it; and the cluster's number.
@@ -224,7 +216,7 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
 }
 
 async fn take(place: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
-    let (store, secret) = (Store::at(place)?, key.bytes()?);
+    let (store, secret) = (Store::at(place)?, key.get()?);
     let (holders, cluster) = holders(admins).await?;
     let files = store.files().await?;
     for (shard, admin) in holders {
@@ -237,9 +229,8 @@ async fn take(place: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Res
         let to = match secret {
             None => admin.download(&path, to).await?,
             Some(secret) => {
-                let sealed = Sealed::new(to, secret).map_err(anyhow::Error::from)?;
-                let sealed = admin.download(&path, sealed).await?;
-                sealed.finish().map_err(anyhow::Error::from)?
+                let encrypted = admin.download(&path, encryption::encrypt(to, secret)?).await?;
+                encrypted.finish().map_err(anyhow::Error::from)?
             }
         };
         let written = to.into_inner().map_err(|error| anyhow!("{error}"))?;
@@ -275,7 +266,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
     let nodes = args.nodes.iter().map(|node| node_at(node));
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
-    let secret = args.key.bytes()?;
+    let secret = args.key.get()?;
     let part = match &args.tenant {
         Some(tenant) => Some(block_on(alone(&args.place, secret, tenant))??),
         None => None,
@@ -290,7 +281,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
 }
 
 /// The tenant of this name or id, as the backup's directory has it.
-async fn alone(place: &str, secret: Option<&[u8]>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
+async fn alone(place: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
     let store = Store::at(place)?;
     let files = some_files(&store, place).await?;
     let newest = files.get(&DIRECTORY).and_then(|files| files.last());
@@ -318,7 +309,7 @@ async fn alone(place: &str, secret: Option<&[u8]>, wanted: &str) -> Result<Arc<d
 }
 
 /// The files of each shard, back to the last full one, which has all that is before it. All are read once before anything is written.
-async fn streams(place: &str, secret: Option<&[u8]>) -> Result<Streams, CliError> {
+async fn streams(place: &str, secret: Option<&str>) -> Result<Streams, CliError> {
     let store = Store::at(place)?;
     let mut streams: Streams = BTreeMap::new();
     for (shard, files) in some_files(&store, place).await? {

@@ -1,0 +1,121 @@
+//! Encrypts backup files in the [age](https://age-encryption.org/v1) format, with the backup key as the passphrase.
+
+use std::io::{self, Read, Write};
+use std::iter;
+
+use age::secrecy::SecretString;
+use age::stream::StreamWriter;
+use age::{DecryptError, Decryptor, Encryptor, scrypt};
+use anyhow::{Context, Result, anyhow, bail};
+
+/// The first bytes of an age file.
+const AGE_MAGIC: &[u8; 8] = b"age-encr";
+/// The first bytes of a file that a pre-release build encrypted.
+const PRE_RELEASE_MAGIC: &[u8; 8] = b"kaiwa-en";
+
+/// The base 2 logarithm of scrypt's cost. age's default takes a second per file to protect weak passphrases. A backup key is long
+/// and random, and a backup can have thousands of files.
+const WORK_FACTOR: u8 = 12;
+/// Allows files that the `age` tool encrypted. The default limit depends on how fast the machine happens to be.
+const WORK_FACTOR_MAX: u8 = 20;
+
+/// Returns a writer that encrypts to `output`. The file is incomplete until [`StreamWriter::finish`] is called.
+pub(super) fn encrypt<W: Write>(output: W, key: &str) -> Result<StreamWriter<W>> {
+    let mut recipient = scrypt::Recipient::new(SecretString::from(key.to_owned()));
+    recipient.set_work_factor(WORK_FACTOR);
+    let encryptor = Encryptor::with_recipients(iter::once(&recipient as &dyn age::Recipient))?;
+    Ok(encryptor.wrap_output(output)?)
+}
+
+/// Returns a reader of the content of `input`, which is decrypted if it is an age file. Reads fail if the file is damaged.
+///
+/// # Errors
+/// Fails if the file is encrypted and `key` is missing or wrong, or if it has the pre-release encryption format.
+pub(super) fn decrypt(mut input: impl Read + Send + 'static, key: Option<&str>) -> Result<Box<dyn Read + Send>> {
+    let mut magic = [0; 8];
+    input.read_exact(&mut magic)?;
+    let input = io::Cursor::new(magic).chain(input);
+    if magic == *PRE_RELEASE_MAGIC {
+        bail!(
+            "it was encrypted by a pre-release build, and only that build can read it: take a new backup in an empty location"
+        );
+    }
+    if magic != *AGE_MAGIC {
+        return Ok(Box::new(input));
+    }
+    let key = key.context("it is encrypted: set KAIWA_BACKUP_KEY")?;
+    let mut identity = scrypt::Identity::new(SecretString::from(key.to_owned()));
+    identity.set_max_work_factor(WORK_FACTOR_MAX);
+    let decryptor = Decryptor::new(input).context("its age header is damaged")?;
+    match decryptor.decrypt(iter::once(&identity as &dyn age::Identity)) {
+        Ok(reader) => Ok(Box::new(reader)),
+        Err(DecryptError::DecryptionFailed | DecryptError::NoMatchingKeys) => {
+            Err(anyhow!("it was encrypted with another key, or its header is damaged"))
+        }
+        Err(error) => Err(anyhow!("it cannot be decrypted: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "a secret of at least thirty-two bytes";
+    /// The sizes of a chunk of content and of its tag, from the age specification.
+    const CHUNK_BYTES: usize = 64 << 10;
+    const TAG_BYTES: usize = 16;
+
+    fn encrypted(content: &[u8]) -> Vec<u8> {
+        let mut writer = encrypt(Vec::new(), KEY).unwrap();
+        writer.write_all(content).unwrap();
+        writer.finish().unwrap()
+    }
+
+    fn decrypted(file: &[u8], key: Option<&str>) -> Result<Vec<u8>> {
+        let mut content = Vec::new();
+        decrypt(io::Cursor::new(file.to_owned()), key)?.read_to_end(&mut content)?;
+        Ok(content)
+    }
+
+    #[test]
+    fn content_survives_encryption() {
+        for length in [0, 1, CHUNK_BYTES, CHUNK_BYTES + 1] {
+            let content: Vec<u8> = (0..length).map(|index| (index % 251) as u8).collect();
+            let file = encrypted(&content);
+            assert!(file.starts_with(b"age-encryption.org/v1\n-> scrypt "));
+            assert_eq!(decrypted(&file, Some(KEY)).unwrap(), content, "{length}");
+        }
+    }
+
+    #[test]
+    fn an_unencrypted_file_is_read_as_it_is() {
+        for key in [None, Some(KEY)] {
+            assert_eq!(decrypted(b"kaiwa-bk and more", key).unwrap(), b"kaiwa-bk and more");
+        }
+    }
+
+    #[test]
+    fn errors_say_what_is_wrong() {
+        let file = encrypted(b"content");
+        for (file, key, expected) in [
+            (&file[..], None, "set KAIWA_BACKUP_KEY"),
+            (&file[..], Some("another secret of thirty-two bytes!!"), "another key"),
+            (&file[..30], Some(KEY), "header is damaged"),
+            (&b"kaiwa-en and more"[..], Some(KEY), "pre-release"),
+        ] {
+            let error = decrypted(file, key).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_modified_or_truncated_file_is_rejected() {
+        let file = encrypted(&vec![7; CHUNK_BYTES + 5]);
+        let last_chunk = file.len() - 5 - TAG_BYTES;
+        let mut modified = file.clone();
+        modified[last_chunk - 100] ^= 1;
+        for damaged in [&modified[..], &file[..last_chunk], &file[..file.len() - 1]] {
+            assert!(decrypted(damaged, Some(KEY)).is_err(), "{} bytes", damaged.len());
+        }
+    }
+}

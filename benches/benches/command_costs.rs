@@ -26,9 +26,10 @@ struct World {
 impl World {
     /// So many wait in a queue with closing words, all for one agent first who could take them all.
     fn waiting(many: u128) -> Self {
-        let mut state = State::new();
-        state.enter(routing::command::VERSION);
-        let mut world = Self { state, index: 0 };
+        let mut world = Self {
+            state: State::new(),
+            index: 0,
+        };
         let mut queue = QueueSettings::named("support");
         queue.calendar = Some(OFFICE);
         queue.at_closing = AtClosing {

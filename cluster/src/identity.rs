@@ -13,11 +13,10 @@ use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{NodeId, PeerAddress};
 
-const SCHEMA: u16 = 1;
-/// The same, and then which shards have no replica here. Nodes of earlier builds read a file of one that has them all.
-const SCHEMA_ELSEWHERE: u16 = 2;
-/// Begins a file with a checksum (CRC-32 of all that follows it). The first builds wrote none, and began otherwise.
-const WITH_CHECKSUM: &[u8; 4] = b"KAID";
+/// Starts the file. A CRC-32 of the content follows.
+///
+/// Builds of format 1 do not check the format of a data directory. They fail here, because they do not know this marker.
+const MAGIC: &[u8; 4] = b"KAI2";
 const MAX_BYTES: usize = 1 << 20;
 
 /// What is kept.
@@ -29,7 +28,6 @@ pub(crate) struct Membership {
     pub(crate) shards: BTreeSet<ShardId>,
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
     /// Shards without a replica here: others hold them.
-    #[serde(skip)]
     pub(crate) elsewhere: BTreeSet<ShardId>,
 }
 
@@ -53,7 +51,8 @@ impl Identity {
             Some(bytes) => {
                 let unreadable = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("identity: {what}"));
                 let content = checked(&bytes).map_err(unreadable)?;
-                Some(decoded(content).map_err(unreadable)?)
+                let known = codec::decode(content, MAX_BYTES);
+                Some(known.map_err(|error| unreadable(error.to_string()))?)
             }
         };
         Ok(Self {
@@ -84,11 +83,8 @@ impl Identity {
 
     fn replace(&self, known: &mut Option<Membership>, wanted: Membership) -> io::Result<()> {
         if known.as_ref() != Some(&wanted) {
-            let content = match wanted.elsewhere.is_empty() {
-                true => codec::encode(&(SCHEMA, &wanted)),
-                false => codec::encode(&(SCHEMA_ELSEWHERE, &wanted, &wanted.elsewhere)),
-            };
-            let mut bytes = WITH_CHECKSUM.to_vec();
+            let content = codec::encode(&wanted);
+            let mut bytes = MAGIC.to_vec();
             bytes.extend_from_slice(&crc32fast::hash(&content).to_le_bytes());
             bytes.extend_from_slice(&content);
             self.file.save(&bytes)?;
@@ -98,29 +94,9 @@ impl Identity {
     }
 }
 
-fn decoded(content: &[u8]) -> Result<Membership, String> {
-    let failed = |error: codec::CodecError| error.to_string();
-    // Small numbers are one byte.
-    match content.first().copied().map(u16::from) {
-        Some(SCHEMA) => {
-            let (_, known): (u16, Membership) = codec::decode(content, MAX_BYTES).map_err(failed)?;
-            Ok(known)
-        }
-        Some(SCHEMA_ELSEWHERE) => {
-            let (_, known, elsewhere): (u16, Membership, BTreeSet<ShardId>) =
-                codec::decode(content, MAX_BYTES).map_err(failed)?;
-            Ok(Membership { elsewhere, ..known })
-        }
-        schema => Err(format!("schema {}", schema.unwrap_or_default())),
-    }
-}
-
 /// What follows the checksum, if it fits.
 fn checked(bytes: &[u8]) -> Result<&[u8], String> {
-    let Some(rest) = bytes.strip_prefix(WITH_CHECKSUM) else {
-        return Ok(bytes);
-    };
-    match rest.split_first_chunk() {
+    match bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, content)) if u32::from_le_bytes(*sum) == crc32fast::hash(content) => Ok(content),
         _ => Err(
             "damaged, its checksum does not fit: restore the file, or replace this node by one with a new id"
@@ -158,13 +134,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_elsewhere_is_kept_and_without_it_earlier_builds_read_the_file() {
+    fn what_is_held_elsewhere_is_kept() {
         let file = Arc::new(InMemory::default());
         let identity = Identity::load(file.clone()).unwrap();
         assert_eq!(identity.change(|known| known.elsewhere.clear()).unwrap(), None);
         identity.set(membership()).unwrap();
-        let as_before = [&SCHEMA.to_le_bytes()[..1], &codec::encode(&membership())].concat();
-        assert_eq!(checked(&file.load().unwrap().unwrap()).unwrap(), as_before);
         let is_new = identity.change(|known| known.elsewhere.insert(ShardId(1))).unwrap();
         assert_eq!(is_new, Some(true));
         let again = Identity::load(file).unwrap().get().unwrap();
@@ -184,12 +158,5 @@ mod tests {
             file.save(&damaged).unwrap();
             assert!(Identity::load(file.clone()).is_err(), "bit {bit}");
         }
-    }
-
-    #[test]
-    fn a_file_of_the_first_builds_is_read() {
-        let file = Arc::new(InMemory::default());
-        file.save(&codec::encode(&(SCHEMA, &membership()))).unwrap();
-        assert_eq!(Identity::load(file).unwrap().get(), Some(membership()));
     }
 }

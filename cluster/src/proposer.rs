@@ -62,9 +62,7 @@ struct Waiting {
 pub(crate) enum Answer {
     /// Somebody on this node.
     Here(oneshot::Sender<ProposeAnswer>),
-    /// Another node, which keeps the deadline itself: no task of ours waits with it.
-    There(ShardId, Reply),
-    /// The same, for the command at this place of a bundle.
+    /// Another node, for the command at this position of its bundle. That node keeps the deadline, so no task waits here.
     InBundle(Arc<BundleAnswers>, usize),
 }
 
@@ -106,7 +104,6 @@ impl Answer {
         match self {
             // A caller that stopped waiting is no error.
             Self::Here(to) => _ = to.send(answer),
-            Self::There(shard, reply) => reply.send(pack(shard, &answer)),
             Self::InBundle(all, place) => all.answers.lock()[place] = answer,
         }
     }

@@ -55,7 +55,7 @@ use crate::status::{Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
 use crate::storage::RowStore;
 use crate::transport::tls::TlsError;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose, Transport};
-use crate::version::{NAMED_ADDRESSES, Versions};
+use crate::version::Versions;
 
 /// Between two attempts while a shard has no leader.
 const RETRY: Duration = Duration::from_millis(20);
@@ -144,7 +144,7 @@ pub trait Service: Send + Sync + 'static {
 ///     raft: RaftTimes::default(),
 ///     snapshot_entries: 1_000,
 ///     keep_entries: 100,
-///     reads: Versions::UNTOLD,
+///     reads: Versions::up_to(1),
 ///     switch_after: None,
 ///     checkpoint_every: None,
 ///     forgotten_within: None,
@@ -317,14 +317,6 @@ impl Inner {
             _ => None,
         };
         let may = match &step {
-            ChangeFrame::AddLearner(_, address) | ChangeFrame::Move(_, address)
-                if matches!(address, PeerAddress::Named(..)) && replica.version() < NAMED_ADDRESSES =>
-            {
-                let wrong = format!(
-                    "older builds do not know names: {address} can be written when version {NAMED_ADDRESSES} is on"
-                );
-                Err(ChangeAnswer::TooOld(wrong))
-            }
             ChangeFrame::AddLearner(new, address) => {
                 // The link must be there before openraft replicates over it.
                 self.joining.lock().insert(*new, address.clone());
@@ -667,7 +659,7 @@ impl Shards {
     /// read it. Gives what is on then; there is no way back. May be repeated when it was cut short.
     pub async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         let to = to.unwrap_or(self.inner.versions.reads.newest);
-        self.inner.switch_version(to, versions::SWITCH_DEADLINE).await?;
+        self.inner.switch_version(to).await?;
         let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
         for &shard in &here {
             // A replica that follows may not have it yet. What it then does not say is said by `to`.

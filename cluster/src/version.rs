@@ -15,15 +15,8 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-/// That of the first logs, and of builds that do not know of versions.
+/// The version at which every cluster starts.
 pub const FIRST: u16 = 1;
-
-/// Members may have host names as their addresses.
-pub(crate) const NAMED_ADDRESSES: u16 = 3;
-/// Nodes say what they hold, and may lack some shards.
-pub(crate) const PLACED: u16 = 3;
-/// Commands travel in bundles, a follower vouches for its own reads, and voters ask each other whether their leader is silent.
-pub(crate) const SHORT_WAYS: u16 = 3;
 
 /// What a build can read, and propose once it is switched on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,12 +28,6 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Of a build that does not know of versions.
-    pub const UNTOLD: Self = Self {
-        oldest: FIRST,
-        newest: FIRST,
-    };
-
     /// All from the first to `newest`.
     pub const fn up_to(newest: u16) -> Self {
         // The codec writes it in one byte, which is read before anything else.
@@ -140,6 +127,6 @@ mod tests {
             "the log is of version 3 and this build reads 1–2: run a build that reads 3, the data are kept"
         );
         assert_eq!(Unreadable::within(&io::Error::other("else")), None);
-        assert_eq!(Versions::UNTOLD.to_string(), "1");
+        assert_eq!(Versions::up_to(FIRST).to_string(), "1");
     }
 }

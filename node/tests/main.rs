@@ -11,7 +11,6 @@ mod forgetting;
 mod frozen_format;
 mod kept_files;
 mod masks;
-mod old_data;
 mod one_model;
 mod outbound;
 mod placed;

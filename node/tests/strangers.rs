@@ -159,7 +159,7 @@ async fn too_many_open_files_are_no_damage() {
 async fn what_a_node_writes_is_for_its_own_user_alone() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("node-1");
-    // As an earlier build left it.
+    // As an operator might have created it.
     fs::create_dir(&data).unwrap();
     fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
     let mut cluster = start(folder.path(), "umask 022", "").await;

@@ -4,9 +4,7 @@ use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::state_machine::{Applied, Batch, ShardId, StateMachine};
 use routing::command::{COMMAND_SCHEMA, Command, IdempotencyKey, VERSION};
-use routing::event::Receipt;
 use routing::ids::{QueueId, TenantId};
-use routing::rejection::Rejection;
 use routing::settings::QueueSettings;
 use serde_json::{Value, json};
 use server::directory::{DirectoryCommand, SharedDirectory};
@@ -21,12 +19,12 @@ fn machine(shard: ShardId) -> Box<dyn StateMachine> {
     Replicas::new(SharedDirectory::default()).0.factory()(shard)
 }
 
-fn apply(machine: &mut dyn StateMachine, version: u16, commands: &[Bytes]) -> Result<Applied, CodecError> {
+fn apply(machine: &mut dyn StateMachine, commands: &[Bytes]) -> Result<Applied, CodecError> {
     machine.apply(Batch {
         index: 1,
         term: 1,
         at_ms: 1,
-        version,
+        version: VERSION,
         commands,
     })
 }
@@ -38,7 +36,7 @@ fn snapshot(machine: &mut dyn StateMachine) -> Vec<u8> {
 }
 
 fn encode(command: Command) -> Bytes {
-    log_format::encode(TENANT, None, command, VERSION).unwrap()
+    log_format::encode(TENANT, None, command).unwrap()
 }
 
 fn put_tenant() -> Bytes {
@@ -70,11 +68,11 @@ fn assert_refused(shard: ShardId, good: &Bytes, mut bad: Vec<(&str, Bytes)>) {
     let before = (machine.digest(), snapshot(&mut *machine));
     for (what, bad) in bad {
         assert!(machine.validator()(&bad).is_err(), "{what}");
-        assert!(apply(&mut *machine, VERSION, &[good.clone(), bad]).is_err(), "{what}");
+        assert!(apply(&mut *machine, &[good.clone(), bad]).is_err(), "{what}");
         assert_eq!((machine.digest(), snapshot(&mut *machine)), before, "{what}");
     }
     assert_eq!(machine.validator()(good), Ok(1));
-    apply(&mut *machine, VERSION, std::slice::from_ref(good)).unwrap();
+    apply(&mut *machine, std::slice::from_ref(good)).unwrap();
     assert_ne!(machine.digest(), before.0);
 }
 
@@ -110,7 +108,7 @@ fn the_directory_applies_nothing_of_an_entry_with_an_undecodable_command() {
 #[test]
 fn a_snapshot_with_an_unknown_setting_is_not_restored() {
     let mut source = machine(ShardId(1));
-    apply(&mut *source, VERSION, &[put_tenant(), encode(put_queue())]).unwrap();
+    apply(&mut *source, &[put_tenant(), encode(put_queue())]).unwrap();
     let mut bytes = snapshot(&mut *source);
     let field = bytes.windows(8).position(|window| window == b"greeting").unwrap();
     bytes[field] = b'G';
@@ -123,15 +121,4 @@ fn a_snapshot_with_an_unknown_setting_is_not_restored() {
     let error = target.restore(&mut &bytes[..]).unwrap_err();
     assert!(error.to_string().contains("unknown field `Greeting`"), "{error}");
     assert_eq!(snapshot(&mut *target), before);
-}
-
-/// No build would ever get past such an entry if it stopped the replica.
-#[test]
-fn a_known_command_that_was_committed_before_its_version_replays_as_a_rejection() {
-    let mut machine = machine(ShardId(1));
-    let command = encode(put_queue());
-    assert_eq!(machine.validator()(&command), Ok(2));
-    let applied = apply(&mut *machine, 1, &[put_tenant(), command]).unwrap();
-    let reply: Result<Receipt, Rejection> = codec::decode(&applied.replies[1], 1 << 20).unwrap();
-    assert_eq!(reply, Err(Rejection::UnsupportedVersion(0)));
 }

@@ -102,7 +102,7 @@ pub enum Route<'a> {
     Unsent(&'a Reach),
     /// It must not be sent: the provider accepted it, it failed, or it is not meant for the customer.
     Settled,
-    /// It was written in a web chat or before version 4, so the state does not track its delivery.
+    /// It was written in a web chat, so the state does not track its delivery.
     Untracked,
 }
 

@@ -1,4 +1,4 @@
-//! Input to the log. Variants are append-only: an old command never changes its meaning.
+//! The commands of the log, and the identifiers of its format.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,17 +27,18 @@ mod value;
 /// Schema of the binary form of [`Envelope`].
 pub const COMMAND_SCHEMA: u16 = 2;
 
-/// The newest version of commands, settings and states that this crate has. What came with which:
+/// Identifies everything that a build stores or sends to its peers: commands and their effects, snapshots, rows and frames.
 ///
-/// | version | |
-/// |---|---|
-/// | 1 | all that has no other version |
-/// | 2 | settings are documents ([`crate::document`]); queues greet; what a conversation asks for can be changed by hand |
-/// | 3 | nobody waits for what cannot come: who is away, a closed queue, a step that failed once; time outside business hours is no waiting; attributes may be decimals; opening hours say by which rules of time zones they were made; documents, customers, files, forgetting, audit log |
-/// | 4 | messages for a channel are tracked until they are sent or marked as failed; accepted messages wait until an agent has seen them; a conversation whose queue was deleted is routed again when it reopens; an agent who takes over a conference does not leave and rejoin; a transfer returns to its sender when no other agent is eligible |
+/// Builds with different formats refuse each other's data directories, backups and connections. Until the first release, increment
+/// this for every change of the format. The tests in `node/tests/frozen_format.rs` and `routing/tests/scripts.rs` fail until you do.
+/// Builds from before this identifier count as format 1.
+pub const FORMAT: u16 = 2;
+
+/// The newest log version of this build.
 ///
-/// To change what is in the log, take the next number, add its row, and say in [`Command::since`] what needs it.
-pub const VERSION: u16 = 4;
+/// A version extends [`FORMAT`] compatibly, so that a cluster can be upgraded node by node. To add one, take the next number and
+/// return it from [`Command::since`] for every command that needs it.
+pub const VERSION: u16 = 1;
 
 /// So begin the names of attributes that a customer's signed token says, and not whoever sends the command.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
@@ -105,7 +106,7 @@ pub enum Override {
     Expedite,
     /// To another queue; age kept.
     Move(QueueId),
-    /// What it asks for from now on, in the place of what it asked for; age and place kept. Since version 2.
+    /// What it asks for from now on, in the place of what it asked for; age and place kept.
     Skills {
         /// Needed.
         required: Vec<Requirement>,
@@ -484,13 +485,13 @@ pub enum Command {
     },
 
     // ---- documents
-    /// Changes documents: all of them, or none. Since version 3.
+    /// Changes documents: all of them, or none.
     ChangeDocuments {
         changes: Vec<DocumentChange>,
         by: Principal,
         note: String,
     },
-    /// How far somebody has come who reads the feed for a document. Refused when somebody has written one since `expected`. Since version 3.
+    /// How far somebody has come who reads the feed for a document. Refused when somebody has written one since `expected`.
     Checkpoint {
         document: DocumentId,
         expected: u64,
@@ -498,16 +499,16 @@ pub enum Command {
     },
 
     // ---- customers
-    /// Notes what is known of customers. Since version 3.
+    /// Notes what is known of customers.
     LearnOfCustomers {
         news: Vec<(CustomerId, Known)>,
         by: Principal,
     },
-    /// A visitor has proved to be this customer: theirs is what the visitor has begun. Since version 3.
+    /// A visitor has proved to be this customer: theirs is what the visitor has begun.
     Identify { visitor: CustomerId, customer: CustomerId },
 
     // ---- files
-    /// Announces a file for a conversation. Since version 3.
+    /// Announces a file for a conversation.
     BeginFile {
         file: FileId,
         conversation: ConversationId,
@@ -515,9 +516,9 @@ pub enum Command {
         name: String,
         bytes: u64,
     },
-    /// Its next part. Since version 3.
+    /// Its next part.
     AppendFile { file: FileId, offset: u64, content: Blob },
-    /// All of it is there, and was looked at: it is said in its conversation. Since version 3.
+    /// All of it is there, and was looked at: it is said in its conversation.
     FinishFile {
         file: FileId,
         media_type: String,
@@ -525,48 +526,47 @@ pub enum Command {
         /// Its bytes have been brought to where the operator keeps files.
         elsewhere: bool,
     },
-    /// Removes a file of so many bytes, or gives one up that is not whole. Since version 3.
+    /// Removes a file of so many bytes, or gives one up that is not whole.
     RemoveFile { file: FileId, bytes: u64 },
 
     // ---- forgetting
-    /// What is kept of people is sealed from now on, with keys that follow from this seed. Since version 3.
+    /// What is kept of people is sealed from now on, with keys that follow from this seed.
     BeginKeys { seed: Seed },
-    /// Forgets for good what was said in conversations, and what is known of customers. Nothing of theirs may be open. Since version 3.
+    /// Forgets for good what was said in conversations, and what is known of customers. Nothing of theirs may be open.
     Forget {
         conversations: Vec<ConversationId>,
         customers: Vec<CustomerId>,
         by: Principal,
     },
-    /// Forgets all conversations that a rule keeps and that began before a moment, but for those that are still in the state. Since
-    /// version 3.
+    /// Forgets all conversations that a rule keeps and that began before a moment, but for those that are still in the state.
     ForgetBefore { rule: RuleNumber, before_ms: Millis },
 
     // ---- audit
-    /// Somebody of the staff is about to read a conversation that is not theirs: noted before it is shown. Since version 3.
+    /// Somebody of the staff is about to read a conversation that is not theirs: noted before it is shown.
     Look {
         conversation: ConversationId,
         by: Principal,
     },
-    /// An administrator is about to change what is the tenant's and not in its log, a key of tokens say. Since version 3.
+    /// An administrator is about to change what is the tenant's and not in its log, a key of tokens say.
     NoteChange { did: String, to: String, by: Principal },
 
     // ---- colleagues
-    /// A note that asks colleagues to look at the conversation, which they may from then on. Since version 3.
+    /// A note that asks colleagues to look at the conversation, which they may from then on.
     Mention {
         conversation: ConversationId,
         agent: AgentId,
         body: Body,
         whom: Vec<AgentId>,
     },
-    /// An agent has seen where they are mentioned, up to this item of their stream. Since version 3.
+    /// An agent has seen where they are mentioned, up to this item of their stream.
     SeeMentions { agent: AgentId, until: u64 },
 
     // ---- people and programs
-    /// The customer wants to talk to no bot any more. Since version 3.
+    /// The customer wants to talk to no bot any more.
     WantPerson { conversation: ConversationId },
 
     // ---- channels
-    /// A customer who is not connected says something: in the conversation that they have, or in a new one. Since version 3.
+    /// A customer who is not connected says something: in the conversation that they have, or in a new one.
     Receive {
         from: Reach,
         provider: ProviderId,
@@ -581,9 +581,9 @@ pub enum Command {
         classification: Classification,
         body: Body,
     },
-    /// What became of something that was sent to them. Since version 3.
+    /// What became of something that was sent to them.
     Fate { sent: Sent, fate: Fate },
-    /// Writes to a customer who has not written first. Refused with `not_due` when the queue that has the answers is to be spared. Since version 3.
+    /// Writes to a customer who has not written first. Refused with `not_due` when the queue that has the answers is to be spared.
     BeginOutbound {
         to: Reach,
         conversation: ConversationId,
@@ -597,95 +597,27 @@ pub enum Command {
         /// So long after it the next may leave for the same queue.
         pace_ms: u64,
     },
-    /// A bot's answer, or what a model has found. Since version 3.
+    /// A bot's answer, or what a model has found.
     Turn(Box<crate::turn::Turn>),
     /// Gives a closed conversation whose queue was deleted a new queue, so that it can be reopened. The node proposes it after
-    /// [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the conversation's queue exists. Since version 4.
+    /// [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the conversation's queue exists.
     Reroute {
         conversation: ConversationId,
         /// The result of the routing rules, or `None` if no rule matches and the tenant has no fallback.
         classification: Option<Classification>,
     },
-    /// Staff start a conversation by email or a messaging service. Since version 4.
+    /// Staff start a conversation by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
 }
 
 impl Command {
-    /// The first version that has it, as it is: with every variant, and every field that it uses. It is proposed once that version is
-    /// in force, and refused by all replicas before.
+    /// Returns the first log version that has this command, with every variant and field that it uses. The command is refused until
+    /// that version is enabled.
     pub fn since(&self) -> u16 {
-        match self {
-            Self::PutQueue { settings, .. } => settings.since(),
-            Self::PutAgent { settings, .. } => settings.since(),
-            Self::PutRules { rules, fallback } => rules_since(rules, fallback.as_ref()),
-            Self::PutRouting { settings } => settings.since(),
-            Self::PutCalendar { given, .. } => given.since(),
-            Self::ActivatePolicy { policy, .. } => {
-                let queues = policy.queues.values().map(QueueSettings::since);
-                let calendars = policy.calendars.values().map(Calendar::since);
-                let rules = rules_since(&policy.rules, policy.fallback.as_ref());
-                newest(queues.chain(calendars).chain([rules, policy.routing.since()]))
-            }
-            Self::StartConversation {
-                attributes,
-                classification,
-                ..
-            } => newest(attributes.values().map(Value::since)).max(classification.since()),
-            Self::SetAttributes { attributes, .. } => newest(attributes.values().flatten().map(Value::since)),
-            Self::OverrideConversation {
-                change: Override::Skills { .. },
-                ..
-            } => 2,
-            Self::Fire {
-                timer: Timer::LetIn { .. },
-            }
-            | Self::ChangeDocuments { .. }
-            | Self::Checkpoint { .. }
-            | Self::LearnOfCustomers { .. }
-            | Self::Identify { .. }
-            | Self::BeginFile { .. }
-            | Self::AppendFile { .. }
-            | Self::FinishFile { .. }
-            | Self::RemoveFile { .. }
-            | Self::BeginKeys { .. }
-            | Self::Forget { .. }
-            | Self::ForgetBefore { .. }
-            | Self::Look { .. }
-            | Self::NoteChange { .. }
-            | Self::Mention { .. }
-            | Self::SeeMentions { .. }
-            | Self::WantPerson { .. }
-            | Self::Receive { .. }
-            | Self::Fate { .. }
-            | Self::Turn(_)
-            | Self::BeginOutbound { .. } => 3,
-            Self::StartOutbound(_)
-            | Self::Fire {
-                timer: Timer::DeliveryDeadline { .. },
-            } => 4,
-            Self::Reroute { .. } => 4,
-            _ => 1,
-        }
+        1
     }
 
-    /// With the attributes of a conversation as `version` can have them, so that nobody is refused for what their page sends while a
-    /// cluster is upgraded: decimals are texts before version 3.
-    pub fn in_version(mut self, version: u16) -> Self {
-        match &mut self {
-            Self::StartConversation { attributes, .. } => {
-                attributes.values_mut().for_each(|value| value.in_version(version));
-            }
-            Self::SetAttributes { attributes, .. } => {
-                let values = attributes.values_mut().flatten();
-                values.for_each(|value| value.in_version(version));
-            }
-            Self::PutAgent { settings, .. } => settings.in_version(version),
-            _ => {}
-        }
-        self
-    }
-
-    /// Whether it sets something that changes seldom: from version 2 on the log has it as a document.
+    /// Returns whether the command changes settings. The log stores such a command as a document ([`crate::document`]).
     pub fn is_settings(&self) -> bool {
         matches!(
             self,
@@ -698,15 +630,6 @@ impl Command {
                 | Self::ChangeDocuments { .. }
         )
     }
-}
-
-fn newest(versions: impl Iterator<Item = u16>) -> u16 {
-    versions.max().unwrap_or(1)
-}
-
-fn rules_since(rules: &[Rule], fallback: Option<&Classification>) -> u16 {
-    let parts = rules.iter().flat_map(|rule| &rule.parts).map(|(_, given)| given);
-    newest(parts.chain(fallback).map(Classification::since))
 }
 
 /// Whose message, or whose act.
@@ -731,7 +654,7 @@ pub enum Author {
         /// Who.
         agent: AgentId,
     },
-    /// Somebody who is neither the customer nor staff, and takes part by a channel. Since version 3.
+    /// Somebody who is neither the customer nor staff, and takes part by a channel.
     Outsider {
         /// What they are called in the conversation.
         name: String,
@@ -746,8 +669,8 @@ pub enum Reader {
     Customer,
     /// An agent.
     Agent(AgentId),
-    /// The provider of the customer's channel, up to where it has taken what was said. Since version 3.
+    /// The provider of the customer's channel, up to where it has taken what was said.
     Provider,
-    /// The customer's device. Since version 3.
+    /// The customer's device.
     Device,
 }

@@ -162,19 +162,6 @@ mod tests {
     }
 
     #[test]
-    fn before_version_3_an_attribute_is_a_text() {
-        use crate::command::{Command, Value};
-        let command = |value: Value| Command::SetAttributes {
-            conversation: crate::ids::ConversationId(1),
-            attributes: [("total".to_owned(), Some(value)), ("gone".to_owned(), None)].into(),
-        };
-        let decimal = command(Value::number("249.9").unwrap());
-        assert_eq!((decimal.since(), command(Value::Number(3)).since()), (3, 1));
-        assert_eq!(decimal.clone().in_version(3), decimal);
-        assert_eq!(decimal.in_version(2), command(Value::Text("249.9".to_owned())));
-    }
-
-    #[test]
     fn they_are_ordered_among_each_other_and_with_whole_numbers() {
         let ascending = [
             "-9.5",

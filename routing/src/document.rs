@@ -1,34 +1,23 @@
-//! Settings are kept as documents: JSON with the names of their fields, so that a field can be added with a default
-//! and what was written before is still read.
+//! Settings are stored as documents: JSON with field names, so that a field can be added with a default.
 //!
-//! Version 1 of the log wrote them in binary, field after field, like everything else. Its logs and snapshots are read for ever, and
-//! written as long as that version is in force, so a struct of settings has two forms:
-//!
-//! - **In documents** all fields are there by name. A missing field has its default. An unknown field is an error, because a
-//!   replica that dropped it would diverge from the replicas that know it.
-//! - **In binary** there are the fields that version 1 had, in its order, and none may be moved, removed or put between. A field that
-//!   came later is marked so that binary neither has nor wants it:
+//! A missing field has its default. An unknown field is an error, because a replica that dropped it would diverge from the replicas
+//! that know it.
 //!
 //! ```
 //! # use routing::document;
-//! #[derive(Debug, PartialEq, Default, serde::Serialize, serde::Deserialize)]
+//! #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 //! struct Settings {
 //!     name: String,
-//!     #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
-//!     came_later: u64,
+//!     #[serde(default, skip_serializing_if = "document::is_default")]
+//!     limit: u64,
 //! }
-//! let old = bincode::serialize(&("support",)).unwrap();
-//! let settings: Settings = bincode::deserialize(&old).unwrap();
-//! assert_eq!(settings, Settings { name: "support".to_owned(), came_later: 0 });
-//! assert_eq!(bincode::serialize(&settings).unwrap(), old);
+//! let settings = Settings { name: "support".to_owned(), limit: 0 };
+//! assert_eq!(document::write(&settings).unwrap(), br#"{"name":"support"}"#);
 //! assert_eq!(document::read::<Settings>(br#"{"name":"support"}"#).unwrap(), settings);
 //! assert!(document::read::<Settings>(br#"{"name":"support","unknown":true}"#).is_err());
 //! ```
 //!
-//! A field that is no longer used stays in the struct, because older logs and snapshots contain it.
-//!
-//! A new field needs a version of its own ([`crate::command::Command::since`]): it may be used once that version is switched on. What
-//! it holds is in the state's documents, and so in the hash of the whole state; the digest of what happened does not have it.
+//! Never send or store settings with bincode. It cannot decode a struct that omits fields.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -37,34 +26,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::limits::{DURATION_MAX_MS, SKILL_LEVELS};
 
-/// For fields that binary does not have: `#[serde(with = "document::only")]`.
-pub mod only {
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    /// In documents, as it is; in binary, nothing.
-    ///
-    /// # Errors
-    /// Whatever `to` fails with.
-    pub fn serialize<T: Serialize, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
-        match to.is_human_readable() {
-            true => value.serialize(to),
-            false => to.serialize_unit(),
-        }
-    }
-
-    /// From documents, as it is; from binary, the default.
-    ///
-    /// # Errors
-    /// Whatever `from` fails with.
-    pub fn deserialize<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
-        match from.is_human_readable() {
-            true => T::deserialize(from),
-            false => Ok(T::default()),
-        }
-    }
-}
-
-/// For fields that came later, which builds of before do not know: `#[serde(skip_serializing_if = "document::is_default")]`.
+/// Omits a field at its default: `#[serde(skip_serializing_if = "document::is_default")]`.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -174,33 +174,33 @@ pub enum Event {
     },
     /// KPIs leave the state: of an old quarter hour, or news of one that has left before. Rows of equal key add up.
     ReportClosed { key: RowKey, figures: Arc<Figures> },
-    /// A customer has had the first word of an agent since they came to the queue: `waited_ms` until that agent had them. Since version 3.
+    /// A customer has had the first word of an agent since they came to the queue: `waited_ms` until that agent had them.
     Answered {
         conversation: ConversationId,
         queue: QueueId,
         agent: AgentId,
         waited_ms: u64,
     },
-    /// A document changed, or was removed. Since version 3.
+    /// A document changed, or was removed.
     Document(Arc<DocumentVersion>),
-    /// Something else is known of a customer. Since version 3.
+    /// Something else is known of a customer.
     Customer(Arc<CustomerFact>),
-    /// The next part of a file. Since version 3.
+    /// The next part of a file.
     FilePart {
         file: FileId,
         conversation: ConversationId,
         offset: u64,
         content: Blob,
     },
-    /// A file is whole. Since version 3.
+    /// A file is whole.
     File(Arc<FileHead>),
-    /// It is there no longer, or never became whole. Since version 3.
+    /// It is there no longer, or never became whole.
     FileRemoved { file: FileId, bytes: u64 },
-    /// What was said in it is forgotten, for good. Since version 3.
+    /// What was said in it is forgotten, for good.
     Forgotten { conversation: ConversationId },
-    /// There are other keys, or fewer. Since version 3.
+    /// There are other keys, or fewer.
     KeysChanged,
-    /// The audit log has a record more. Since version 3.
+    /// The audit log has a record more.
     Audit(Arc<AuditRecord>),
 }
 
@@ -264,11 +264,11 @@ pub enum EntryKind {
         media_type: String,
         bytes: u64,
     },
-    /// A message did not reach the customer. Not for customers. Since version 3.
+    /// A message did not reach the customer. Not for customers.
     Undelivered { of: Seq, why: String },
-    /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer. Since version 3.
+    /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer.
     Outsider { name: String, joined: bool },
-    /// A participant whom the customer already sees became the owner. Not for customers. Since version 4.
+    /// A participant whom the customer already sees became the owner. Not for customers.
     TookOver { agent: AgentId },
 }
 
@@ -373,7 +373,7 @@ pub enum UnassignReason {
 #[allow(missing_docs)]
 #[schema(as = Outcome)]
 pub enum CloseOutcome {
-    /// Closed after an agent had said something to the customer (before version 3: after it had been assigned).
+    /// Closed after an agent had said something to the customer.
     Answered,
     /// The customer left before that.
     Abandoned,
@@ -553,7 +553,7 @@ pub enum AgentItemKind {
         role: Role,
         why: String,
     },
-    /// A colleague asks them to look at it. Since version 3.
+    /// A colleague asks them to look at it.
     Mentioned {
         conversation: ConversationId,
         seq: Seq,

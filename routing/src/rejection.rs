@@ -78,7 +78,7 @@ pub enum Rejection {
     UnknownFile(FileId),
     #[error("the file has {received} bytes so far, not {given}")]
     WrongOffset { given: u64, received: u64 },
-    /// The conversation can be reopened after [`crate::command::Command::Reroute`]. Since version 4.
+    /// The conversation can be reopened after [`crate::command::Command::Reroute`].
     #[error("the queue of conversation {0} was deleted, and the conversation has not been routed to another queue")]
     QueueDeleted(ConversationId),
 }

@@ -13,9 +13,8 @@
 //! - **Work** is of the quarter hour in which it was done, or ended ([`Work`], [`AgentTime`]).
 //!
 //! Words: a *visit* is a wait for an agent's first word: of a conversation in one queue ([`Subject::Visits`]), or of a customer in
-//! all of them ([`Subject::Customers`]). Before version 3 of the log it was the wait for the first assignment since the start or
-//! reopening, in [`Subject::Queue`]; so a queue's figures are the sum of its `Queue` and `Visits`, the tenant's that of all `Queue` and
-//! `Customers`. A *leg* is one agent's having of a conversation: from the assignment to the end of
+//! all of them ([`Subject::Customers`]). A queue's figures are the sum of its `Queue` and `Visits` rows, and the tenant's are the sum of
+//! all `Queue` and `Customers` rows. A *leg* is one agent's having of a conversation: from the assignment to the end of
 //! wrap-up, or to the hand-over.
 //!
 //! No floats: ratios are pairs ([`Ratio`]); who shows them divides.
@@ -46,7 +45,7 @@ pub fn quarter_hour_of(at_ms: Millis) -> Millis {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// A queue's (`None`: what was never admitted to one), by channel. [`Figures::time`] is empty. Since version 3 the waits are in the rows
+    /// A queue's (`None`: what was never admitted to one), by channel. [`Figures::time`] is empty. The waits are in the rows
     /// of [`Subject::Visits`] and [`Subject::Customers`].
     Queue {
         /// Which.
@@ -67,14 +66,14 @@ pub enum Subject {
         agent: AgentId,
     },
     /// Of a queue, by channel: what it tells of the waits for a first word ([`Figures::visits`] and the replies), each stay in the queue
-    /// for itself. The rest is in its [`Subject::Queue`]. Since version 3.
+    /// for itself. The rest is in its [`Subject::Queue`].
     Visits {
         /// Which.
         queue: Option<QueueId>,
         /// Channel of the conversations.
         channel: Arc<Channel>,
     },
-    /// The same of the whole tenant, each customer once, whatever queues they went through. Since version 3.
+    /// The same of the whole tenant, each customer once, whatever queues they went through.
     Customers {
         /// Channel of the conversations.
         channel: Arc<Channel>,

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 pub use outcome::{Counts, End, Outcome, Sink};
 pub use workload::{Act, Arrival, Input, Patience, Reply, Service, Step, What, shift};
 
-use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, VERSION};
+use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope};
 use crate::event::{AgentItemKind, CloseOutcome, Event, Receipt, TenantEvent, UnassignReason};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use crate::limits;
@@ -95,10 +95,8 @@ impl World {
     /// # Errors
     /// None that is expected.
     pub fn new(at_ms: Millis) -> Result<Self, SimulationError> {
-        let mut state = State::new();
-        state.enter(VERSION);
         let mut world = Self {
-            state,
+            state: State::new(),
             manager: QueueManager::new(Views::default()),
             index: 0,
             now_ms: at_ms,

@@ -57,7 +57,6 @@ mod schedule;
 mod seldom;
 mod short_way;
 mod silence;
-mod since_3;
 mod snapshot;
 mod sound;
 mod talk;
@@ -220,7 +219,7 @@ impl State {
                 receipt
             }
         };
-        self.spare.events = finish(envelope, tenant, moment, (&receipt, told), events);
+        self.spare.events = finish(envelope, tenant, (&receipt, told), events);
         Ok(receipt)
     }
 
@@ -229,7 +228,7 @@ impl State {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
         let told = tenant.commit(changes);
-        finish(envelope, &mut tenant, self.moment(), (&receipt, told), events);
+        finish(envelope, &mut tenant, (&receipt, told), events);
         self.tenants.insert(envelope.tenant, tenant);
         Ok(receipt)
     }
@@ -238,12 +237,11 @@ impl State {
         Moment {
             index: self.index,
             at_ms: self.at_ms,
-            version: self.version(),
         }
     }
 
-    /// The log is of this version from here on; it never falls. Commands that changed with a version ask for it, so that all replicas
-    /// change at the same index.
+    /// Enables a log version. The version never decreases. Behavior that differs between versions must depend on it, so that all
+    /// replicas change at the same index.
     pub fn enter(&mut self, version: u16) {
         self.version = self.version.max(version);
     }
@@ -356,26 +354,19 @@ impl State {
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
-    moment: Moment,
     (receipt, mut told): (&Receipt, Vec<Event>),
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
-    let versioned = moment.version >= 3;
     if let Some(key) = &envelope.key {
-        let planned = versioned.then(|| Planned::of(&envelope.command));
-        tenant.remember(key, (receipt, planned), &mut told);
+        tenant.remember(key, (receipt, Planned::of(&envelope.command)), &mut told);
     }
     let fed = told.iter().filter_map(FeedItem::of).count() as u64;
-    if versioned && fed > 0 {
-        Arc::make_mut(&mut tenant.kept.since_3).feed.grow(fed, receipt.at_ms);
+    if fed > 0 {
+        Arc::make_mut(&mut tenant.kept.feed).grow(fed, receipt.at_ms);
     }
-    let deeds = if versioned {
-        audit::deeds(&envelope.command, &told)
-    } else {
-        Vec::new()
-    };
+    let deeds = audit::deeds(&envelope.command, &told);
     if !deeds.is_empty() {
-        let chain = &mut Arc::make_mut(&mut tenant.kept.since_3).audit;
+        let chain = Arc::make_mut(&mut tenant.kept.audit);
         told.extend(chain.note(deeds, envelope, receipt.at_ms));
     }
     events.extend(told.drain(..).map(|event| TenantEvent {
@@ -724,12 +715,7 @@ impl Tenant {
         }
     }
 
-    fn remember(
-        &mut self,
-        key: &IdempotencyKey,
-        (receipt, planned): (&Receipt, Option<Planned>),
-        told: &mut Vec<Event>,
-    ) {
+    fn remember(&mut self, key: &IdempotencyKey, (receipt, planned): (&Receipt, Planned), told: &mut Vec<Event>) {
         let window = (key.principal.clone(), key.instance);
         let remember = |row: &mut window::Window| row.remember(key.number, receipt, planned);
         if self.kept.windows.get_mut(&window).map(remember).is_none() {

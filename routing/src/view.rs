@@ -47,11 +47,9 @@ pub struct Demand {
     pub selectors: Arc<[Selector]>,
     /// Offers of it so far: with its id the seed of a weighted random choice.
     pub offers: u64,
-    /// Offered to nobody before its queue opens. (Not in what is encoded: digests are as before version 3.)
-    #[serde(skip)]
+    /// Offered to nobody before its queue opens.
     pub for_opening: bool,
     /// Who was asked for and not waited for, because they could not come in time.
-    #[serde(skip)]
     pub not_awaited: Option<AgentId>,
 }
 
@@ -99,7 +97,7 @@ pub struct Speeds {
 pub struct QueueRates {
     /// Which.
     pub queue: QueueId,
-    /// Mean time that a conversation takes a slot of an agent's, in milliseconds: pauses are not in it (before version 3 they were).
+    /// Mean time that a conversation takes a slot of an agent's, in milliseconds: pauses are not in it.
     pub handle_ms: u64,
     /// Mean patience: waiting time per abandonment, in milliseconds.
     pub patience_ms: u64,

@@ -2,7 +2,6 @@
 
 mod batch;
 mod digests;
-mod encodings;
 mod estimates;
 mod matching;
 mod overtaking;

@@ -11,7 +11,7 @@ use self::naive_report::NaiveReport;
 use crate::simulation::harness::deeds::{self, Deed, deed};
 use crate::simulation::harness::naive::Naive;
 use proptest::prelude::*;
-use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, VERSION};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer};
 use routing::event::{AgentItem, AgentItemKind, Event, TenantEvent};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, TenantId};
 use routing::invariants::{self, History};
@@ -57,13 +57,12 @@ struct World {
 }
 
 impl World {
-    /// On a log of this version.
-    fn new(version: u16) -> Self {
+    fn new() -> Self {
         let mut world = Self {
-            state: state_of(version),
+            state: State::new(),
             history: History::default(),
             log: Vec::new(),
-            report: NaiveReport::of(version),
+            report: NaiveReport::default(),
             left: BTreeMap::new(),
             // A moment before a quarter hour ends.
             now_ms: 1_790_000,
@@ -358,7 +357,7 @@ impl World {
 
     /// Equal logs, equal everything; and a restored replica is the same replica.
     fn replay(&self) {
-        let mut again = state_of(self.state.version());
+        let mut again = State::new();
         let mut half = None;
         for (at, (index, at_ms, envelope)) in self.log.iter().enumerate() {
             if at == self.log.len() / 2 {
@@ -387,12 +386,6 @@ impl World {
     }
 }
 
-fn state_of(version: u16) -> State {
-    let mut state = State::new();
-    state.enter(version);
-    state
-}
-
 fn as_events(views: &Views) -> impl Iterator<Item = Event> {
     let queues = views.queues.iter().cloned().map(Event::Queue);
     let supplies = views.supplies.iter().cloned().map(Event::Supply);
@@ -417,11 +410,8 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_is_lost_doubled_overtaken_or_left_waiting(
-        old in prop::bool::weighted(0.2),
-        deeds in prop::collection::vec(deed(), 1..200),
-    ) {
-        let mut world = World::new(if old { 1 } else { VERSION });
+    fn nothing_is_lost_doubled_overtaken_or_left_waiting(deeds in prop::collection::vec(deed(), 1..200)) {
+        let mut world = World::new();
         for deed in &deeds {
             world.step(deed);
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::recount::{Rules, Tally, Transcript, recount};
 use routing::command::{
     Author, Body, COMMAND_SCHEMA, Command, Envelope, Explanation, Override, PresenceChange, Principal, Role, Schedule,
-    ScheduleUntil, TransferTarget, VERSION,
+    ScheduleUntil, TransferTarget,
 };
 use routing::event::{ConversationView, EntryKind, Event, OfferOutcome, Phase};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
@@ -79,10 +79,8 @@ struct Day {
 
 impl Day {
     fn begin(chance: u64) -> Self {
-        let mut state = State::new();
-        state.enter(VERSION);
         let mut day = Self {
-            state,
+            state: State::new(),
             index: 0,
             now_ms: 8 * HOUR_MS,
             chance,

@@ -21,6 +21,8 @@ mod trace;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use routing::command::{FORMAT, VERSION};
+
 fn names(part: impl Fn(&str) -> bool) -> Vec<String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let mut names: Vec<String> = std::fs::read_dir(&folder)
@@ -75,49 +77,43 @@ fn a_new_leader_decides_as_the_last_one_would() {
     }
 }
 
-/// What each version writes, written down when it was the newest: the digest and the hash of the whole state after each script. A line
-/// that no longer matches means that replicas of different builds differ, or that a snapshot can no longer be read.
+/// Fails when the effect of a command or the layout of a snapshot changes and [`FORMAT`] does not.
 ///
-/// Queue managers estimate better by and by, and the log has their estimates: those that offers had then are in `estimates.txt`, which
-/// never grows.
-///
-/// A new script has no line: `UPDATE_GOLDENFILES=1` appends it, and never rewrites one.
+/// `format_states.txt` has the digest and the snapshot hash after each script. `KAIWA_UPDATE=1` adds the lines of new scripts. It
+/// rewrites existing lines only after the format or the log version has changed. If you edit the commands of a script, delete its line.
 #[test]
-fn states_are_as_they_always_were() {
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-    let estimates: BTreeMap<&str, &str> = include_str!("encodings/estimates.txt")
-        .lines()
-        .filter_map(|line| line.split_once(' '))
-        .collect();
-    for version in 1..=routing::command::VERSION {
-        let file = match version {
-            1 => "states.txt".to_owned(),
-            _ => format!("states_{version}.txt"),
-        };
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings").join(file);
-        let written = std::fs::read_to_string(&file).unwrap_or_default();
-        let known: BTreeMap<&str, &str> = written.lines().filter_map(|line| line.split_once(' ')).collect();
-        let mut new = String::new();
-        for name in names(|_| true) {
-            let script = std::fs::read_to_string(scripts.join(&name)).expect("a script");
-            let estimates = estimates.get(name.as_str()).copied().unwrap_or_default();
-            let mut runner = runner::Runner::of(version).with_estimates(estimates);
-            goldenscript::generate(&mut runner, &script).unwrap_or_else(|error| panic!("{name}: {error}"));
-            let state = runner.state();
-            let now = format!("{:016x} {:016x}", state.digest(), state.full_hash());
-            match known.get(name.as_str()) {
-                Some(then) => assert_eq!(*then, now, "{name} in version {version}"),
-                None => new.push_str(&format!("{name} {now}\n")),
-            }
+fn the_format_identifier_covers_the_state_after_each_script() {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    let (file, header) = (
+        tests.join("format_states.txt"),
+        format!("# Format {FORMAT}, log version {VERSION}.\n"),
+    );
+    let recorded = std::fs::read_to_string(&file).expect("format_states.txt is readable");
+    let lines = recorded.strip_prefix(&header).unwrap_or_default().lines();
+    let known: BTreeMap<&str, &str> = lines.filter_map(|line| line.split_once(' ')).collect();
+    let (mut current, mut changed) = (header.clone(), Vec::new());
+    for name in names(|_| true) {
+        let script = std::fs::read_to_string(tests.join("scripts").join(&name)).expect("a script");
+        let mut runner = runner::Runner::with_fixed_estimates();
+        goldenscript::generate(&mut runner, &script).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let state = runner.state();
+        let hashes = format!("{:016x} {:016x}", state.digest(), state.full_hash());
+        current.push_str(&format!("{name} {hashes}\n"));
+        if known.get(name.as_str()).is_some_and(|before| *before != hashes) {
+            changed.push(name);
         }
-        if !new.is_empty() {
-            assert!(
-                std::env::var("UPDATE_GOLDENFILES").is_ok(),
-                "not in {} yet: run once with UPDATE_GOLDENFILES=1\n{new}",
-                file.display()
-            );
-            std::fs::write(&file, written.clone() + &new).expect("the file is written");
-        }
+    }
+    assert!(
+        changed.is_empty(),
+        "The state after these scripts has changed: {changed:?}\n\
+         Increment `routing::command::FORMAT`, then run `KAIWA_UPDATE=1 cargo test --workspace format_identifier`."
+    );
+    if current != recorded {
+        assert!(
+            std::env::var_os("KAIWA_UPDATE").is_some(),
+            "format_states.txt is out of date. Run `KAIWA_UPDATE=1 cargo test --workspace format_identifier`."
+        );
+        std::fs::write(&file, current).expect("format_states.txt is writable");
     }
 }
 

@@ -10,22 +10,20 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use policy::tenant_file::TenantFile;
 use protocol::frames::FromClient;
-use routing::command::VERSION;
-use routing::settings::{Classification, Rule};
+use routing::command::{Author, Body, Command, Explanation, PresenceChange};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, TenantId};
+use routing::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings, Rule};
 use routing::state::State;
 use server::log_format;
 
-/// Golden bytes of all commands, in an order in which most are taken.
-const COMMANDS: &str = include_str!("../../../routing/tests/encodings/commands.txt");
 const TENANT: &str = include_str!("../../../ops/demo-tenant.toml");
 const MAIL: &str = "From: =?utf-8?Q?H=C3=A4na?= <hana@mail.example>\r\nSubject: Re: =?ISO-2022-JP?B?GyRCRzwbKEI=?=\r\n =?ISO-2022-JP?B?GyRCNHwbKEI=?=\r\n\
     References: <3.0000000000000000000000000000002a@shop.example>\r\nContent-Type: multipart/report; boundary=B\r\n\r\n\
     --B\r\nContent-Type: text/html\r\n\r\n<p>hello</p>\r\n--B\r\n\r\nAction: failed\r\n--B--\r\n";
-/// So many of the golden commands come before the one that is tried.
-const BEFORE: usize = 12;
 
 type Decoder = fn(&[u8]);
 
@@ -40,13 +38,9 @@ const DECODERS: [(&str, Decoder); 8] = [
     #[cfg(not(feature = "libfuzzer"))]
     ("node-frames", |_| {}),
     ("commands", |bytes| {
-        for version in 1..=VERSION {
-            if let Ok((envelope, since)) = log_format::decode(bytes)
-                && since <= version
-            {
-                let mut state = state(version);
-                let _ = state.apply(state.index() + 1, 1_000_000, &envelope, &mut Vec::new());
-            }
+        if let Ok(envelope) = log_format::decode(bytes) {
+            let mut state = state();
+            let _ = state.apply(state.index() + 1, 1_000_000, &envelope, &mut Vec::new());
         }
     }),
     ("states", |mut bytes| _ = State::read(&mut bytes)),
@@ -70,30 +64,76 @@ const DECODERS: [(&str, Decoder); 8] = [
     }),
 ];
 
-fn golden_commands() -> impl Iterator<Item = Vec<u8>> {
-    let digits = COMMANDS
-        .lines()
-        .filter_map(|line| line.split_once(' '))
-        .map(|(_, hex)| hex);
-    digits.map(|hex| {
-        let pairs = hex
-            .as_bytes()
-            .chunks(2)
-            .filter_map(|pair| std::str::from_utf8(pair).ok());
-        pairs.filter_map(|pair| u8::from_str_radix(pair, 16).ok()).collect()
-    })
+/// Returns the encoded commands that set up a tenant with one assigned conversation.
+fn commands() -> Vec<Vec<u8>> {
+    let (queue, agent, conversation) = (QueueId(1), AgentId(1), ConversationId(1));
+    let body = Body {
+        media_type: "text/plain".to_owned(),
+        text: "hello".to_owned(),
+    };
+    let commands = [
+        Command::PutTenant {
+            name: "shop".to_owned(),
+        },
+        Command::PutQueue {
+            queue,
+            settings: QueueSettings::named("support"),
+        },
+        Command::PutAgent {
+            agent,
+            settings: AgentSettings {
+                name: "mia".to_owned(),
+                queues: Membership::plain([queue]),
+                capacity: Capacity::every_channel(3),
+                ..AgentSettings::default()
+            },
+        },
+        Command::SignIn {
+            agent,
+            presence: PresenceChange::Available,
+        },
+        Command::StartConversation {
+            conversation,
+            channel: Channel("chat".to_owned()),
+            customer: CustomerId("hana".to_owned()),
+            attributes: Default::default(),
+            classification: Classification {
+                queues: vec![queue],
+                ..Classification::default()
+            },
+            message: Some(body.clone()),
+            schedule: None,
+            callback: None,
+        },
+        Command::Offer {
+            conversation,
+            agent,
+            explanation: Explanation::default(),
+        },
+        Command::AcceptOffer {
+            conversation,
+            agent,
+            epoch: Epoch(1),
+        },
+        Command::PostMessage {
+            conversation,
+            author: Author::Customer,
+            body,
+        },
+    ];
+    let encode = |command| log_format::encode(TenantId(1), None, command).expect("a small command");
+    commands.into_iter().map(|command| encode(command).to_vec()).collect()
 }
 
-/// After the first of the golden commands.
-fn state(version: u16) -> State {
+/// Returns the state after [`commands`].
+fn state() -> State {
+    static COMMANDS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(commands);
     let mut state = State::new();
-    state.enter(version);
-    for (index, bytes) in (1..).zip(golden_commands().take(BEFORE)) {
-        if let Ok((envelope, since)) = log_format::decode(&bytes)
-            && since <= version
-        {
-            let _ = state.apply(index, 1_000, &envelope, &mut Vec::new());
-        }
+    for (index, bytes) in (1..).zip(COMMANDS.iter()) {
+        let envelope = log_format::decode(bytes).expect("it was just encoded");
+        state
+            .apply(index, 1_000, &envelope, &mut Vec::new())
+            .expect("a valid command");
     }
     state
 }
@@ -108,15 +148,12 @@ fn seeds(decoder: &str) -> Vec<Vec<u8>> {
         ]
         .map(|frame| frame.as_bytes().to_vec())
         .into(),
-        "commands" => golden_commands().collect(),
-        "states" => (1..=VERSION)
-            .map(|version| {
-                let mut bytes = Vec::new();
-                // To memory.
-                let _ = state(version).capture().write(&mut bytes);
-                bytes
-            })
-            .collect(),
+        "commands" => commands(),
+        "states" => {
+            let mut bytes = Vec::new();
+            state().capture().write(&mut bytes).expect("written to memory");
+            vec![bytes]
+        }
         "mails" => vec![MAIL.as_bytes().to_vec()],
         "tenant-files" => vec![TENANT.as_bytes().to_vec()],
         "rules" => ["channel == 'mail' && attributes.orders > 3", "attributes.name.startsWith('a') || time.hour < 9"]

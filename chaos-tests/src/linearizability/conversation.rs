@@ -34,7 +34,7 @@ pub struct Rules {
     pub closes: bool,
     /// It may take the conversation from its owner.
     pub unassigns: bool,
-    /// It may reopen for a customer who writes on, as from version 3 of the log: an entry of its own, just before the message.
+    /// It may reopen for a customer who writes on: an entry of its own, just before the message.
     pub words_reopen: bool,
 }
 

@@ -1,6 +1,6 @@
 //! What one log entry carries: a batch of commands under one stamp, of one version.
 //!
-//! An entry without commands is a checkpoint: from version 2 on every replica compares its whole state there (see
+//! An entry without commands is a checkpoint: every replica compares its whole state there (see
 //! `shards/comparing.rs`). The entry that switches a version on is one.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};

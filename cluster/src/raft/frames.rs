@@ -31,8 +31,6 @@ pub(crate) mod kind {
     pub(crate) const HEARTBEAT: u16 = 5;
     /// A snapshot transfer, piece by piece.
     pub(crate) const SNAPSHOT: u16 = 6;
-    /// A command for the leader.
-    pub(crate) const PROPOSE: u16 = 100;
     /// The leader's ReadIndex.
     pub(crate) const READ_INDEX: u16 = 101;
     /// Open replicas, join a cluster.
@@ -120,7 +118,7 @@ pub(crate) enum ProposeAnswer {
     TooLarge,
     /// Not proposed: the leader's disk is nearly full, and nobody else can lead.
     DiskFull,
-    /// Not proposed: the command failed validation. A build without this variant treats the answer as an unknown outcome.
+    /// Not proposed: the command failed validation.
     Invalid(crate::error::InvalidCommand),
 }
 

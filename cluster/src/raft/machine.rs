@@ -182,7 +182,7 @@ impl Machine {
         if !applied.rows.is_empty() {
             self.stores.rows.write(self.stores.shard, id.index, applied.rows)?;
         }
-        if commands.is_empty() && self.version > version::FIRST {
+        if commands.is_empty() {
             self.hash_whole(id.index);
         }
         Ok(Replies(applied.replies))

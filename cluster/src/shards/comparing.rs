@@ -25,7 +25,6 @@ use crate::raft::frames::{DigestsAnswer, kind};
 use crate::shard::{HandOver, Replica};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
-use crate::version::FIRST;
 
 /// For a member to answer.
 const ASK: Duration = Duration::from_secs(1);
@@ -108,7 +107,7 @@ impl Inner {
             return;
         };
         let (at, was) = *compared.checkpoint.get_or_insert((Instant::now(), 0));
-        if replica.version() > FIRST && at.elapsed() >= every && applied > was {
+        if at.elapsed() >= every && applied > was {
             // Not committed in time, it may be later: the next one is written all the same.
             let _ = tokio::time::timeout(every, replica.checkpoint(replica.version())).await;
             compared.checkpoint = Some((Instant::now(), replica.mark.borrow().index));
@@ -124,9 +123,9 @@ impl Inner {
         if index <= compared.agreed && whole <= compared.whole_agreed {
             return;
         }
-        // Builds of the first version do not know the question.
+        // A member that has not answered lately is not waited for.
         let told = self.versions.told();
-        let can_tell = |node: &NodeId| told.get(node).is_some_and(|reads| reads.newest > FIRST);
+        let can_tell = |node: &NodeId| told.contains_key(node);
         let members: BTreeSet<NodeId> = replica.members().into_keys().filter(can_tell).collect();
         if members.len() < 2 {
             return;
@@ -157,7 +156,7 @@ impl Inner {
         }
     }
 
-    /// Nothing of a member that is silent, or of a build that is not asked such things.
+    /// Nothing of a member that is silent.
     async fn digests_of(&self, node: NodeId, replica: &Replica, index: u64) -> DigestsAnswer {
         if node == self.node {
             return self.digests_here(replica, index);

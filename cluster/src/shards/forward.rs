@@ -14,7 +14,6 @@ use crate::limits::COMMAND_MAX_BYTES;
 use crate::raft::frames::{ChangeAnswer, ChangeFrame, ProposeAnswer, ProposeFrame, kind, pack, unpack};
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, Purpose};
-use crate::version;
 
 /// A leader that hands over answers what it was asked before, and does so quickly.
 const SUCCEEDED_GRACE: Duration = Duration::from_millis(200);
@@ -87,25 +86,10 @@ impl Inner {
             };
         }
         // One that is too large for a frame must not take others with it.
-        if frame.command.len() <= COMMAND_MAX_BYTES && self.version(shard) >= version::SHORT_WAYS {
-            return self.propose_in_bundle(to, shard, frame, deadline).await;
+        if frame.command.len() > COMMAND_MAX_BYTES {
+            return ProposeAnswer::TooLarge;
         }
-        Box::pin(self.propose_alone(to, shard, frame, deadline)).await
-    }
-
-    async fn propose_alone(&self, to: NodeId, shard: ShardId, frame: ProposeFrame, deadline: Instant) -> ProposeAnswer {
-        let left = deadline.duration_since(Instant::now());
-        let frame = ProposeFrame {
-            deadline_ms: left.as_millis() as u64,
-            ..frame
-        };
-        match self
-            .call_leader(to, shard, kind::PROPOSE, pack(shard, &frame), left)
-            .await
-        {
-            Ok(body) => unpack(&body).map_or(ProposeAnswer::Unknown, |(_, answer)| answer),
-            Err(error) => not_answered(&error),
-        }
+        self.propose_in_bundle(to, shard, frame, deadline).await
     }
 
     /// Calls the node that leads `shard` as far as is known here; the outcome is unknown when another has succeeded it

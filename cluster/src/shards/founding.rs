@@ -16,7 +16,6 @@ use crate::raft::members_at;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
-use crate::version::FIRST;
 
 /// For the other nodes to answer, and for every shard to have a leader.
 const FOUND_DEADLINE: Duration = Duration::from_secs(30);
@@ -144,18 +143,6 @@ impl Inner {
         for &shard in &known.shards {
             self.initialise(shard, &known.nodes, deadline).await?;
         }
-        // Nobody has anything to go back to yet. A node of an older build leaves the cluster at what that one reads. A call that is
-        // repeated switches nothing on: the cluster may have lived since.
-        if self.versions.reads.newest > FIRST && !frame.is_member {
-            let version = self.common_version().await;
-            // Nodes that have only just started can be slow to answer, and giving up leaves features disabled.
-            match self.switch_version(version, FOUND_DEADLINE).await {
-                Ok(()) => tracing::info!(version, "the cluster begins"),
-                Err(error) => {
-                    tracing::warn!(%error, "a shard begins with an older version: the newer can be switched on later")
-                }
-            }
-        }
         self.spread_leaders(&known).await;
         Ok(known.cluster)
     }
@@ -183,8 +170,6 @@ impl Inner {
                     Some((_, Some(_))) => return Err(InitError::AlreadyInCluster(node)),
                     _ => return Ok(()),
                 },
-                // An older build does not know the question, and says the same when it is asked to join.
-                Err(CallError::OutcomeUnknown(..)) => return Ok(()),
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= deadline || self.stop.is_cancelled() {

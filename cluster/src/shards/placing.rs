@@ -29,7 +29,6 @@ use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::storage::flushed;
 use crate::transport::NodeId;
-use crate::version::PLACED;
 
 /// The directory: every node reads it.
 const EVERYWHERE: ShardId = ShardId(0);
@@ -174,18 +173,16 @@ impl Inner {
         }
     }
 
-    /// The same of all nodes that answer and know the question.
+    /// The same of all nodes that answer.
     pub(super) async fn all_held(&self) -> BTreeMap<NodeId, HeldAnswer> {
-        let told = self.versions.told().into_iter();
-        let asked = told
-            .filter(|(_, reads)| reads.newest >= PLACED)
-            .map(|(node, _)| async move {
-                if node == self.node {
-                    return Some((node, self.held()));
-                }
-                let held = self.ask_peer(node, EVERYWHERE, kind::HELD, &(), ANSWER).await?;
-                Some((node, held))
-            });
+        let told = self.versions.told().into_keys();
+        let asked = told.map(|node| async move {
+            if node == self.node {
+                return Some((node, self.held()));
+            }
+            let held = self.ask_peer(node, EVERYWHERE, kind::HELD, &(), ANSWER).await?;
+            Some((node, held))
+        });
         join_all(asked).await.into_iter().flatten().collect()
     }
 

@@ -33,7 +33,6 @@ use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Purpose};
 use crate::turns::behind_the_ready;
-use crate::version;
 
 /// Reads of one shard that wait for the next round.
 #[derive(Default)]
@@ -109,14 +108,11 @@ impl Inner {
     /// Asks who leads by now, for all reads that began before.
     async fn question(&self, replica: &Replica, hint: NodeId) -> ReadAnswer {
         let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
-        let (kind, said) = match replica.version() >= version::SHORT_WAYS {
-            true => (kind::READ_INDEX_VOUCHED, replica.promised.term()),
-            false => (kind::READ_INDEX, QUESTION.as_millis() as u64),
-        };
+        let question = pack(shard, &replica.promised.term());
         let mut leadership = replica.leadership.subscribe();
         let answer = tokio::select! {
             biased;
-            answer = self.transport.call(leader, Purpose::Commands, kind, pack(shard, &said), QUESTION) => answer.ok(),
+            answer = self.transport.call(leader, Purpose::Commands, kind::READ_INDEX_VOUCHED, question, QUESTION) => answer.ok(),
             // One that stands still keeps its links; a read can be asked for again at once.
             Ok(_) = leadership.wait_for(|now| now.leader.is_some_and(|now| now != leader)) => None,
         };

@@ -56,11 +56,6 @@ impl Handler for Router {
                 }
             }
             // The most frequent calls by far: no task waits for them.
-            kind::PROPOSE => {
-                if let Some((shard, frame)) = unpack::<ProposeFrame>(&body) {
-                    propose(&inner, shard, [(Answer::There(shard, reply), frame)]);
-                }
-            }
             kind::PROPOSE_MANY => {
                 if let Some((shard, frames)) = unpack::<Vec<ProposeFrame>>(&body) {
                     propose(&inner, shard, Answer::of_bundle(shard, frames.len(), reply).zip(frames));

@@ -20,7 +20,6 @@ use crate::config::RaftTimes;
 use crate::raft::frames::kind;
 use crate::shard::Replica;
 use crate::transport::NodeId;
-use crate::version;
 
 /// Looks within `election_min_ms`: after so many in silence a leader is gone.
 const LOOKS: u32 = 12;
@@ -60,7 +59,7 @@ pub(super) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
         looks.tick().await;
         let led_by_another = |replica: Arc<Replica>| {
             let leader = replica.leader().filter(|&leader| leader != inner.node)?;
-            (replica.version() >= version::SHORT_WAYS).then_some((leader, replica))
+            Some((leader, replica))
         };
         let led: Vec<_> = inner.replicas().into_iter().filter_map(led_by_another).collect();
         let silences = inner.silences.look(led.iter().map(|(leader, _)| *leader).collect());

@@ -2,7 +2,7 @@
 //!
 //! Every node asks the others now and then. A shard's leader writes the first entry of a version when all members of the shard say
 //! that they read it: because an operator asked for it, or because all nodes have run such builds for a while
-//! ([`crate::config::Config::switch_after`]). A new cluster begins with the newest version that all of its nodes read.
+//! ([`crate::config::Config::switch_after`]). A new cluster starts at [`FIRST`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -127,17 +127,7 @@ impl Inner {
         if node == self.node {
             return Some(self.versions.reads);
         }
-        let asked = Instant::now();
-        match self.ask_peer(node, ShardId(0), kind::VERSIONS, &(), ASK).await {
-            Some(versions) => Some(versions),
-            // It stands still, or is away.
-            None if asked.elapsed() >= ASK / 2 => None,
-            // A build that does not know this question lets it fall at once, and answers older ones.
-            None => {
-                let old: Option<bool> = self.ask_peer(node, ShardId(0), kind::ROOM, &(), ASK).await;
-                old.map(|_| Versions::UNTOLD)
-            }
-        }
+        self.ask_peer(node, ShardId(0), kind::VERSIONS, &(), ASK).await
     }
 
     /// What could be switched on, and when that happens by itself. `None` when nothing newer is common to all nodes.
@@ -159,18 +149,11 @@ impl Inner {
         })
     }
 
-    /// The newest version that all of these nodes read now.
-    pub(super) async fn common_version(&self) -> u16 {
-        let nodes = self.identity.get().map(|known| known.nodes).unwrap_or_default();
-        let asked = nodes.keys().map(|&node| self.versions_of(node));
-        common(join_all(asked).await.into_iter().flatten()).unwrap_or(FIRST)
-    }
-
-    /// Asks each shard's leader to enable version `to`, allowing `timeout` per shard. Shards at a newer version are unchanged.
-    pub(super) async fn switch_version(&self, to: u16, timeout: Duration) -> Result<(), MembershipError> {
+    /// Asks each shard's leader to enable version `to`. Shards at a newer version are unchanged.
+    pub(super) async fn switch_version(&self, to: u16) -> Result<(), MembershipError> {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
-            let deadline = Instant::now() + timeout;
+            let deadline = Instant::now() + SWITCH_DEADLINE;
             self.change_by(shard, ChangeFrame::Switch(to), deadline).await?;
         }
         Ok(())
@@ -213,6 +196,7 @@ impl Inner {
     /// A node that does not read what is on would stop at once: it is not added.
     pub(super) async fn may_join(&self, replica: &Replica, node: NodeId) -> Result<(), ChangeAnswer> {
         let on = replica.version();
+        // Every build of this format reads the first version.
         if on == FIRST {
             return Ok(());
         }

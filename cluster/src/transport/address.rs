@@ -1,7 +1,7 @@
 //! Where a peer listens.
 
 use std::fmt;
-use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::SocketAddr;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -12,40 +12,11 @@ const NAME_MAX_BYTES: usize = 253;
 /// Where a peer listens: `10.0.0.1:7000`, or `kaiwa-1.example:7000`. A name is looked up at each connect, so that a node may come back
 /// under another address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Written", into = "Written")]
 pub enum PeerAddress {
     /// An address.
     At(SocketAddr),
     /// A host name, and the port there.
     Named(String, u16),
-}
-
-/// As it stands in frames and files: the first builds wrote a `SocketAddr`, which is the first two forms.
-#[derive(Serialize, Deserialize)]
-enum Written {
-    V4(SocketAddrV4),
-    V6(SocketAddrV6),
-    Named(String, u16),
-}
-
-impl From<Written> for PeerAddress {
-    fn from(written: Written) -> Self {
-        match written {
-            Written::V4(address) => Self::At(address.into()),
-            Written::V6(address) => Self::At(address.into()),
-            Written::Named(host, port) => Self::Named(host, port),
-        }
-    }
-}
-
-impl From<PeerAddress> for Written {
-    fn from(address: PeerAddress) -> Self {
-        match address {
-            PeerAddress::At(SocketAddr::V4(address)) => Self::V4(address),
-            PeerAddress::At(SocketAddr::V6(address)) => Self::V6(address),
-            PeerAddress::Named(host, port) => Self::Named(host, port),
-        }
-    }
 }
 
 impl From<SocketAddr> for PeerAddress {
@@ -98,7 +69,6 @@ impl FromStr for PeerAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec;
 
     #[test]
     fn addresses_and_names_are_read_as_they_are_written() {
@@ -132,17 +102,6 @@ mod tests {
                 Err(NoAddress(wrong.to_owned())),
                 "{wrong}"
             );
-        }
-    }
-
-    /// Files and frames of the first builds are read, and they read ours as long as it has no name.
-    #[test]
-    fn what_is_no_name_is_written_as_the_first_builds_did() {
-        for text in ["10.0.0.1:7000", "[2001:db8::1]:7000"] {
-            let before: SocketAddr = text.parse().unwrap();
-            let bytes = codec::encode(&before);
-            assert_eq!(codec::encode(&PeerAddress::At(before)), bytes);
-            assert_eq!(codec::decode::<PeerAddress>(&bytes, 100), Ok(PeerAddress::At(before)));
         }
     }
 }

@@ -336,7 +336,7 @@ fn config(node: u64) -> Config {
         raft: RaftTimes::default(),
         snapshot_entries: 25,
         keep_entries: 10,
-        reads: Versions::up_to(3),
+        reads: Versions::up_to(1),
         switch_after: None,
         checkpoint_every: None,
         forgotten_within: None,

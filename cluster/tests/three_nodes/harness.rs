@@ -226,7 +226,7 @@ impl Cluster {
             raft: RaftTimes::default(),
             snapshot_entries: 1_000,
             keep_entries: 10,
-            reads: Versions::UNTOLD,
+            reads: Versions::up_to(1),
             switch_after: None,
             checkpoint_every: None,
             forgotten_within: None,

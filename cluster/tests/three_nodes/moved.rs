@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use cluster::error::InitError;
 use cluster::state_machine::ShardId;
 use cluster::transport::{NodeId, PeerAddress};
-use cluster::version::Versions;
 
 use super::harness::{Cluster, free_address, propose};
 
@@ -67,7 +66,6 @@ async fn nodes_are_found_wherever_they_come_back() {
 async fn names_are_kept_and_looked_up_at_each_connect() {
     let mut cluster = Cluster::start_changed(1, |config| {
         config.advertise = PeerAddress::Named("localhost".into(), config.listen.port());
-        config.reads = Versions::up_to(3);
     })
     .await;
     all_is_well(&cluster, "by name").await;

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use cluster::shards::{Placer, Wanted};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
-use cluster::version::Versions;
 
 use super::harness::{Cluster, DEADLINE, propose_each, propose_surely};
 
@@ -56,7 +55,6 @@ async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, B
 #[tokio::test(flavor = "multi_thread")]
 async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
     let mut cluster = Cluster::start_changed(*SHARDS.end(), |config| {
-        config.reads = Versions::up_to(3);
         config.snapshot_entries = 20;
     })
     .await;

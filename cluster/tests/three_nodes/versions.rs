@@ -12,7 +12,7 @@ use super::harness::{Cluster, Spoil, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 
-/// A cluster whose nodes read only the first version, as after a start with builds of before, and go on with builds that read two.
+/// Starts a cluster of builds that read only version 1, and replaces each with a build that also reads version 2.
 async fn with_newer_builds(switch_after: Option<Duration>) -> Cluster {
     let mut cluster = Cluster::start_changed(1, move |config| {
         config.snapshot_entries = 30;
@@ -45,7 +45,7 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
     let mut cluster = with_newer_builds(None).await;
     assert_eq!(cluster.status(1, SHARD).version, 1);
     // Until the switch there is a way back.
-    replace(&mut cluster, 3, Versions::UNTOLD).await;
+    replace(&mut cluster, 3, Versions::up_to(1)).await;
     propose_surely(&cluster.shards(3), SHARD, "back").await;
     for to in [Some(2), None] {
         let refused = cluster.shards(1).switch_version(to).await;
@@ -67,10 +67,10 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
     // Now there is none: it stops, whether it finds that out by its log or by a snapshot; nothing of it is lost.
     let unreadable = Unreadable::Version {
         needs: 2,
-        reads: Versions::UNTOLD,
+        reads: Versions::up_to(1),
     };
     for round in 0..2 {
-        replace(&mut cluster, 3, Versions::UNTOLD).await;
+        replace(&mut cluster, 3, Versions::up_to(1)).await;
         cluster
             .wait("the old build to stop", || {
                 let closed = cluster.shards(3).closed_shards();
@@ -104,7 +104,7 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_version_is_switched_on_by_itself_after_a_while_and_at_once_in_a_new_cluster() {
+async fn a_version_is_switched_on_by_itself_after_a_while() {
     let cluster = with_newer_builds(Some(Duration::from_millis(500))).await;
     cluster
         .wait("the switch", || {
@@ -118,13 +118,16 @@ async fn a_version_is_switched_on_by_itself_after_a_while_and_at_once_in_a_new_c
         .await;
     assert_eq!(cluster.shards(1).status().upgrade, None);
     let new = Cluster::start_changed(1, |config| config.reads = Versions::up_to(2)).await;
-    assert_eq!(new.status(1, SHARD).version, 2);
+    assert_eq!(
+        new.status(1, SHARD).version,
+        1,
+        "a new cluster starts at the first version"
+    );
 }
 
 /// One replica's state is spoiled, of a follower and of the leader.
 async fn is_found_and_filled_anew(spoil: Spoil) {
     let cluster = Cluster::start_changed(1, |config| {
-        config.reads = Versions::up_to(2);
         config.checkpoint_every = Some(Duration::from_secs(1));
         config.snapshot_entries = 40;
     })

@@ -284,7 +284,7 @@ impl ApiState {
             to,
             by: by.principal(),
         };
-        requests::note(&*self.backend, by, command).await.map(drop)
+        requests::note(&*self.backend, by, command).await
     }
 
     /// The same of whether an agent may work.

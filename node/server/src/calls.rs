@@ -17,11 +17,11 @@ pub const QUERY: u16 = 1000;
 pub const LISTEN: u16 = 1001;
 /// Frame: somebody types. [`TypingFrame`].
 pub const TYPING: u16 = 1003;
-/// Frame: things for a node's listeners. [`PushHead`], then each [`WirePush`] with its length before it. (1002 was one alone.)
+/// Frame: things for a node's listeners. [`PushHead`], then each [`WirePush`] with its length before it.
 pub const PUSHES: u16 = 1004;
 
-/// Call: a query for settings ([`Query::is_settings`]). [`QueryCall`] → [`QueryReply`] as a deflated document, for binary does
-/// not have all of them. Builds of version 1 answer nothing.
+/// Call: a query for settings ([`Query::is_settings`]). [`QueryCall`] → [`QueryReply`] as a deflated document, because settings
+/// have no binary encoding.
 pub const QUERY_SETTINGS: u16 = 1005;
 
 /// Call: whether agents have changed there. `()` → [`RightsMark`].

@@ -73,7 +73,7 @@ pub struct Member {
     pub external_id: Option<String>,
 }
 
-/// Input to shard 0's log. Variants are append-only.
+/// Input to shard 0's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub enum DirectoryCommand {
@@ -96,9 +96,6 @@ pub enum DirectoryCommand {
         node: u64,
         url: String,
     },
-    RemoveNode {
-        node: u64,
-    },
     SetDraining {
         node: u64,
         draining: bool,
@@ -115,7 +112,7 @@ pub enum DirectoryCommand {
         disabled: Option<bool>,
         external_id: Option<Option<String>>,
     },
-    /// [`Self::RemoveNode`], whose number is never used again.
+    /// Removes a node. Its id is never used again.
     RetireNode {
         node: u64,
     },
@@ -138,22 +135,9 @@ impl DirectoryCommand {
         codec::decode(bytes, REQUEST_MAX_BYTES)
     }
 
-    /// The first version that has it, as for [`routing::command::Command::since`].
+    /// Returns the first log version that has this command, like [`routing::command::Command::since`].
     pub fn since(&self) -> u16 {
-        match self {
-            Self::PutTenant { .. }
-            | Self::PutKey { .. }
-            | Self::RemoveKey { .. }
-            | Self::PutNode { .. }
-            | Self::RemoveNode { .. }
-            | Self::SetDraining { .. } => 1,
-            Self::PutLogin { .. }
-            | Self::PutMember { .. }
-            | Self::RetireNode { .. }
-            | Self::SetReplicas { .. }
-            | Self::SetZone { .. }
-            | Self::SetLeaving { .. } => 3,
-        }
+        1
     }
 }
 
@@ -199,16 +183,13 @@ impl DirectoryState {
                 self.draining.remove(&node);
                 DirectoryReply::Done
             }
-            DirectoryCommand::RemoveNode { node } => {
-                self.nodes.remove(&node);
-                self.draining.remove(&node);
-                DirectoryReply::Done
-            }
             DirectoryCommand::RetireNode { node } => {
                 self.retired.insert(node);
                 self.placement.zones.remove(&node);
                 self.placement.leaving.remove(&node);
-                self.apply(DirectoryCommand::RemoveNode { node })
+                self.nodes.remove(&node);
+                self.draining.remove(&node);
+                DirectoryReply::Done
             }
             DirectoryCommand::SetReplicas { replicas } => {
                 self.placement.replicas = Some(replicas);
@@ -315,18 +296,6 @@ pub struct DirectoryHost {
 /// The applied directory, for readers.
 pub type SharedDirectory = Arc<RwLock<Arc<DirectoryState>>>;
 
-/// Version of the snapshot's format without what came later: nodes of earlier builds read it as long as there is none of that.
-const WITHOUT_LOGINS: u16 = 1;
-/// With all of it, at the end.
-const WITH_LOGINS: u16 = 2;
-
-type Tenants = BTreeMap<TenantId, TenantPlace>;
-type Keys = BTreeMap<String, (TenantId, TenantKey)>;
-/// What is in every snapshot: format, digest, tenants, keys, nodes, those that drain.
-type Snapshot = (u16, u64, Tenants, Keys, BTreeMap<u64, String>, BTreeSet<u64>);
-/// What came later: logins, staff, removed nodes, placement.
-type Later = (Logins, Staff, BTreeSet<u64>, Placement);
-
 impl DirectoryHost {
     /// A host whose readers share `state`; `rights` grow with each change of a key, and with who is disabled.
     pub fn new(state: SharedDirectory, rights: RightsVersion) -> Self {
@@ -355,12 +324,7 @@ impl StateMachine for DirectoryHost {
         let decoded = batch.commands.iter().map(|bytes| DirectoryCommand::decode(bytes));
         let decoded: Vec<_> = decoded.collect::<Result<_, _>>()?;
         for (command, bytes) in decoded.into_iter().zip(batch.commands) {
-            // Leaders refuse a command of a later version, but older logs may hold one.
-            let reply = match command.since() <= batch.version {
-                true => next.apply(command),
-                false => DirectoryReply::Refused(Rejection::UnsupportedVersion(0)),
-            };
-            let reply = codec::encode(&reply);
+            let reply = codec::encode(&next.apply(command));
             let mut chain = xxh3(&self.digest.to_le_bytes(), bytes);
             chain = xxh3(&chain.to_le_bytes(), &reply);
             self.digest = chain;
@@ -380,58 +344,15 @@ impl StateMachine for DirectoryHost {
 
     fn snapshot(&mut self) -> SnapshotWriter {
         let (state, digest) = (self.own.clone(), self.digest);
-        Box::new(move |to| {
-            let DirectoryState {
-                tenants,
-                keys,
-                nodes,
-                draining,
-                logins,
-                staff,
-                retired,
-                placement,
-            } = &*state;
-            let is_first =
-                logins.is_empty() && staff.is_empty() && retired.is_empty() && *placement == Placement::default();
-            let schema = if is_first { WITHOUT_LOGINS } else { WITH_LOGINS };
-            to.write_all(&codec::encode(&(schema, digest, tenants, keys, nodes, draining)))?;
-            match schema {
-                WITHOUT_LOGINS => Ok(()),
-                _ => to.write_all(&codec::encode(&(logins, staff, retired, placement))),
-            }
-        })
+        Box::new(move |to| to.write_all(&codec::encode(&(digest, state))))
     }
 
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
         let mut bytes = Vec::new();
         from.read_to_end(&mut bytes)?;
-        let most = usize::MAX >> 1;
-        // Small numbers are one byte.
-        let ((_, digest, tenants, keys, nodes, draining), later): (Snapshot, Later) =
-            match bytes.first().copied().map(u16::from) {
-                Some(WITHOUT_LOGINS) => (
-                    codec::decode(&bytes, most).map_err(io::Error::other)?,
-                    Default::default(),
-                ),
-                Some(WITH_LOGINS) => codec::decode(&bytes, most).map_err(io::Error::other)?,
-                schema => {
-                    let schema = schema.map_or_else(|| "?".to_owned(), |schema| schema.to_string());
-                    let why = format!("directory snapshot of format {schema}; this node reads up to {WITH_LOGINS}");
-                    return Err(io::Error::other(why));
-                }
-            };
+        let (digest, state) = codec::decode(&bytes, usize::MAX >> 1).map_err(io::Error::other)?;
         self.digest = digest;
-        let (logins, staff, retired, placement) = later;
-        self.show(DirectoryState {
-            tenants,
-            keys,
-            nodes,
-            draining,
-            logins,
-            staff,
-            retired,
-            placement,
-        });
+        self.show(state);
         Ok(())
     }
 }
@@ -514,7 +435,7 @@ mod tests {
                 index,
                 term: 1,
                 at_ms: index,
-                version: 3,
+                version: routing::command::VERSION,
                 commands: &[codec::encode(&command)],
             })
             .unwrap();
@@ -542,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_are_read_and_older_builds_read_those_without_logins() {
+    fn snapshots_are_read_back() {
         let login: Login =
             serde_json::from_str(r#"{"issuer": "https://login.example", "client_id": "kaiwa"}"#).unwrap();
         let (tenant, name) = (TenantId(1), "t".to_owned());
@@ -561,17 +482,13 @@ mod tests {
             let mut restored = DirectoryHost::new(SharedDirectory::default(), RightsVersion::default());
             restored.restore(&mut &bytes[..]).unwrap();
             assert_eq!(*restored.own, *state);
-            bytes
         };
-        // Format, digest, one tenant; no keys, no nodes, none that drains: as it was written by the first version.
-        assert_eq!(snapshot(&state)[..3], [1, 0, 1]);
-        assert_eq!(snapshot(&state)[snapshot(&state).len() - 3..], [0, 0, 0]);
+        snapshot(&state);
         let login = Some(login);
         assert_eq!(
             state.apply(DirectoryCommand::PutLogin { tenant, login }),
             DirectoryReply::Done
         );
-        assert_eq!(snapshot(&state)[0], 2);
         let agent = AgentId(5);
         state.apply(disable(agent));
         state.apply(DirectoryCommand::RetireNode { node: 3 });

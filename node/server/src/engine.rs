@@ -15,9 +15,9 @@ use cluster::shards::{Lane, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::TryFutureExt;
-use routing::command::{Command, IdempotencyKey, VERSION};
+use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
-use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
+use routing::ids::{AgentId, Channel, ConversationId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::{AgentSettings, Classification};
 use routing::state::Tenant;
@@ -74,8 +74,7 @@ pub(crate) fn encoded(
         Command::ActivatePolicy { .. } => "the policy, in bytes as one command of the log,",
         _ => "the command, in bytes,",
     };
-    let bytes =
-        log_format::encode(tenant, key, command, version).map_err(|is| too_large(what, is, DOCUMENT_MAX_BYTES))?;
+    let bytes = log_format::encode(tenant, key, command).map_err(|is| too_large(what, is, DOCUMENT_MAX_BYTES))?;
     if bytes.len() > COMMAND_MAX_BYTES {
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
@@ -159,9 +158,6 @@ impl Engine {
         let sets_masks = masks::are_set(&command);
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
-        if version < VERSION {
-            *command = command.in_version(version);
-        }
         let bytes = encoded(tenant, key, *command, version)?;
         let reply = self.propose(shard, tenant.0 as u64, bytes, repeatable).await?;
         let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
@@ -303,16 +299,9 @@ impl Engine {
     pub async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
         let shard = self.shard_of(tenant).await?;
         let until = Instant::now() + QUERY_DEADLINE;
-        let query = match query {
-            // The leader may run a build that cannot decode this query.
-            Query::Outlook { classification, .. } if self.inner.shards.version(shard) < 4 => Query::Newcomer {
-                queues: classification.queues,
-            },
-            query => query,
-        };
         let for_leader = matches!(
             query,
-            Query::Why { .. } | Query::Waiting { .. } | Query::Newcomer { .. } | Query::Outlook { .. } | Query::Room(_)
+            Query::Why { .. } | Query::Waiting { .. } | Query::Outlook { .. } | Query::Room(_)
         );
         loop {
             // Who leads is known without a replica, too.
@@ -368,14 +357,10 @@ impl Engine {
                 let ask = |reply| QueueManagerMessage::Waiting(conversation, reply);
                 return self.ask_manager(tenant, shard, ask).await.map(Answer::Waiting);
             }
-            Query::Newcomer { queues } => return self.outlook((tenant, shard), &state, &queues, None).await,
             Query::Outlook {
                 channel,
                 classification,
-            } => {
-                let (queues, asked) = (classification.queues.clone(), Some((channel, classification)));
-                return self.outlook((tenant, shard), &state, &queues, asked).await;
-            }
+            } => return self.outlook((tenant, shard), &state, channel, classification).await,
             Query::Room(queue) => {
                 let room = {
                     let state = state.read();
@@ -427,15 +412,15 @@ impl Engine {
         &self,
         (tenant, shard): (TenantId, ShardId),
         state: &crate::shard_host::SharedState,
-        queues: &[QueueId],
-        asked: Option<(Channel, Box<Classification>)>,
+        channel: Channel,
+        classification: Box<Classification>,
     ) -> Result<Answer, EngineError> {
         let now_ms = self.inner.shards.now_ms(shard);
-        let prospect = state.read().prospect(tenant, queues, now_ms);
+        let prospect = state.read().prospect(tenant, &classification.queues, now_ms);
         let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
         let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
             Some(queue) => {
-                let ask = |reply| QueueManagerMessage::Newcomer(queue, asked, reply);
+                let ask = |reply| QueueManagerMessage::Newcomer(queue, Some((channel, classification)), reply);
                 self.ask_manager(tenant, shard, ask).await?
             }
             None => (false, None),
@@ -478,10 +463,7 @@ impl Engine {
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());
         if query.is_settings() {
             let reply = ask(QUERY_SETTINGS).await?;
-            // A build that does not know the question says nothing, and has nothing that binary lacks.
-            if !reply.is_empty() {
-                return log_format::unpack::<QueryReply>(&reply, REPLY_MAX_BYTES).map_err(unreadable)?;
-            }
+            return log_format::unpack::<QueryReply>(&reply, REPLY_MAX_BYTES).map_err(unreadable)?;
         }
         codec::decode::<QueryReply>(&ask(QUERY).await?, cluster::limits::FRAME_MAX_BYTES).map_err(unreadable)?
     }
@@ -600,11 +582,10 @@ impl Engine {
         })
         .await?;
         self.command(tenant, key, Command::PutTenant { name }).await?;
-        // Before anybody can write anything: what is written without keys is never sealed. Where their version is not on yet, the leader
-        // sees to it once it is.
+        // Before anybody can write anything: what is written without keys is never sealed. If this fails, the leader does it.
         let begin = Command::BeginKeys { seed: rand::random() };
         match self.have_applied(tenant, None, Box::new(begin)).await {
-            Err(EngineError::Rejected(Rejection::AlreadyExists { .. }) | EngineError::NotSwitchedOn { .. }) => Ok(()),
+            Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => Ok(()),
             begun => begun.map(|_| ()),
         }
     }

@@ -1,9 +1,9 @@
 //! Commands as the log has them.
 //!
-//! | begins with | what follows | since version |
-//! |---|---|---|
-//! | 2 | [`Envelope`] in binary: compact, variants are only ever appended | 1 |
-//! | 3 | tenant, key, and the command as a document ([`routing::document`]), deflated: names repeat, and a policy has thousands | 2 |
+//! | First byte | What follows |
+//! |---|---|
+//! | 2 | the [`Envelope`] in binary |
+//! | 3 | for settings: the tenant, the key, and the command as a deflated document ([`routing::document`]) |
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
@@ -17,8 +17,6 @@ use serde::de::DeserializeOwned;
 use crate::limits::DOCUMENT_MAX_BYTES;
 
 const DOCUMENT_SCHEMA: u16 = 3;
-/// From here on settings are documents.
-const DOCUMENTS_SINCE: u16 = 2;
 /// Of deflate, 0–10: half a megabyte of queues in some milliseconds, and most of what more would save.
 const EFFORT: u8 = 6;
 /// Most commands are shorter. To find a command's size costs half as much as to write it.
@@ -27,12 +25,12 @@ const COMMAND_USUAL_BYTES: usize = 512;
 /// What stands for a command that is a document.
 type Sealed = (u16, TenantId, Option<IdempotencyKey>, Bytes);
 
-/// As builds of `version` read it.
+/// Encodes a command for the log.
 ///
 /// # Errors
 /// The document is larger than [`DOCUMENT_MAX_BYTES`]: its size.
-pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command, version: u16) -> Result<Bytes, usize> {
-    if version < DOCUMENTS_SINCE || !command.is_settings() {
+pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Bytes, usize> {
+    if !command.is_settings() {
         let envelope = Envelope {
             schema: COMMAND_SCHEMA,
             tenant,
@@ -77,20 +75,18 @@ fn malformed_document(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(format!("a document: {error}"))
 }
 
-/// Decodes the output of [`encode`]. Returns the envelope and the first version of the log that may hold these bytes.
+/// Decodes the output of [`encode`].
 ///
 /// # Errors
 /// The bytes are malformed, or have a schema, variant or field that this build does not know.
-pub fn decode(bytes: &[u8]) -> Result<(Envelope, u16), CodecError> {
+pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
     // The codec writes a small number in one byte.
-    let (envelope, since): (Envelope, u16) = match bytes.first().copied().map(u16::from) {
-        Some(COMMAND_SCHEMA) => (codec::decode(bytes, COMMAND_MAX_BYTES)?, 1),
-        Some(DOCUMENT_SCHEMA) => (of_document(bytes)?, DOCUMENTS_SINCE),
-        Some(schema) => return Err(CodecError::Malformed(format!("unknown command schema {schema}"))),
-        None => return Err(CodecError::Malformed("empty command".to_owned())),
-    };
-    let since = since.max(envelope.command.since());
-    Ok((envelope, since))
+    match bytes.first().copied().map(u16::from) {
+        Some(COMMAND_SCHEMA) => codec::decode(bytes, COMMAND_MAX_BYTES),
+        Some(DOCUMENT_SCHEMA) => of_document(bytes),
+        Some(schema) => Err(CodecError::Malformed(format!("unknown command schema {schema}"))),
+        None => Err(CodecError::Malformed("empty command".to_owned())),
+    }
 }
 
 fn of_document(bytes: &[u8]) -> Result<Envelope, CodecError> {
@@ -126,18 +122,17 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_documents_from_version_2_on_and_everything_is_read_back() {
+    fn settings_are_documents_and_everything_is_read_back() {
         let put = |name: &str| Command::PutTenant { name: name.to_owned() };
-        for (version, command, begins_with) in [(1, policy(3), 2), (2, policy(3), 3), (2, put("acme"), 2)] {
+        for (command, begins_with) in [(policy(3), 3), (put("acme"), 2)] {
             let key = Some(IdempotencyKey {
                 principal: Principal::Admin("root".to_owned()),
                 instance: 1,
                 number: 2,
             });
-            let bytes = encode(TenantId(5), key.clone(), command.clone(), version).unwrap();
+            let bytes = encode(TenantId(5), key.clone(), command.clone()).unwrap();
             assert_eq!(bytes[0], begins_with);
-            let (envelope, since) = decode(&bytes).unwrap();
-            assert_eq!(since == 1, begins_with == 2, "what builds of version 1 cannot read");
+            let envelope = decode(&bytes).unwrap();
             assert_eq!(
                 (envelope.tenant, envelope.key, envelope.command),
                 (TenantId(5), key, command)
@@ -149,9 +144,9 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_that_fitted_in_binary_fits_as_a_document() {
-        let sizes = [1, 2].map(|version| encode(TenantId(1), None, policy(1_000), version).unwrap().len());
-        assert!(sizes[1] < sizes[0], "{sizes:?}");
+    fn a_policy_with_a_thousand_queues_fits_in_a_command() {
+        let size = encode(TenantId(1), None, policy(1_000)).unwrap().len();
+        assert!(size <= COMMAND_MAX_BYTES, "{size}");
     }
 
     #[test]

@@ -125,8 +125,6 @@ pub enum Query {
     FilePart { file: FileId, offset: u64 },
     /// → [`Answer::Key`]: with which files of a conversation are sealed that are not in the cluster.
     Key(ConversationId),
-    /// → [`Answer::Newcomer`]; asked of the leader: what somebody who came now, and whom the rules send to these queues, would find.
-    Newcomer { queues: Vec<QueueId> },
     /// → [`Answer::Audit`]: the records after a number.
     Audit { after: u64, limit: usize },
     /// → [`Answer::Mentions`]: where an agent is asked to look.
@@ -139,8 +137,8 @@ pub enum Query {
     Board { now_ms: Millis },
     /// → [`Answer::Feedback`]: from a position on, of the conversations before `until`.
     Feedback { from: Position, until: ConversationId },
-    /// → [`Answer::Newcomer`]. Like [`Query::Newcomer`], but counts only agents who serve the channel and meet the classification's
-    /// requirements. The engine sends that query instead until log version 4 is on.
+    /// → [`Answer::Newcomer`]. Asks the leader what a conversation that started now would find. Counts only agents who serve the
+    /// channel and meet the classification's requirements.
     Outlook {
         channel: Channel,
         classification: Box<Classification>,

@@ -226,9 +226,8 @@ pub async fn note_look(core: &dyn Core, identity: &Identity, view: &Conversation
     if looks.is_some_and(|looks| looks.has(&look)) {
         return Ok(());
     }
-    if note(core, identity, Command::Look { conversation, by }).await?
-        && let Some(looks) = looks
-    {
+    note(core, identity, Command::Look { conversation, by }).await?;
+    if let Some(looks) = looks {
         looks.noted(look);
     }
     Ok(())
@@ -302,15 +301,15 @@ pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<Rea
     }))
 }
 
-/// Has the audit log note something. `false`: there is none yet.
-pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Result<bool, Problem> {
+/// Records a command in the audit log.
+///
+/// # Errors
+/// The command was rejected, or its outcome is unknown.
+pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Result<(), Problem> {
     let RequestKey { instance, number } = RequestKey::own();
     let key = identity.key(instance, number);
-    match core.command(identity.tenant, Some(key), command).await {
-        Ok(_) => Ok(true),
-        Err(EngineError::NotSwitchedOn { .. }) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
+    core.command(identity.tenant, Some(key), command).await?;
+    Ok(())
 }
 
 /// A node of another version answered something else.

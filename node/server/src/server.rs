@@ -42,7 +42,7 @@ use crate::metrics;
 use crate::origins::Origins;
 use crate::placement;
 use crate::reload::{self, Reloader};
-use crate::replicas::{DIRECTORY, Replicas};
+use crate::replicas::Replicas;
 use crate::rosters;
 use crate::scim;
 use crate::systems::Systems;
@@ -393,7 +393,7 @@ async fn announce(engine: Engine, url: String, zone: String) {
         };
         let known = directory.placement.zones.get(&node).map_or("", String::as_str);
         if known != zone
-            && engine.shards().version(DIRECTORY) >= set_zone.since()
+            && engine.shards().cluster_id().is_some()
             && let Err(error) = engine.direct(set_zone).await
         {
             tracing::debug!(%error, "the directory does not know yet in which zone this node is");

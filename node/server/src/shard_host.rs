@@ -33,9 +33,6 @@ use crate::stored::{
 };
 use protocol::access::RightsVersion;
 
-/// The version of the log that brought feeds.
-const FEED_SINCE: u16 = 3;
-
 /// A shard's state, shared with those who read it.
 pub type SharedState = Arc<RwLock<State>>;
 
@@ -72,12 +69,7 @@ impl StateMachine for ShardHost {
         let mut of_agents = false;
         let mut state = self.state.write();
         state.enter(batch.version);
-        for (envelope, since) in &decoded {
-            // Leaders refuse such a command, but older logs may hold one. Every replica rejected it then, and so must a replay.
-            if *since > batch.version {
-                results.push(Err(Rejection::UnsupportedVersion(0)));
-                continue;
-            }
+        for envelope in &decoded {
             *commands.entry(envelope.tenant).or_default() += 1;
             of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
             results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
@@ -99,7 +91,7 @@ impl StateMachine for ShardHost {
     }
 
     fn validator(&self) -> Validator {
-        Arc::new(|bytes| log_format::decode(bytes).map(|(_, since)| since))
+        Arc::new(|bytes| log_format::decode(bytes).map(|envelope| envelope.command.since()))
     }
 
     fn digest(&self) -> u64 {
@@ -135,11 +127,9 @@ pub(crate) fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &m
         sealer,
     };
     writing.events(events, index);
-    if state.version() >= FEED_SINCE {
-        writing.customers(events, index);
-        writing.feedback(events);
-        writing.feed(events);
-    }
+    writing.customers(events, index);
+    writing.feedback(events);
+    writing.feed(events);
     writing.rows
 }
 

@@ -404,11 +404,7 @@ async fn strands_nobody(
     let agents: BTreeMap<String, AgentBody> = agents.map(|(id, agent)| (id.to_string(), agent.into())).collect();
     let would_be = json!({ "policy": policy, "agents": agents });
     let path = format!("{base}/stranded");
-    let answer = match admin.call_until_done(Method::POST, &path, Some(&would_be)).await {
-        // A node of an earlier build, in a cluster that is being upgraded.
-        Err(CliError::Refused(refusal)) if refusal.code() == "unknown_route" => return Ok(()),
-        other => other?,
-    };
+    let answer = admin.call_until_done(Method::POST, &path, Some(&would_be)).await?;
     let mut stranded: Vec<String> = read(answer["stranded"].clone())?;
     if stranded.is_empty() {
         return Ok(());

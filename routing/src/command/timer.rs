@@ -47,9 +47,9 @@ pub enum Timer {
     CalendarEdge { calendar: CalendarId },
     /// A quarter hour of the KPIs ends.
     QuarterHour,
-    /// A queue has room for those who want in. Since version 3.
+    /// A queue has room for those who want in.
     LetIn { queue: QueueId },
-    /// The oldest unsent message of a conversation fails. Since version 4.
+    /// The oldest unsent message of a conversation fails.
     DeliveryDeadline { conversation: ConversationId },
 }
 

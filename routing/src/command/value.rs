@@ -16,7 +16,7 @@ pub enum Value {
     Number(i64),
     /// Truth.
     Bool(bool),
-    /// A number that is not whole. Since version 3.
+    /// A number that is not whole.
     Decimal(Decimal),
 }
 
@@ -34,20 +34,6 @@ impl Value {
             (Self::Decimal(a), Self::Number(b)) => Some(a.cmp_whole(*b)),
             (Self::Number(a), Self::Decimal(b)) => Some(b.cmp_whole(*a).reverse()),
             _ => None,
-        }
-    }
-
-    /// The first version that has it.
-    pub fn since(&self) -> u16 {
-        if matches!(self, Self::Decimal(_)) { 3 } else { 1 }
-    }
-
-    /// As `version` has it: a decimal is a text before it can be a number.
-    pub(super) fn in_version(&mut self, version: u16) {
-        if let Self::Decimal(decimal) = self
-            && version < 3
-        {
-            *self = Self::Text(decimal.to_string());
         }
     }
 }

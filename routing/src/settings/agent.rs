@@ -60,8 +60,7 @@ pub struct Capacity {
     pub channels: BTreeMap<Channel, ChannelCapacity>,
     /// Whether the agent also takes every text channel that `channels` does not list, including channels added later. Each such
     /// conversation costs one unit of `total`. `voice` must be listed.
-    // Since version 4.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub other_channels: bool,
 }
 
@@ -207,21 +206,6 @@ pub struct AgentSettings {
 }
 
 impl AgentSettings {
-    /// Returns the first log version that can store these settings.
-    pub fn since(&self) -> u16 {
-        match self.capacity.other_channels {
-            true => 4,
-            false => self.attributes.values().map(Value::since).max().unwrap_or(1),
-        }
-    }
-
-    /// Drops `other_channels` from the default capacity before version 4, so that agents can be created during an upgrade.
-    pub(crate) fn in_version(&mut self, version: u16) {
-        if version < 4 && self.capacity == Capacity::every_channel(self.capacity.total) {
-            self.capacity.other_channels = false;
-        }
-    }
-
     /// Whether it is a program, and no person.
     pub fn is_bot(&self) -> bool {
         self.attributes.get(BOT) == Some(&Value::Bool(true))

@@ -50,7 +50,7 @@ pub enum SelectorTest {
     In(Vec<Value>),
     /// None of these.
     NotIn(Vec<Value>),
-    /// As the first four of the comparisons, with a limit that is not whole. Since version 3.
+    /// As the first four of the comparisons, with a limit that is not whole.
     Limit(Comparison, Decimal),
 }
 
@@ -87,18 +87,6 @@ impl Comparison {
             (Self::AtMost, Number::Whole(limit)) => SelectorTest::AtMost(limit),
             (Self::Above, Number::Whole(limit)) => SelectorTest::Above(limit),
             (Self::AtLeast, Number::Whole(limit)) => SelectorTest::AtLeast(limit),
-        }
-    }
-}
-
-impl SelectorTest {
-    /// The first version that has it.
-    pub fn since(&self) -> u16 {
-        match self {
-            Self::Equals(value) | Self::NotEquals(value) => value.since(),
-            Self::In(values) | Self::NotIn(values) => values.iter().map(Value::since).max().unwrap_or(1),
-            Self::Limit(..) => 3,
-            Self::Below(_) | Self::AtMost(_) | Self::Above(_) | Self::AtLeast(_) => 1,
         }
     }
 }
@@ -165,13 +153,6 @@ pub struct Classification {
     pub rule: Option<String>,
     /// What the agent must be.
     pub selectors: Vec<Selector>,
-}
-
-impl Classification {
-    /// The first version that has all that it asks for.
-    pub fn since(&self) -> u16 {
-        self.selectors.iter().map(|one| one.test.since()).max().unwrap_or(1)
-    }
 }
 
 /// One rule; kept in the state, evaluated in `node`.

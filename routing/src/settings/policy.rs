@@ -50,22 +50,14 @@ pub struct RoutingSettings {
     /// First contact resolution: who does not come back within so long was helped (0: seven days).
     pub repeat_window_ms: u64,
     /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub open_per_channel: u16,
-    /// Release of the time zone database that the days were made with (`2026f`); empty: not known. Since version 3.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    /// Release of the time zone database that the days were made with (`2026f`); empty: not known.
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub zones_release: String,
 }
 
 impl RoutingSettings {
-    /// The first version that has all that is set here.
-    pub fn since(&self) -> u16 {
-        match self.open_per_channel == 0 && self.zones_release.is_empty() {
-            true => 1,
-            false => 3,
-        }
-    }
-
     /// First moment of the tenant's day that `at_ms` is in.
     pub fn day_start_ms(&self, at_ms: Millis) -> Millis {
         let begun = self.day_starts_ms.partition_point(|start| *start <= at_ms);
@@ -91,16 +83,9 @@ pub struct Calendar {
     pub hours: Vec<OpenHours>,
     /// Up to when `hours` says anything. Later it counts as open.
     pub covered_until_ms: Millis,
-    /// Release of the time zone database that `hours` were made with (`2026f`); empty: not known. Since version 3.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    /// Release of the time zone database that `hours` were made with (`2026f`); empty: not known.
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub zones_release: String,
-}
-
-impl Calendar {
-    /// The first version that has all that is set here.
-    pub fn since(&self) -> u16 {
-        if self.zones_release.is_empty() { 1 } else { 3 }
-    }
 }
 
 /// Weekly hours in a time zone, and days that are different.

@@ -412,21 +412,17 @@ pub struct QueueSettings {
     /// What the choice among queues knows of this one.
     pub cross_queue: CrossQueueTerms,
     /// Said to a customer whose conversation starts by waiting here; empty: nothing.
-    // Since version 2.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "document::is_default")]
     #[schema(max_length = 32768)]
     pub greeting: String,
     /// What becomes of those who wait when it closes.
-    // Since version 3.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub at_closing: AtClosing,
     /// Who was told the `offline` text is done with; otherwise they are served once the queue opens or has room.
-    // Since version 3.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub offline_ends: bool,
     /// Where a customer goes who has had a bot here and wants a person; none: they stay in this queue.
-    // Since version 3.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "document::is_default")]
     pub people: Option<QueueId>,
 }
 
@@ -438,15 +434,6 @@ impl Default for QueueSettings {
 }
 
 impl QueueSettings {
-    /// The first version that has all that is set here.
-    pub fn since(&self) -> u16 {
-        match self {
-            _ if self.at_closing != AtClosing::default() || self.offline_ends || self.people.is_some() => 3,
-            _ if !self.greeting.is_empty() => 2,
-            _ => 1,
-        }
-    }
-
     /// Settings that suit a chat queue; only the name is the caller's.
     pub fn named(name: &str) -> Self {
         Self {

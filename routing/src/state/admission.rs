@@ -6,7 +6,7 @@
 //! [`limits::ADMISSION_QUEUES_MAX`] times.
 //!
 //! A message from an asynchronous channel is never refused, because its sender is not there to be told. If no queue admits it, it
-//! waits in the first one, beyond that queue's hours and caps (since version 4).
+//! waits in the first one, beyond that queue's hours and caps.
 
 use super::calendar;
 use super::draft::Draft;
@@ -19,7 +19,7 @@ use crate::settings::{AtCap, WhenClosed};
 pub(crate) enum Place {
     /// Waits there.
     Queue(QueueId),
-    /// Is told this, and kept for so long. Since version 3: and is served by this queue once that opens or has room, unless its
+    /// Is told this, and kept for so long. It is served by this queue once that opens or has room, unless its
     /// settings say otherwise.
     Offline { queue: QueueId, text: String, kept_ms: u64 },
 }
@@ -32,7 +32,7 @@ pub(crate) fn admits(d: &Draft<'_>, queue: QueueId) -> bool {
 fn has_room(d: &Draft<'_>, queue: QueueId) -> bool {
     let Ok(row) = d.queue(queue) else { return false };
     // While it is closed nobody gets older there.
-    let closed_ms = match row.open || !d.since(3) {
+    let closed_ms = match row.open {
         true => None,
         false => calendar::closed_since_ms(d, row.settings.calendar),
     };
@@ -66,9 +66,7 @@ pub(crate) fn instead(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejectio
 /// The same for a customer who comes back to it: they are taken offline like others.
 pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
-        Some(Place::Offline { queue: of, .. }) if !d.since(3) || d.queue(of)?.settings.offline_ends => {
-            not_admitted(d, queue)
-        }
+        Some(Place::Offline { queue: of, .. }) if d.queue(of)?.settings.offline_ends => not_admitted(d, queue),
         Some(place) => Ok(place),
         None => not_admitted(d, queue),
     }

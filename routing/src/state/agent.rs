@@ -41,7 +41,7 @@ pub struct StreamGap {
     pub last: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Agent {
     pub settings: Arc<AgentSettings>,
     pub presence: Presence,

@@ -92,7 +92,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
     let id = who.id;
     let mut row = newcomer_row(d, &who);
     if let Some(to) = who.recipient {
-        row.more_mut(|more| (more.delivery.reach, more.delivery.told_ms) = (Some(to.clone()), d.at_ms));
+        row.update_delivery(|delivery| (delivery.reach, delivery.last_message_ms) = (Some(to.clone()), d.at_ms));
     }
     d.put_conversation(row);
     let here = who.schedule.and_then(|given| schedule::here_already(d, given));
@@ -125,7 +125,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
             wait(d, id)?;
         }
         Place::Offline { queue, text, kept_ms } => {
-            let served_later = d.since(3) && !d.queue(queue)?.settings.offline_ends;
+            let served_later = !d.queue(queue)?.settings.offline_ends;
             d.tell(Event::Started {
                 conversation: id,
                 customer,
@@ -155,14 +155,14 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
     })
 }
 
-/// Since version 3: who has a conversation open on the channel goes on with that, unless the tenant lets them have more; two tabs that
+/// A customer who has a conversation open on the channel goes on with that, unless the tenant lets them have more; two tabs that
 /// start at once get the same. What staff begins for a customer, and what is put off, is a conversation of its own.
 fn goes_on_with(d: &Draft<'_>, who: &Newcomer<'_>) -> Option<ConversationId> {
     if !by_themselves(d, who) || who.schedule.is_some() {
         return None;
     }
     // Put off on purpose, and not until the queue has room for it.
-    let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.more().detours.wants.is_none();
+    let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.queueing().pending_queue.is_none();
     let is_open = |row: &Conversation| row.open() && !has_its_time(row) && *row.channel == *who.channel;
     let theirs = d.base().conversations_of_customer(who.customer);
     let open: Vec<_> = theirs.filter(|id| d.conversation(*id).is_ok_and(is_open)).collect();
@@ -170,9 +170,9 @@ fn goes_on_with(d: &Draft<'_>, who: &Newcomer<'_>) -> Option<ConversationId> {
     open.last().copied().filter(|_| open.len() >= most)
 }
 
-/// Since version 3: whether the customer began it.
+/// Returns whether the customer started it.
 fn by_themselves(d: &Draft<'_>, who: &Newcomer<'_>) -> bool {
-    d.since(3) && matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
+    matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
 }
 
 /// What belongs to all is not for one customer to fill: queues, reports by channel, the memory of every node.
@@ -236,10 +236,10 @@ fn start_later(
     })
 }
 
-/// The first message is the customer's; since version 3 staff's, if they begin it.
+/// The author of the first message is whoever starts the conversation: the customer or staff.
 fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -> Result<Option<u64>, Rejection> {
     let Some(body) = message else { return Ok(None) };
-    let author = match d.by().filter(|_| d.since(3)) {
+    let author = match d.by() {
         None | Some(Principal::Customer(_)) => {
             let (author, body) = (Author::Customer, body.clone());
             return talk::heard(d, id, EntryKind::Message { author, body }).map(Some);
@@ -306,11 +306,11 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversatio
         rare: None,
         returns: false,
         leg: None,
-        since_3: None,
+        tracking: None,
     }
 }
 
-/// For so long only them, if they exist. Since version 3: and as long as they can come at all ([`can_come`]).
+/// Reserves the conversation for one agent for the given time, as long as that agent could take it ([`can_come`]).
 pub(crate) fn prefer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -319,10 +319,10 @@ pub(crate) fn prefer(
     let until_ms = d.at_ms.saturating_add(preference.map_or(0, |(_, wait_ms)| wait_ms));
     let asked = preference.filter(|(agent, wait_ms)| *wait_ms > 0 && d.agent(*agent).is_ok());
     let channel = d.conversation(id)?.channel.clone();
-    let known = asked.filter(|(agent, _)| !d.since(3) || can_come(d, *agent, &channel));
+    let known = asked.filter(|(agent, _)| can_come(d, *agent, &channel));
     let in_vain = asked.filter(|_| known.is_none()).map(|(agent, _)| agent);
     let row = d.conversation_mut(id)?;
-    row.more_mut(|more| more.detours.not_awaited = in_vain);
+    row.update_queueing(|queueing| queueing.not_awaited = in_vain);
     row.offers.only = known.map(|(agent, _)| agent);
     match known {
         Some(_) => row.set_alarm(Alarm::PreferenceEnd, until_ms),
@@ -344,7 +344,7 @@ pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
     let as_before = |now: &Agent| {
         before.is_some_and(|before| before.presence == now.presence && Arc::ptr_eq(&before.settings, &now.settings))
     };
-    if !d.since(3) || d.agent(agent).is_ok_and(as_before) {
+    if d.agent(agent).is_ok_and(as_before) {
         return Ok(());
     }
     let waiting = (agent, ConversationId(0))..=(agent, ConversationId(u128::MAX));
@@ -355,7 +355,7 @@ pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
             let row = d.conversation_mut(id)?;
             row.offers.only = None;
             row.clear_alarm(Alarm::PreferenceEnd);
-            row.more_mut(|more| more.detours.not_awaited = Some(agent));
+            row.update_queueing(|queueing| queueing.not_awaited = Some(agent));
         }
     }
     returns::in_vain(d, agent)
@@ -365,14 +365,12 @@ pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
 /// after closing time.
 pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     d.entry(id, EntryKind::Moved { queue })?;
-    if d.since(3) {
-        prefer(d, id, None)?;
-        let row = d.conversation_mut(id)?;
-        if row.queue == Some(queue) {
-            row.more_mut(|more| more.detours.wants = None);
-            stay_anew(d, id)?;
-            return wait(d, id);
-        }
+    prefer(d, id, None)?;
+    let row = d.conversation_mut(id)?;
+    if row.queue == Some(queue) {
+        row.update_queueing(|queueing| queueing.pending_queue = None);
+        stay_anew(d, id)?;
+        return wait(d, id);
     }
     join(d, id, queue)?;
     wait(d, id)
@@ -383,19 +381,17 @@ pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: Q
     if admission::admits(d, queue) {
         return move_to(d, id, queue);
     }
-    if d.since(3) {
-        d.conversation_mut(id)?
-            .more_mut(|more| more.detours.wants = Some(queue));
-    }
+    d.conversation_mut(id)?
+        .update_queueing(|queueing| queueing.pending_queue = Some(queue));
     Ok(())
 }
 
 /// A new wait: the priority that an earlier one had raised it to is over.
 pub(crate) fn ask_as_before(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
-    if let Some(asked) = row.more().detours.priority_asked {
+    if let Some(asked) = row.queueing().requested_priority {
         row.priority = asked;
-        row.more_mut(|more| more.detours.priority_asked = None);
+        row.update_queueing(|queueing| queueing.requested_priority = None);
     }
     Ok(())
 }
@@ -407,12 +403,12 @@ pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Res
     // Each hop is one move by length; a ring of full queues ends where it has gone around.
     for hops in 0..=limits::ESCALATIONS_MAX {
         let Some(queue) = next.take() else { break };
-        let for_opening = d.since(3) && !d.queue(queue)?.open;
-        if d.since(3) && d.conversation(id)?.queue.is_some_and(|before| before != queue) && hops > 0 {
+        let for_opening = !d.queue(queue)?.open;
+        if d.conversation(id)?.queue.is_some_and(|before| before != queue) && hops > 0 {
             prefer(d, id, None)?;
         }
         let row = d.conversation_mut(id)?;
-        row.more_mut(|more| (more.detours.wants, more.detours.for_opening) = (None, for_opening));
+        row.update_queueing(|queueing| (queueing.pending_queue, queueing.for_opening) = (None, for_opening));
         row.queue = Some(queue);
         row.entered = row.entered.or(Some(queue));
         row.queue_since_ms = at_ms;
@@ -554,13 +550,13 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
     Ok(d.receipt_for(id))
 }
 
-/// Exempts a queued conversation from the abandon hold if its customer left a message that no person has answered (since version 4).
+/// Exempts a queued conversation from the abandon hold if its customer left a message that no person has answered.
 ///
 /// The state cannot know what reached an agent's screen: an assignment may have gone to a dead connection. So only a reply counts as
 /// having seen a message. A bot's reply does not count once the bot has given the conversation up.
 fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
-    if !d.since(4) || !row.in_queue() || !row.held() || known_bugs::put_in("routing::unanswered_abandoned") {
+    if !row.in_queue() || !row.held() || known_bugs::put_in("routing::unanswered_abandoned") {
         return Ok(());
     }
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
@@ -588,7 +584,7 @@ pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
 /// Who left has not come back.
 pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_ring(id, None, Alarm::AbandonHold)?;
-    // The hold may have started before version 4.
+    // The customer or the last agent may have changed since the hold started.
     keep_if_unanswered(d, id)?;
     if d.conversation(id)?.held() {
         let outcome = end::outcome_without_answer(d, id)?;

@@ -193,7 +193,7 @@ pub(crate) fn edge(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejecti
 
 /// The calendar, and what its queues are by it.
 fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
-    if d.since(3) && !row.open {
+    if !row.open {
         let before = d.calendar(id).ok().and_then(|before| before.closed_since_ms);
         row.closed_since_ms = before.or(Some(d.at_ms));
     }

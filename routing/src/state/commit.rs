@@ -10,7 +10,7 @@ use super::conversation::Conversation;
 use super::draft::Changes;
 use super::queue::Queue;
 use super::tenant::Tenant;
-use super::{mentions, report, since_3};
+use super::{mentions, report};
 use crate::command::{Due, Timer};
 use crate::event::Event;
 use crate::ids::{AgentId, ConversationId, QueueId};
@@ -35,15 +35,16 @@ impl Tenant {
         report::fold(&mut self.kept, &mut changes, &mut events);
         pictures.timers(quarter_hour.as_slice(), self.kept.report.timer().as_slice());
         for (id, after) in changes.queues {
-            if changes.version >= 3 {
-                let shared = |row: Option<&Arc<Queue>>| row.map_or(0, |row| row.shared_rings);
-                let rings = (shared(self.kept.queues.get(&id)), shared(after.as_ref()));
-                since_3::note_queue(&mut self.kept.since_3, id, rings, after.is_none(), changes.at_ms);
+            let shared = |row: Option<&Arc<Queue>>| row.map_or(0, |row| row.shared_rings);
+            let (before, now) = (shared(self.kept.queues.get(&id)), shared(after.as_ref()));
+            self.kept.record_shared_rings(id, before, now, changes.at_ms);
+            if after.is_none() {
+                self.kept.forget_queue(id);
             }
             self.commit_queue(id, after, &mut pictures);
         }
         if let Some(turn) = changes.turn {
-            Arc::make_mut(&mut self.kept.since_3).had(turn);
+            self.kept.record_turn(turn);
         }
         if let Some(pace) = changes.outbound {
             self.note_pace(pace);
@@ -72,7 +73,7 @@ impl Tenant {
             }
         }
         if !changes.documents.is_empty() {
-            Arc::make_mut(&mut self.kept.since_3).documents_version += 1;
+            self.kept.documents_version += 1;
         }
         for (id, row) in changes.documents {
             match row {
@@ -86,14 +87,14 @@ impl Tenant {
             row.checkpoint = checkpoint;
         }
         for (id, upload) in changes.uploads {
-            let uploads = &mut Arc::make_mut(&mut self.kept.since_3).uploads;
+            let uploads = Arc::make_mut(&mut self.kept.uploads);
             match upload {
                 Some(upload) => _ = uploads.insert(id, upload),
                 None => _ = uploads.remove(&id),
             }
         }
         if let Some(bytes) = changes.files_bytes {
-            Arc::make_mut(&mut self.kept.since_3).files_bytes = bytes;
+            self.kept.files_bytes = bytes;
         }
         for change in changes.keys {
             self.kept.change_keys(change);

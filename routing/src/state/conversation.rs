@@ -1,6 +1,7 @@
 //! One conversation's row: the header that the state keeps; bodies are elsewhere, covered by a chained digest.
 
 mod parts;
+mod tracking;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +11,10 @@ use thin_vec::ThinVec;
 
 pub(crate) use self::parts::{Needs, OfferTerms};
 use self::parts::{Notes, Offers, Service};
+use self::tracking::Tracking;
 use super::index::Interned;
 use super::report::Leg;
 use super::seldom::Seldom;
-use super::since_3;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::event::{ConversationView, Entry, EntryKind, Phase};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
@@ -229,11 +230,10 @@ pub(crate) struct Conversation {
     pub returns: bool,
     /// What has been measured of its current agent's having it; while it has one.
     pub leg: Option<Box<Leg>>,
-    #[serde(skip)]
-    pub since_3: Option<Box<since_3::OfConversation>>,
+    pub tracking: Option<Box<Tracking>>,
 }
 
-// With the counts of its `Arc` it fills a size class of the allocator, whose next is 384. What is new belongs into `since_3`.
+// With the counts of its `Arc` it fills a size class of the allocator, whose next is 384. New fields belong in a boxed part.
 const _: () = assert!(size_of::<Conversation>() <= 320 - 16);
 
 impl Conversation {
@@ -383,7 +383,7 @@ impl Conversation {
             selectors: self.needs.selectors.clone(),
             offers: self.epoch.0,
             for_opening: self.for_opening(),
-            not_awaited: self.more().detours.not_awaited,
+            not_awaited: self.queueing().not_awaited,
         })
     }
 

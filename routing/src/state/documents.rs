@@ -29,7 +29,7 @@ pub(crate) fn change(
     valid::supervisor(d, by)?;
     valid::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
     valid::at_most("number of changes", changes.len(), limits::DOCUMENT_CHANGES_MAX)?;
-    let version = d.kept().since_3.documents_version + 1;
+    let version = d.kept().documents_version + 1;
     for DocumentChange {
         document,
         expected,
@@ -45,7 +45,7 @@ pub(crate) fn change(
         let checkpoint = match row {
             Some(row) => row.checkpoint.clone(),
             None => Checkpoint {
-                begins_after: d.kept().since_3.feed.last,
+                begins_after: d.kept().feed.last,
                 ..Checkpoint::default()
             },
         };

@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::agent::Agent;
+use super::agent::{self, Agent};
 use super::conversation::{Alarm, Conversation, Stage};
 use super::documents::Document;
 use super::forget::KeyChange;
 use super::queue::Queue;
-use super::tenant::{CalendarRow, Kept, Rules, Tenant};
-use super::{agent, since_3};
+use super::tenant::{CalendarRow, Kept, OfferTurn, Rules, Tenant};
 use crate::command::Principal;
 use crate::documents::{Checkpoint, DocumentId};
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
@@ -22,12 +21,11 @@ use crate::known_bugs;
 use crate::rejection::Rejection;
 use crate::settings::{PolicyVersion, RoutingSettings};
 
-/// Where in the log, when, and under which version.
+/// The log index and the timestamp of a command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
     pub index: u64,
     pub at_ms: Millis,
-    pub version: u16,
 }
 
 /// Changes that are not certain yet.
@@ -35,13 +33,11 @@ pub(crate) struct Draft<'a> {
     base: &'a Tenant,
     pub index: u64,
     pub at_ms: Millis,
-    version: u16,
     /// Who gave the command, if it says so.
     by: Option<&'a Principal>,
     /// Who changes the policy, and what for, in words of the command itself.
     pub(super) said: Option<(Principal, String)>,
     /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Admission never refuses one.
-    /// Always false before version 4.
     pub(super) asynchronous: bool,
     pub(super) changes: Changes,
 }
@@ -50,7 +46,6 @@ pub(crate) struct Draft<'a> {
 #[derive(Default)]
 pub(crate) struct Changes {
     pub at_ms: Millis,
-    pub version: u16,
     pub conversations: BTreeMap<ConversationId, Option<Arc<Conversation>>>,
     pub agents: BTreeMap<AgentId, Option<Arc<Agent>>>,
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
@@ -73,7 +68,7 @@ pub(crate) struct Changes {
     pub(super) mentions: Vec<super::mentions::Change>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
-    pub(super) turn: Option<since_3::Turn>,
+    pub(super) turn: Option<OfferTurn>,
     pub(super) outbound: Option<super::outbound::Pace>,
     pub(super) forget: Option<Vec<super::window::WindowKey>>,
     pub(super) events: Vec<Event>,
@@ -82,10 +77,9 @@ pub(crate) struct Changes {
 impl<'a> Draft<'a> {
     /// `room`: empty, for the events.
     pub(super) fn new(base: &'a Tenant, moment: Moment, by: Option<&'a Principal>, room: Vec<Event>) -> Self {
-        let Moment { index, at_ms, version } = moment;
+        let Moment { index, at_ms } = moment;
         let changes = Changes {
             at_ms,
-            version,
             arrivals: base.kept.arrivals,
             events: room,
             ..Changes::default()
@@ -94,17 +88,11 @@ impl<'a> Draft<'a> {
             base,
             index,
             at_ms,
-            version,
             by,
             said: None,
             asynchronous: false,
             changes,
         }
-    }
-
-    /// Whether the log is of this version or a later one: what came with it holds from there on, on all replicas.
-    pub(super) fn since(&self, version: u16) -> bool {
-        self.version >= version
     }
 
     /// Who gave the command, if it says so.
@@ -284,7 +272,7 @@ impl<'a> Draft<'a> {
     }
 
     /// An offer that came of itself: what later choices ask of it.
-    pub(super) fn had_turn(&mut self, turn: since_3::Turn) {
+    pub(super) fn had_turn(&mut self, turn: OfferTurn) {
         self.changes.turn = Some(turn);
     }
 
@@ -360,11 +348,9 @@ impl<'a> Draft<'a> {
                 schedule: None,
             });
         }
-        let (at_ms, versioned) = (self.at_ms, self.since(3));
+        let at_ms = self.at_ms;
         self.occupying(id, |row| {
-            if versioned {
-                rests(row, &stage, at_ms);
-            }
+            track_snoozed_time(row, &stage, at_ms);
             if let Some(since_ms) = row.stage.assigned_at_ms()
                 && stage.assigned_at_ms() != Some(since_ms)
             {
@@ -420,22 +406,22 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Keeps count of the time in which nobody was to serve it, and forgets what only waiting has.
-fn rests(row: &mut Conversation, next: &Stage, at_ms: Millis) {
+/// Accounts for snoozed time on a change of stage, and clears the state that only a waiting conversation has.
+fn track_snoozed_time(row: &mut Conversation, next: &Stage, at_ms: Millis) {
     let (was, is) = (row.stage == Stage::Scheduled, *next == Stage::Scheduled);
     let waits = matches!(next, Stage::Waiting | Stage::Offered { .. } | Stage::Scheduled);
-    if was == is && (waits || row.since_3.is_none()) {
+    if was == is && (waits || row.tracking.is_none()) {
         return;
     }
-    row.more_mut(|more| {
-        if let Some(since_ms) = more.detours.rests_since_ms.take_if(|_| !is) {
-            more.detours.rested_ms = more.detours.rested_ms.saturating_add(at_ms.saturating_sub(since_ms));
+    row.update_queueing(|queueing| {
+        if let Some(since_ms) = queueing.snoozed_since_ms.take_if(|_| !is) {
+            queueing.excluded_ms = queueing.excluded_ms.saturating_add(at_ms.saturating_sub(since_ms));
         }
         if is && !was {
-            more.detours.rests_since_ms = Some(at_ms);
+            queueing.snoozed_since_ms = Some(at_ms);
         }
         if !waits {
-            (more.detours.wants, more.detours.for_opening, more.detours.not_awaited) = (None, false, None);
+            (queueing.pending_queue, queueing.for_opening, queueing.not_awaited) = (None, false, None);
         }
     });
     if was && !matches!(next, Stage::Closed { .. }) {

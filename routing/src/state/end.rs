@@ -8,7 +8,7 @@ use super::draft::Draft;
 use super::{admission, arrive, calendar, let_in, offers, outbox, participants, reroute, talk, valid};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
-use crate::ids::{AgentId, ConversationId, Epoch, Millis};
+use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::WrapUp;
@@ -31,15 +31,7 @@ pub(crate) fn close(
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
         Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
     }
-    let row = d.conversation(id)?;
-    let (outcome, resolved) = match by {
-        _ if d.since(3) => judged(d, id, by, resolved)?,
-        _ if row.answered => (CloseOutcome::Answered, resolved.unwrap_or(true)),
-        Author::Customer if row.stage != Stage::Scheduled => {
-            (outcome_without_answer(d, id)?, resolved.unwrap_or(false))
-        }
-        _ => (CloseOutcome::Cancelled, resolved.unwrap_or(false)),
-    };
+    let (outcome, resolved) = judged(d, id, by, resolved)?;
     note_disposition(d, id, disposition)?;
     d.conversation_mut(id)?.resolved = resolved;
     end(d, id, outcome)?;
@@ -50,7 +42,7 @@ pub(crate) fn close(
     })
 }
 
-/// How it counts, and whether the customer was helped, since version 3: nobody has answered, and no agent has solved anything, without a
+/// How it counts, and whether the customer was helped: nobody has answered, and no agent has solved anything, without a
 /// word to the customer; and who goes while they wait for one has given up.
 fn judged(
     d: &Draft<'_>,
@@ -84,11 +76,8 @@ fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -
 /// How it counts when the customer stops waiting, or has stopped when they left.
 pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
     let row = d.conversation(id)?;
-    let (answered, waited_ms) = match d.since(3) {
-        true => (!row.waits_for_a_word(), waited_in_vain_ms(d, row)?),
-        false => (row.answered, waited_ms(row, d.at_ms)),
-    };
-    if answered {
+    let waited_ms = waited_in_vain_ms(d, row)?;
+    if !row.waits_for_a_word() {
         return Ok(CloseOutcome::Answered);
     }
     let short_ms = match row.queue {
@@ -108,16 +97,6 @@ fn waited_in_vain_ms(d: &Draft<'_>, row: &Conversation) -> Result<u64, Rejection
         None => None,
     };
     Ok(row.waited_in_vain_ms(d.at_ms, calendar::closed_since_ms(d, calendar)))
-}
-
-/// Before version 3: how long the customer has waited, until now, or until they left.
-fn waited_ms(row: &Conversation, at_ms: Millis) -> u64 {
-    let until_ms = row.left_at_ms.unwrap_or(at_ms);
-    if row.in_queue() {
-        until_ms.saturating_sub(row.waiting_since_ms)
-    } else {
-        0
-    }
 }
 
 /// Ends an open conversation: an outstanding offer is withdrawn, its owner goes into wrap-up where the queue has one.
@@ -204,12 +183,12 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
 /// It can be opened again until then. Only the state knows where people of channels are reached, and which of their messages have come: so it stays
 /// as long as an answer may still be tried, or a provider repeat itself.
 fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Rejection> {
-    let recorded_until_ms = match d.since(3) && d.conversation(id)?.is_call() {
+    let recorded_until_ms = match d.conversation(id)?.is_call() {
         true => d.at_ms.saturating_add(limits::CALL_KEPT_MS),
         false => 0,
     };
     let row = d.enter(id, Stage::Closed { until_ms })?;
-    let leaves_ms = match row.more().delivery.told_ms {
+    let leaves_ms = match row.delivery().last_message_ms {
         0 => until_ms,
         told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHED_FOR_MS)),
     };
@@ -233,13 +212,7 @@ fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     d.entry(id, EntryKind::Closed { outcome })?;
     let row = d.conversation(id)?;
     let queue = row.queue;
-    let waited_ms = if d.since(3) {
-        waited_in_vain_ms(d, row)?
-    } else if row.in_queue() {
-        d.at_ms.saturating_sub(row.waiting_since_ms)
-    } else {
-        0
-    };
+    let waited_ms = waited_in_vain_ms(d, row)?;
     d.tell(Event::Closed {
         conversation: id,
         queue,
@@ -398,7 +371,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Supervisor(principal) => valid::supervisor(d, principal)?,
     }
     // A telephone call has no line any more.
-    if let Some(until_ms) = row.service.ended_at_ms.filter(|_| d.since(3) && row.is_call()) {
+    if let Some(until_ms) = row.service.ended_at_ms.filter(|_| row.is_call()) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     if d.at_ms > until_ms {
@@ -409,7 +382,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
             why: "it was never admitted to a queue".to_owned(),
         });
     };
-    if d.since(4) && reroute::is_needed(d, row) {
+    if reroute::is_needed(d, row) {
         return Err(Rejection::QueueDeleted(id));
     }
     let was_in = queue;
@@ -419,12 +392,10 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         .ended_at_ms
         .map_or(0, |ended_ms| d.at_ms.saturating_sub(ended_ms));
     end_wrap_up(d, id)?;
-    let (at_ms, arrival, versioned) = (d.at_ms, d.next_arrival(), d.since(3));
+    let (at_ms, arrival) = (d.at_ms, d.next_arrival());
     arrive::ask_as_before(d, id)?;
     let row = d.conversation_mut(id)?;
-    if versioned {
-        row.more_mut(|more| more.detours.rested_ms = more.detours.rested_ms.saturating_add(closed_ms));
-    }
+    row.update_queueing(|queueing| queueing.excluded_ms = queueing.excluded_ms.saturating_add(closed_ms));
     row.since_ms = at_ms;
     row.arrival = arrival;
     row.waiting_since_ms = at_ms;

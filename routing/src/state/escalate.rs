@@ -33,9 +33,10 @@ pub(crate) fn by_length(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -
         match &escalation.action {
             EscalateAction::RaisePriority(to) => raise(d, id, *to)?,
             EscalateAction::MoveQueue(to) if *to != queue && admission::admits(d, *to) => return Ok(Some(*to)),
-            EscalateAction::MoveQueue(to) if *to != queue && d.since(3) => {
+            EscalateAction::MoveQueue(to) if *to != queue => {
                 let to = Some(*to);
-                d.conversation_mut(id)?.more_mut(|more| more.detours.wants = to);
+                d.conversation_mut(id)?
+                    .update_queueing(|queueing| queueing.pending_queue = to);
             }
             EscalateAction::MoveQueue(_) => {}
             EscalateAction::Close { text } => {
@@ -89,11 +90,10 @@ fn take(d: &mut Draft<'_>, id: ConversationId, queue: QueueId, step: u8) -> Resu
 }
 
 fn raise(d: &mut Draft<'_>, id: ConversationId, to: u8) -> Result<(), Rejection> {
-    let versioned = d.since(3);
     let row = d.conversation_mut(id)?;
-    if versioned && row.priority < to {
+    if row.priority < to {
         let asked = row.priority;
-        row.more_mut(|more| _ = more.detours.priority_asked.get_or_insert(asked));
+        row.update_queueing(|queueing| _ = queueing.requested_priority.get_or_insert(asked));
     }
     row.priority = row.priority.max(to);
     Ok(())
@@ -102,8 +102,7 @@ fn raise(d: &mut Draft<'_>, id: ConversationId, to: u8) -> Result<(), Rejection>
 fn close(d: &mut Draft<'_>, id: ConversationId, text: &str) -> Result<(), Rejection> {
     talk::system_says(d, id, text.to_owned())?;
     let row = d.conversation(id)?;
-    let answered = if d.since(3) { row.had_a_word() } else { row.answered };
-    let outcome = match answered {
+    let outcome = match row.had_a_word() {
         true => CloseOutcome::Answered,
         false => CloseOutcome::Cancelled,
     };

@@ -26,7 +26,7 @@ pub(crate) fn begin(
         return Err(valid::invalid("file", "it is empty"));
     }
     valid::within("length of the file", bytes, limits::FILE_MAX_BYTES)?;
-    let kept = &d.kept().since_3;
+    let kept = d.kept();
     if kept.uploads.contains_key(&file) {
         return Err(Rejection::AlreadyExists { what: file.to_string() });
     }
@@ -118,15 +118,15 @@ pub(crate) fn finish(
     if let Some(seq) = receipt.seq {
         // It came with what a program wrote.
         let before = (seq - 1, by);
-        d.conversation_mut(conversation)?.more_mut(|more| {
-            if more.delivery.by_programs.last() == Some(&before) {
-                keep_last(&mut more.delivery.by_programs, (seq, before.1));
+        d.conversation_mut(conversation)?.update_delivery(|delivery| {
+            if delivery.by_programs.last() == Some(&before) {
+                keep_last(&mut delivery.by_programs, (seq, before.1));
             }
         });
     }
     d.changes.uploads.push((file, None));
     if elsewhere {
-        d.changes.files_bytes = Some(d.kept().since_3.files_bytes.saturating_sub(bytes));
+        d.changes.files_bytes = Some(d.kept().files_bytes.saturating_sub(bytes));
         d.tell(Event::FileRemoved { file, bytes });
     }
     d.tell(Event::File(Arc::new(FileHead {
@@ -167,7 +167,7 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
 
 /// What is whole is no part of the state: whoever removes it says how long it was.
 pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Receipt, Rejection> {
-    let kept = &d.kept().since_3;
+    let kept = d.kept();
     let (length, received) = match kept.uploads.get(&file) {
         Some(upload) => (upload.bytes, upload.received),
         None => (bytes, bytes),
@@ -181,6 +181,6 @@ pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Rece
 }
 
 fn upload<'d>(d: &'d Draft<'_>, file: FileId) -> Result<&'d Upload, Rejection> {
-    let upload = d.kept().since_3.uploads.get(&file);
+    let upload = d.kept().uploads.get(&file);
     upload.ok_or(Rejection::UnknownFile(file))
 }

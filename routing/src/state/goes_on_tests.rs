@@ -17,11 +17,9 @@ struct World {
 }
 
 impl World {
-    fn of(version: u16) -> Self {
-        let mut state = State::new();
-        state.enter(version);
+    fn new() -> Self {
         let mut world = Self {
-            state,
+            state: State::new(),
             number: 0,
             said: Vec::new(),
         };
@@ -107,7 +105,7 @@ fn ann() -> Principal {
 
 #[test]
 fn a_second_start_goes_on_with_the_open_conversation() {
-    let mut world = World::of(3);
+    let mut world = World::new();
     let first = world.start(ann(), "web_chat", "hello");
     assert_eq!(world.start(ann(), "web_chat", "hello?"), first);
     assert_ne!(world.start(ann(), "email", "hello by mail"), first, "another channel");
@@ -135,7 +133,7 @@ fn a_second_start_goes_on_with_the_open_conversation() {
 /// An appointment for tomorrow stays for tomorrow.
 #[test]
 fn what_is_put_off_keeps_its_time() {
-    let mut world = World::of(3);
+    let mut world = World::new();
     let later = world.start_at(ann(), "web_chat", "tomorrow", Some(1_000_000));
     let now = world.start(ann(), "web_chat", "something else");
     assert_ne!(now, later);
@@ -149,7 +147,7 @@ fn what_is_put_off_keeps_its_time() {
 
 #[test]
 fn a_tenant_may_want_more_than_one() {
-    let mut world = World::of(3);
+    let mut world = World::new();
     let settings = RoutingSettings {
         open_per_channel: 2,
         ..RoutingSettings::default()
@@ -157,10 +155,4 @@ fn a_tenant_may_want_more_than_one() {
     world.apply(None, Command::PutRouting { settings });
     let [first, second, third] = ["a", "b", "c"].map(|text| world.start(ann(), "web_chat", text));
     assert!(first != second && second == third);
-}
-
-#[test]
-fn before_version_3_each_start_begins_one() {
-    let mut world = World::of(2);
-    assert_ne!(world.start(ann(), "web_chat", "a"), world.start(ann(), "web_chat", "b"));
 }

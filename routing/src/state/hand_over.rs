@@ -75,7 +75,7 @@ pub(crate) fn transfer(
     let exclude_ms = d.queue(old_queue)?.settings.decline_exclude_ms;
     match *target {
         // The customer is already talking to this agent, so there is nothing to offer or wait for.
-        TransferTarget::Agent { agent, .. } if d.since(4) && participants::is_in_conference(d, id, agent)? => {
+        TransferTarget::Agent { agent, .. } if participants::is_in_conference(d, id, agent)? => {
             let how = format!("transferred by {} during a conference", offers::name_of(d, by));
             offers::explain(d, id, agent, how)?;
             participants::hand_to(d, id, agent, UnassignReason::Transferred)?;
@@ -136,7 +136,7 @@ pub(crate) fn change(
             valid::priority(priority)?;
             let row = d.conversation_mut(id)?;
             row.priority = priority;
-            row.more_mut(|more| more.detours.priority_asked = None);
+            row.update_queueing(|queueing| queueing.requested_priority = None);
         }
         Override::Skills {
             ref required,

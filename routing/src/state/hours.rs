@@ -1,4 +1,4 @@
-//! What opening and closing mean to those who wait, since version 3.
+//! What opening and closing mean to those who wait.
 //!
 //! Time outside business hours is no waiting. When a queue opens, whoever waits there is as old as they were when it closed, and who
 //! came meanwhile has come just now, in the order of coming. So age, steps by time, caps, estimates and reports mean one thing, and none
@@ -19,7 +19,7 @@ use crate::settings::ClosingAction;
 /// A queue has changed: by its calendar, by another calendar, or otherwise.
 pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(), Rejection> {
     let open = d.queue(id)?.open;
-    if !d.since(3) || before.open == open {
+    if before.open == open {
         return Ok(());
     }
     let there: Vec<ConversationId> = (d.base().index.queues.get(&id))
@@ -58,9 +58,9 @@ fn begins_to_count(
     row.since_ms = later(row.since_ms);
     row.waiting_since_ms = later(row.waiting_since_ms);
     row.queue_since_ms = later(row.queue_since_ms);
-    row.more_mut(|more| {
-        more.detours.for_opening = false;
-        more.detours.rested_ms = more.detours.rested_ms.saturating_add(rested_ms);
+    row.update_queueing(|queueing| {
+        queueing.for_opening = false;
+        queueing.excluded_ms = queueing.excluded_ms.saturating_add(rested_ms);
     });
     if row.stage == Stage::Waiting {
         escalate::set_alarms(row, &settings);
@@ -82,7 +82,8 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
         ClosingAction::Later => let_in::put_by(d, id, queue),
         // The other queue lets in whom it has room for: all at once would be counted as none.
         ClosingAction::MoveQueue(to) => {
-            d.conversation_mut(id)?.more_mut(|more| more.detours.wants = Some(to));
+            d.conversation_mut(id)?
+                .update_queueing(|queueing| queueing.pending_queue = Some(to));
             Ok(())
         }
     }
@@ -91,14 +92,14 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
 impl Conversation {
     /// Nobody is offered it before its queue opens.
     pub(crate) fn for_opening(&self) -> bool {
-        self.more().detours.for_opening
+        self.queueing().for_opening
     }
 }
 
 /// Who waits in a queue that is closed, or is offered there, is served whether they are here or not.
 pub(crate) fn need_not_stay(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
-    if let (true, true, Some(queue)) = (d.since(3), row.in_queue(), row.queue)
+    if let (true, Some(queue)) = (row.in_queue(), row.queue)
         && !d.queue(queue)?.open
     {
         d.conversation_mut(id)?.rare_mut().promised = true;
@@ -109,7 +110,7 @@ pub(crate) fn need_not_stay(d: &mut Draft<'_>, id: ConversationId) -> Result<(),
 /// Steps by time stand still while nobody is meant to serve.
 pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejection> {
     let row = d.queue(queue)?;
-    if row.open || !d.since(3) {
+    if row.open {
         return Ok(());
     }
     let soon_ms = d.at_ms.saturating_add(1_000);
@@ -121,7 +122,7 @@ pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejectio
 pub(crate) fn must_be_open_at(d: &Draft<'_>, queue: QueueId, at_ms: Millis) -> Result<(), Rejection> {
     let calendar = d.queue(queue)?.settings.calendar;
     match calendar.and_then(|id| d.calendar(id).ok()) {
-        Some(row) if d.since(3) && !calendar::open_at(&row.given, at_ms) => Err(Rejection::QueueClosed {
+        Some(row) if !calendar::open_at(&row.given, at_ms) => Err(Rejection::QueueClosed {
             queue,
             opens_ms: calendar::next_edge(&row.given, at_ms),
         }),

@@ -1,4 +1,4 @@
-//! Who could not come into a queue goes there as soon as it admits them, since version 3.
+//! Who could not come into a queue goes there as soon as it admits them.
 //!
 //! Two kinds want in: who wrote while the queue was closed or full and was told so (put off until then, and the customer need not stay), and who waits
 //! elsewhere and was to be moved when there was no room. A queue that is open, below its length and wanted has a timer that is due at once
@@ -24,7 +24,7 @@ const LET_IN_MAX: usize = 1_000;
 impl Conversation {
     /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
     pub(crate) fn wanting(&self) -> Option<(QueueId, Place)> {
-        let queue = self.more().detours.wants?;
+        let queue = self.queueing().pending_queue?;
         if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
             return None;
         }
@@ -69,7 +69,7 @@ pub(crate) fn put_by(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> R
     schedule::enter(d, id, &schedule)?;
     let row = d.conversation_mut(id)?;
     row.clear_alarm(super::conversation::Alarm::Scheduled);
-    row.more_mut(|more| more.detours.wants = Some(queue));
+    row.update_queueing(|queueing| queueing.pending_queue = Some(queue));
     Ok(())
 }
 
@@ -90,7 +90,8 @@ pub(crate) fn let_in(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejec
     let wanting = d.base().index.wanting.get(&queue).into_iter().flatten();
     let next: Vec<ConversationId> = wanting.take(room.min(LET_IN_MAX)).map(|(_, _, id)| *id).collect();
     for id in next {
-        d.conversation_mut(id)?.more_mut(|more| more.detours.wants = None);
+        d.conversation_mut(id)?
+            .update_queueing(|queueing| queueing.pending_queue = None);
         match d.conversation(id)?.stage {
             Stage::Scheduled => schedule::begin(d, id, None)?,
             _ => arrive::move_to(d, id, queue)?,

@@ -90,11 +90,11 @@ pub(crate) fn seen(d: &mut Draft<'_>, agent: AgentId, until: u64) -> Result<Rece
 impl Tenant {
     /// Where an agent is mentioned and has not looked yet, oldest first.
     pub fn mentions(&self, agent: AgentId) -> &[Mention] {
-        self.kept.since_3.mentions.get(&agent).map_or(&[], Vec::as_slice)
+        self.kept.mentions.get(&agent).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn change_mentions(&mut self, change: Change) {
-        let all = &mut Arc::make_mut(&mut self.kept.since_3).mentions;
+        let all = Arc::make_mut(&mut self.kept.mentions);
         match change {
             Change::Add(agent, mention) => {
                 let theirs = all.entry(agent).or_default();

@@ -14,7 +14,7 @@ use super::arrive;
 use super::conversation::{Alarm, Conversation, OfferTerms, Stage};
 use super::draft::{Draft, must_be_here};
 use super::queue::Queue;
-use super::since_3::Turn;
+use super::tenant::OfferTurn;
 use super::{participants, presence, silence, valid};
 use crate::command::{Explanation, Principal};
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt, UnassignReason};
@@ -97,9 +97,7 @@ fn make(
         let at_ms = d.at_ms;
         d.agent_mut(*agent)?.paced(at_ms);
     }
-    if d.since(3) {
-        had_turn(d, id, queue, &of, asked.last().copied().filter(|_| counted))?;
-    }
+    had_turn(d, id, queue, &of, asked.last().copied().filter(|_| counted))?;
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
     row.notes.explanation = Some(Arc::new(explanation.clone()));
@@ -154,7 +152,7 @@ fn had_turn(
     last: Option<AgentId>,
 ) -> Result<(), Rejection> {
     let weighted = d.kept().routing.cross_queue == CrossQueue::Weighted;
-    let turn = Turn {
+    let turn = OfferTurn {
         queue,
         agent: last.filter(|_| of.settings.choice == AgentChoice::RoundRobin),
         weight: weighted.then_some(of.settings.cross_queue.weight),
@@ -249,11 +247,8 @@ fn no_capacity(why: Option<NoRoom>) -> Result<(), Rejection> {
     Err(Rejection::NoCapacity { why: why.to_owned() })
 }
 
-/// Since version 3: it comes to an agent otherwise than as the queue manager chose. Says how, and who did it.
+/// Records how the conversation came to an agent whom the queue manager did not choose.
 pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: String) -> Result<(), Rejection> {
-    if !d.since(3) {
-        return Ok(());
-    }
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
     let estimate = row.notes.explanation.as_ref().and_then(|before| before.estimate);
@@ -269,7 +264,7 @@ pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how
 
 /// The same, of an offer to several that one of them took: the choice stands, and who was quickest decided.
 fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usize) -> Result<(), Rejection> {
-    if of < 2 || !d.since(3) {
+    if of < 2 {
         return Ok(());
     }
     let row = d.conversation_mut(id)?;
@@ -292,7 +287,7 @@ pub(crate) fn name_of(d: &Draft<'_>, agent: AgentId) -> String {
 /// It is the agent's, under the current epoch.
 pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
     let announcement = participants::becomes_owner(d, id, agent)?;
-    let (at_ms, versioned) = (d.at_ms, d.since(3));
+    let at_ms = d.at_ms;
     let row = d.enter(
         id,
         Stage::Assigned {
@@ -308,13 +303,13 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     } else {
         row.waiting_since_ms
     });
-    if first && versioned {
+    if first {
         // Of the life before, if it was reopened: this one has a first reply and a rating of its own.
         row.replied = false;
         row.rare_mut().rating = None;
         row.tidy();
     }
-    row.replied |= versioned && row.by_telephone();
+    row.replied |= row.by_telephone();
     row.answered = true;
     row.service.answered_at_ms = row.service.answered_at_ms.or(Some(at_ms));
     row.offers.last_agent = Some(agent);
@@ -325,7 +320,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         let due_ms = at_ms.saturating_add(no_reply.after_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
     }
-    if awaiting && d.since(4) && d.agent(agent)?.settings.is_bot() {
+    if awaiting && d.agent(agent)?.settings.is_bot() {
         // The bot's reply clears `awaiting_reply`. If it then hands off, a person must still see the message.
         d.conversation_mut(id)?.rare_mut().promised = true;
     }
@@ -531,7 +526,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
             why: "the agent may not pull".to_owned(),
         });
     }
-    let put_by = d.since(3) && row.stage == Stage::Scheduled;
+    let put_by = row.stage == Stage::Scheduled;
     if row.stage != Stage::Waiting && !put_by {
         return Err(valid::wrong_state(row, "waiting"));
     }
@@ -567,7 +562,7 @@ pub(crate) fn assign_by_hand(
         return Err(valid::wrong_state(row, "with another agent"));
     }
     must_be_here(d.agent(agent)?)?;
-    let stays = d.since(4) && participants::is_in_conference(d, id, agent)?;
+    let stays = participants::is_in_conference(d, id, agent)?;
     match stage {
         Stage::Offered { .. } => end(
             d,

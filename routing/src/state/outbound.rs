@@ -38,7 +38,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -
     valid::duration("pace_ms", said.pace_ms)?;
     d.queue(said.queue)?;
     let at_ms = d.at_ms;
-    let paces = &d.kept().since_3.outbound;
+    let paces = &d.kept().next_outbound_ms;
     let is_one_of_many = said.pace_ms > 0;
     if let Some(due_ms) = (paces.get(&said.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
         return Err(Rejection::NotDue { due_ms, at_ms });
@@ -50,7 +50,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -
     row.stage = Stage::Closed { until_ms };
     row.service.ended_at_ms = Some(at_ms);
     row.set_alarm(Alarm::Archive, until_ms);
-    row.more_mut(|more| more.delivery.reach = Some(said.to.clone()));
+    row.update_delivery(|delivery| delivery.reach = Some(said.to.clone()));
     d.put_conversation(row);
     d.tell(Event::Started {
         conversation: id,
@@ -92,6 +92,6 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
 
 impl super::Tenant {
     pub(crate) fn note_pace(&mut self, (queue, next_ms): Pace) {
-        Arc::make_mut(&mut self.kept.since_3).outbound.insert(queue, next_ms);
+        Arc::make_mut(&mut self.kept.next_outbound_ms).insert(queue, next_ms);
     }
 }

@@ -1,4 +1,4 @@
-//! The outbox of a conversation: messages that the customer's channel provider has not accepted yet. Since version 4.
+//! The outbox of a conversation: messages that the customer's channel provider has not accepted yet.
 //!
 //! A message enters the outbox in the command that writes it, together with its destination. It leaves in one of two ways: the provider
 //! accepts it, or the transcript gets an [`EntryKind::Undelivered`] entry. The state machine enforces this, so it also holds when no
@@ -21,7 +21,7 @@ use crate::rejection::Rejection;
 /// The unsent messages of one conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outbox {
-    /// The first entry that the outbox is responsible for. Earlier entries were written in a web chat or before version 4.
+    /// The first entry that the outbox is responsible for. Earlier entries were written in a web chat.
     pub tracked_from: Option<Seq>,
     /// Oldest first.
     pub unsent: Vec<Unsent>,
@@ -38,9 +38,6 @@ pub(crate) struct Unsent {
 
 /// Updates the outboxes for the messages that a command wrote and the channel accounts that it deleted.
 pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
-    if !d.since(4) {
-        return Ok(());
-    }
     let written = d.changes.events.iter().filter_map(|event| {
         let Event::Entry(entry) = event else { return None };
         match &entry.kind {
@@ -76,7 +73,7 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     };
     let is_automatic = *author == Author::System || agent.is_some_and(|agent| is_bot(d, agent));
     let row = d.conversation(id)?;
-    let delivery = &row.more().delivery;
+    let delivery = row.delivery();
     let is_auto_reply = delivery.by_programs.iter().any(|(said, _)| *said == seq);
     let answers_program = (row.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
     let is_full = delivery.outbox.unsent.len() >= limits::UNSENT_MAX;
@@ -90,7 +87,7 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     }
     let Some(to) = reach else { return Ok(()) };
     d.conversation_mut(id)?
-        .more_mut(|more| _ = more.delivery.outbox.tracked_from.get_or_insert(seq));
+        .update_delivery(|delivery| _ = delivery.outbox.tracked_from.get_or_insert(seq));
     // These are not replies to the customer, and sending them could start a mail loop.
     if is_auto_reply || (answers_program && *author == Author::System) {
         return Ok(());
@@ -154,19 +151,19 @@ fn fail_unsent(
 /// Records that message `of` will never reach the customer. Returns the position of the new entry.
 pub(crate) fn mark_failed(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     d.conversation_mut(id)?
-        .more_mut(|more| keep_last(&mut more.delivery.failed, of));
+        .update_delivery(|delivery| keep_last(&mut delivery.failed, of));
     report(d, id, of, why)
 }
 
 /// Appends an `Undelivered` entry and returns its position.
 ///
-/// Since version 4 it also notifies the current or last assignee, because the conversation is often closed by then. A queued
+/// It also notifies the current or last assignee, because the conversation is often closed by then. A queued
 /// conversation needs no notification: its next agent reads the transcript, and an earlier one must not regain access to it.
 pub(crate) fn report(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     let why = why.to_owned();
     let seq = d.entry(id, EntryKind::Undelivered { of, why })?;
     let row = d.conversation(id)?;
-    let assignee = row.offers.last_agent.filter(|_| d.since(4) && !row.in_queue());
+    let assignee = row.offers.last_agent.filter(|_| !row.in_queue());
     if let Some(agent) = assignee.filter(|agent| d.agent(*agent).is_ok() && !is_bot(d, *agent)) {
         mentions::notify(d, id, seq, agent)?;
     }
@@ -174,12 +171,12 @@ pub(crate) fn report(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) 
 }
 
 fn unsent(row: &Conversation) -> &[Unsent] {
-    &row.more().delivery.outbox.unsent
+    &row.delivery().outbox.unsent
 }
 
 /// Changes the unsent messages and keeps the alarm at the deadline of the oldest.
 fn change(row: &mut Conversation, change: impl FnOnce(&mut Vec<Unsent>)) {
-    row.more_mut(|more| change(&mut more.delivery.outbox.unsent));
+    row.update_delivery(|delivery| change(&mut delivery.outbox.unsent));
     match next_deadline_ms(row) {
         Some(deadline_ms) => row.set_alarm(Alarm::DeliveryDeadline, deadline_ms),
         None => row.clear_alarm(Alarm::DeliveryDeadline),
@@ -215,7 +212,7 @@ impl Tenant {
         let Some(row) = self.kept.conversations.get(&conversation) else {
             return Route::Settled;
         };
-        let delivery = &row.more().delivery;
+        let delivery = row.delivery();
         // A return to the web chat resets `tracked_from`, but a message that is shown as failed must still never be sent.
         let is_settled =
             delivery.outbox.tracked_from.is_some_and(|first| first <= seq) || delivery.failed.contains(&seq);

@@ -9,7 +9,7 @@
 //! - A warm transfer hands everything over but the invitations; the other participants stay.
 //! - When the owner is lost (lease ended, signed out), the agent who has conferred for longest and is here becomes the owner: the
 //!   customer is talking to them. Without one it is requeued.
-//! - From version 4 on, an agent whom the customer already sees becomes the owner without leaving and joining. The transcript records
+//! - An agent whom the customer already sees becomes the owner without leaving and joining. The transcript records
 //!   [`EntryKind::TookOver`] instead, which only staff see.
 //! - A suspect's part is kept, like their conversations; the end of the lease ends it.
 //! - A conferring agent's message is an agent's answer (first reply); a supervisor's is not: the owner still owes one.
@@ -411,7 +411,7 @@ pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId
 pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
     const WHY: &str = "owns it now";
     match d.conversation(id)?.role_of(agent) {
-        Some(role) if d.since(4) && role.for_customer() => {
+        Some(role) if role.for_customer() => {
             end_role(d, id, (agent, role), WHY)?;
             Ok(EntryKind::TookOver { agent })
         }

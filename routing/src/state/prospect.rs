@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::admission::{self, Place};
 use super::draft::{Draft, Moment};
-use super::queue::Queue;
 use super::{State, calendar};
 use crate::ids::{Millis, QueueId, TenantId};
 
@@ -27,14 +26,12 @@ impl State {
         let moment = Moment {
             index: self.index(),
             at_ms: at_ms.max(self.at_ms()),
-            version: self.version(),
         };
         let draft = Draft::new(self.tenant(tenant)?, moment, None, Vec::new());
         let (queue, text) = match admission::place(&draft, queues) {
             Ok(Place::Queue(queue)) => (Some(queue), None),
             Ok(Place::Offline { queue, text, .. }) => {
-                let ends = |row: &Queue| row.settings.offline_ends || !draft.since(3);
-                let ended = draft.queue(queue).is_ok_and(|row| ends(&row));
+                let ended = draft.queue(queue).is_ok_and(|row| row.settings.offline_ends);
                 (Some(queue).filter(|_| !ended), Some(text))
             }
             Err(_) => (None, None),

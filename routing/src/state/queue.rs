@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::index::InQueue;
 use crate::ids::{Millis, QueueId};
 use crate::settings::{QueueSettings, Rings};
 use crate::view::{QueueRates, QueueView};
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Queue {
     pub settings: Arc<QueueSettings>,
     /// Grows with each change of the settings; the index of the change, unless two changes share one.

@@ -27,7 +27,7 @@ pub(crate) struct Received<'a> {
 }
 
 pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
-    d.asynchronous = d.since(4);
+    d.asynchronous = true;
     valid::name("account", &came.from.account)?;
     valid::body(came.body)?;
     valid::at_most("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
@@ -35,7 +35,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>)
     let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
     let has_it = |id: &ConversationId| {
         let row = d.conversation(*id);
-        row.is_ok_and(|row| row.more().delivery.received.contains(&came.provider))
+        row.is_ok_and(|row| row.delivery().received.contains(&came.provider))
     };
     let beside: Vec<ConversationId> = d.base().conversations_of_outsider(came.from).collect();
     if let Some(id) = (theirs.iter().chain(&beside).copied().chain(thread)).find(has_it) {
@@ -120,9 +120,9 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>)
     // Somebody to whom a mail was passed on is heard, and answers still go to the customer; a program's address is nobody's.
     let reach = (is_theirs(d.conversation(id)?, customer, came) && !is_automatic).then(|| came.from.clone());
     let at_ms = d.at_ms;
-    d.conversation_mut(id)?.more_mut(|more| {
-        more.delivery.reach = reach.or(more.delivery.reach.take());
-        more.delivery.told_ms = at_ms;
+    d.conversation_mut(id)?.update_delivery(|delivery| {
+        delivery.reach = reach.or(delivery.reach.take());
+        delivery.last_message_ms = at_ms;
     });
     let by_program = receipt.seq.filter(|_| by_program);
     came_in(d, id, came.provider, by_program.map(|seq| (seq, Author::Customer)))?;
@@ -136,10 +136,10 @@ fn came_in(
     provider: ProviderId,
     by_program: Option<(Seq, Author)>,
 ) -> Result<(), Rejection> {
-    d.conversation_mut(id)?.more_mut(|more| {
-        keep_last(&mut more.delivery.received, provider);
+    d.conversation_mut(id)?.update_delivery(|delivery| {
+        keep_last(&mut delivery.received, provider);
         if let Some(said) = by_program {
-            keep_last(&mut more.delivery.by_programs, said);
+            keep_last(&mut delivery.by_programs, said);
         }
     });
     Ok(())
@@ -154,12 +154,12 @@ fn told_last(
 ) -> Option<ConversationId> {
     let own = |id: &&ConversationId| {
         d.conversation(**id)
-            .is_ok_and(|row| row.more().delivery.reach.as_ref() == Some(from))
+            .is_ok_and(|row| row.delivery().reach.as_ref() == Some(from))
     };
     let all = beside.iter().chain(theirs.iter().filter(own));
     let open = all.filter_map(|id| {
         let row = d.conversation(*id).ok()?;
-        row.open().then_some((row.more().delivery.told_ms, *id))
+        row.open().then_some((row.delivery().last_message_ms, *id))
     });
     open.max().map(|(_, id)| id)
 }
@@ -177,7 +177,7 @@ fn is_theirs(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> 
     let is_given =
         |value: &Value| matches!(value, Value::Text(address) if address.eq_ignore_ascii_case(&came.from.address));
     *row.customer == *customer
-        || row.more().delivery.reach.as_ref() == Some(came.from)
+        || row.delivery().reach.as_ref() == Some(came.from)
         || row.attributes.get(EMAIL).is_some_and(is_given)
 }
 
@@ -190,14 +190,11 @@ pub(crate) fn fate(d: &mut Draft<'_>, sent: &Sent, fate: &Fate) -> Result<Receip
         (Some((id, seq)), _) => came_to(d, id, seq, fate),
         (None, Sent::Known { customer, id }) => {
             let theirs = d.base().conversations_of_customer(customer);
-            let reached = theirs.filter(|one| {
-                d.conversation(*one)
-                    .is_ok_and(|row| row.more().delivery.reach.is_some())
-            });
+            let reached = theirs.filter(|one| d.conversation(*one).is_ok_and(|row| row.delivery().reach.is_some()));
             let last = reached.last().ok_or(Rejection::NothingOutstanding)?;
             let early = (*id, fate.clone());
             d.conversation_mut(last)?
-                .more_mut(|more| keep_last(&mut more.delivery.early, early));
+                .update_delivery(|delivery| keep_last(&mut delivery.early, early));
             Ok(d.receipt_for(last))
         }
         (None, Sent::Entry { .. }) => Err(Rejection::NothingOutstanding),
@@ -206,7 +203,7 @@ pub(crate) fn fate(d: &mut Draft<'_>, sent: &Sent, fate: &Fate) -> Result<Receip
 
 fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Result<Receipt, Rejection> {
     let is_theirs = !matches!(fate, Fate::Missed(_));
-    if is_theirs && d.conversation(id)?.more().delivery.failed.contains(&seq) {
+    if is_theirs && d.conversation(id)?.delivery().failed.contains(&seq) {
         // What comes after a failure is about another part of it, or wrong.
         return Ok(d.receipt_for(id));
     }
@@ -221,17 +218,17 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
         Fate::Taken(None) => talk::read(d, id, Reader::Provider, seq),
         Fate::Taken(Some(known)) => {
             d.conversation_mut(id)?
-                .more_mut(|more| keep_last(&mut more.delivery.sent, (*known, seq)));
+                .update_delivery(|delivery| keep_last(&mut delivery.sent, (*known, seq)));
             let customer = d.conversation(id)?.customer.clone();
             let is_told = |one: &ConversationId| {
                 let row = d.conversation(*one);
-                row.is_ok_and(|row| row.more().delivery.early.iter().any(|(id, _)| id == known))
+                row.is_ok_and(|row| row.delivery().early.iter().any(|(id, _)| id == known))
             };
             let told = d.base().conversations_of_customer(&customer).find(is_told);
             let mut early = Vec::new();
             if let Some(told) = told {
                 d.conversation_mut(told)?
-                    .more_mut(|more| early = more.delivery.early.extract_if(.., |(id, _)| id == known).collect());
+                    .update_delivery(|delivery| early = delivery.early.extract_if(.., |(id, _)| id == known).collect());
             }
             let mut receipt = talk::read(d, id, Reader::Provider, seq)?;
             for (_, fate) in early {
@@ -257,7 +254,7 @@ pub(super) fn keep_last<T>(all: &mut Vec<T>, next: T) {
 
 fn find(d: &Draft<'_>, sent: &Sent) -> Option<(ConversationId, Seq)> {
     let known = |row: &Conversation, id: ProviderId| {
-        let found = row.more().delivery.sent.iter().find(|(known, _)| *known == id);
+        let found = row.delivery().sent.iter().find(|(known, _)| *known == id);
         found.map(|(_, seq)| *seq)
     };
     match sent {
@@ -281,19 +278,13 @@ impl super::Tenant {
 
     /// Where the customer of a conversation was last heard from; `None`: they are connected, or it has left the state.
     pub fn reach(&self, conversation: ConversationId) -> Option<&Reach> {
-        self.kept
-            .conversations
-            .get(&conversation)?
-            .more()
-            .delivery
-            .reach
-            .as_ref()
+        self.kept.conversations.get(&conversation)?.delivery().reach.as_ref()
     }
 
     /// Whether a program has said this for somebody: nobody is told of it.
     pub fn is_by_program(&self, conversation: ConversationId, seq: Seq) -> bool {
         let row = self.kept.conversations.get(&conversation);
-        row.is_some_and(|row| row.more().delivery.by_programs.iter().any(|(said, _)| *said == seq))
+        row.is_some_and(|row| row.delivery().by_programs.iter().any(|(said, _)| *said == seq))
     }
 
     /// Whether the customer's provider has taken this, as far as is known.
@@ -301,7 +292,7 @@ impl super::Tenant {
         self.kept.conversations.get(&conversation).is_some_and(|row| {
             let mut read = row.notes.read.iter();
             let so_far = read.any(|(reader, taken)| *reader == Reader::Provider && *taken >= seq);
-            let delivery = &row.more().delivery;
+            let delivery = row.delivery();
             so_far && !delivery.failed.contains(&seq) && delivery.outbox.unsent.iter().all(|one| one.seq != seq)
         })
     }

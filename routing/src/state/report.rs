@@ -187,7 +187,7 @@ fn moves(before: Option<&Conversation>, after: Option<&Conversation>) -> bool {
         || a.answered != b.answered
         || a.since_ms != b.since_ms
         || a.rare != b.rare
-        || a.more().waits != b.more().waits
+        || a.waits() != b.waits()
 }
 
 /// Whose attention it has: its owner, unless it is paused, and who consults or confers.
@@ -203,11 +203,6 @@ pub(crate) fn working(row: Option<&Conversation>) -> Vec<AgentId> {
 }
 
 impl Fold<'_> {
-    /// Whether the log is of this version or a later one.
-    fn since(&self, version: u16) -> bool {
-        self.changes.version >= version
-    }
-
     /// Adds to a row, which is made when it is not there.
     fn book(&mut self, quarter_ms: Millis, subject: Subject, add: impl FnOnce(&mut Figures)) {
         self.report.rows.change(RowKey { quarter_ms, subject }, add);

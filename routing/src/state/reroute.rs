@@ -65,7 +65,7 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
     row.relaxed = 0;
     row.rule = rule;
     row.priority = given.priority;
-    row.more_mut(|more| more.detours.priority_asked = None);
+    row.update_queueing(|queueing| queueing.requested_priority = None);
     Ok(queue)
 }
 

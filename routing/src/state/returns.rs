@@ -4,9 +4,9 @@
 //! - Otherwise the queue's `return_when_full` decides: it waits in its old place, for the owner alone for a while or for anybody;
 //!   or it stays paused, and goes on by itself as soon as its owner is here and has room again: with the very command that
 //!   makes the room, before anything else can take it, the oldest first.
-//! - An owner who is offline is not waited for: it waits in its old place, for anybody. Since version 3 this goes for every owner who is
+//! - An owner who is offline is not waited for: it waits in its old place, for anybody. This goes for every owner who is
 //!   away, or serves its channel no more: nothing is given back to them, and nothing waits for their room.
-//! - From version 4 on, a colleague in the conference takes over from such an owner instead.
+//! - A colleague in the conference takes over from such an owner instead.
 
 use super::agent::Agent;
 use super::conversation::{Alarm, Stage};
@@ -27,10 +27,7 @@ pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         return to_the_owner(d, id);
     }
     let owner = d.agent(agent)?;
-    let (gone, here) = match d.since(3) {
-        true => (!will_have_room(owner, &row.channel), at_work(owner)),
-        false => (owner.presence == Presence::Offline, owner.here()),
-    };
+    let (gone, here) = (!will_have_room(owner, &row.channel), at_work(owner));
     let wait_ms = match d.queue(queue)?.settings.return_when_full {
         ReturnWhenFull::StayPaused if !gone => {
             d.conversation_mut(id)?.returns = true;
@@ -44,7 +41,7 @@ pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         true => UnassignReason::OwnerFull,
         false => UnassignReason::Reassigned,
     };
-    if gone && d.since(4) && participants::succeed(d, id, &reason)? {
+    if gone && participants::succeed(d, id, &reason)? {
         return Ok(());
     }
     arrive::unassign(d, id, reason)?;
@@ -77,7 +74,7 @@ pub(crate) fn in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection
 
 fn fits(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
     let owner = d.agent(agent)?;
-    let here = owner.here() && (!d.since(3) || at_work(owner));
+    let here = owner.here() && at_work(owner);
     Ok(here && offers::must_have_room(owner, agent, &d.conversation(id)?.channel).is_ok())
 }
 
@@ -131,7 +128,7 @@ pub(crate) fn to_whom_there_is_room(d: &mut Draft<'_>, agent: AgentId) -> Result
 /// The owner has gone: those that wait for their room wait in their queue, before everything else.
 pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &UnassignReason) -> Result<(), Rejection> {
     for id in returning(d, agent) {
-        if d.since(3) && !d.conversation(id)?.returns {
+        if !d.conversation(id)?.returns {
             continue; // done already, by this command
         }
         lose_owner(d, id, reason)?;
@@ -141,7 +138,7 @@ pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &Unassign
 
 fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
     d.entry(id, EntryKind::Resumed)?;
-    if d.since(4) && participants::succeed(d, id, reason)? {
+    if participants::succeed(d, id, reason)? {
         return Ok(());
     }
     arrive::unassign(d, id, reason.clone())?;

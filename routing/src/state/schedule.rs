@@ -128,7 +128,7 @@ pub(crate) fn enter(d: &mut Draft<'_>, id: ConversationId, schedule: &Schedule) 
     let seq = d.entry(id, EntryKind::Scheduled { schedule })?;
     let row = d.enter(id, Stage::Scheduled)?;
     row.rare_mut().schedule = Some(schedule);
-    row.more_mut(|more| more.detours.wants = None); // whatever has room before then: it has a time of its own now
+    row.update_queueing(|queueing| queueing.pending_queue = None); // whatever has room before then: it has a time of its own now
     row.set_alarm(Alarm::Scheduled, schedule.latest_ms());
     d.tell(Event::Scheduled {
         conversation: id,
@@ -173,7 +173,7 @@ pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Reje
 /// that one's order.
 pub(crate) fn wanted_now(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
-    if !d.since(3) || row.more().detours.wants.is_some() {
+    if row.queueing().pending_queue.is_some() {
         return Ok(());
     }
     let first = row.offers.last_agent.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS));

@@ -68,7 +68,7 @@ fn is_usual(row: &Conversation, author: &Author) -> bool {
         _ => false,
     };
     let has_begun = row.customer_spoke && row.replied && !row.waits_for_a_word();
-    speaks && has_begun && row.more().delivery.reach.is_none() && outsiders(&row.attributes).next().is_none()
+    speaks && has_begun && row.delivery().reach.is_none() && outsiders(&row.attributes).next().is_none()
 }
 
 #[cfg(test)]

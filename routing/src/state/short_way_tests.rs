@@ -8,7 +8,7 @@ use proptest::test_runner::{Config, TestRunner};
 
 use super::super::{State, decide};
 use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, Reach};
-use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, TransferTarget, VERSION};
+use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, TransferTarget};
 use crate::event::{Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
 use crate::rejection::Rejection;
@@ -57,7 +57,7 @@ fn queue(bits: u8) -> Command {
     Command::PutQueue { queue, settings }
 }
 
-fn begun(version: u16) -> State {
+fn begun() -> State {
     let mut log = vec![Command::PutTenant { name: "t".into() }, queue(14), queue(1)];
     for agent in [AgentId(0), AgentId(1)] {
         let mut settings = AgentSettings {
@@ -89,7 +89,6 @@ fn begun(version: u16) -> State {
         callback: None,
     });
     let mut state = State::new();
-    state.enter(version);
     for command in log {
         state.apply(1, 1, &envelope(command), &mut Vec::new()).expect("allowed");
     }
@@ -198,11 +197,11 @@ fn long_way(state: &mut State, command: &Command, at_ms: Millis) -> Result<(Rece
 fn both_ways_give_the_same_answers_events_and_bytes() {
     let steps = prop::collection::vec((0..44u8, any::<u8>(), 0..4u64), 100);
     let taken = Cell::new(0);
-    let tried = TestRunner::new(Config::with_cases(300)).run(&(2..=VERSION, steps), |(version, steps)| {
-        let (mut short, mut long, mut at_ms) = (begun(version), begun(version), 1);
+    let tried = TestRunner::new(Config::with_cases(300)).run(&steps, |steps| {
+        let (mut short, mut long, mut at_ms) = (begun(), begun(), 1);
         for (kind, bits, seconds) in steps {
             at_ms += seconds * 1_000;
-            let Some(command) = command(&long, kind, bits).filter(|command| command.since() <= version) else {
+            let Some(command) = command(&long, kind, bits) else {
                 continue;
             };
             let mut told = Vec::new();

@@ -28,7 +28,7 @@ pub(crate) fn broken(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
         return Ok(());
     };
     let (idle_ms, due_ms) = (d.queue(queue)?.settings.idle_pause_ms, d.at_ms);
-    if idle_ms > 0 && !(d.since(3) && row.is_call()) {
+    if idle_ms > 0 && !row.is_call() {
         let due_ms = due_ms.saturating_add(idle_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::IdlePause, due_ms);
     } else if row.alarm(Alarm::IdlePause).is_some() {
@@ -44,7 +44,7 @@ pub(crate) fn asked(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         return Ok(());
     };
     let silent_ms = d.queue(queue)?.settings.silent_abandon_ms;
-    let speaks = row.customer_spoke || (d.since(3) && row.is_call());
+    let speaks = row.customer_spoke || row.is_call();
     if silent_ms > 0 && !speaks && row.alarm(Alarm::SilentAbandon).is_none() {
         let due_ms = d.at_ms.saturating_add(silent_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::SilentAbandon, due_ms);
@@ -69,8 +69,8 @@ pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Resul
     // A paused conversation stays with an owner who goes offline, so a message that came after they disconnected would be stuck.
     let row = d.conversation(id)?;
     let is_gone = |owner| d.agent(owner).is_ok_and(|owner| !owner.here());
-    let unseen = d.since(4) && row.awaiting_reply && row.owner().is_some_and(is_gone);
-    match unseen || (speak && d.since(3)) {
+    let unseen = row.awaiting_reply && row.owner().is_some_and(is_gone);
+    match unseen || speak {
         true => broken(d, id)?,
         false => hand_over::rests(d, id)?,
     }

@@ -1,8 +1,7 @@
 //! The state as bytes: a header, then one frame per row, then a hash of all before it.
 //!
-//! While version 1 is in force it is written as builds of version 1 read it: all frames are binary. From version 2 on what changes
-//! seldom is in frames of its own, which are documents ([`crate::document`]): skills, rules, calendars, policies, and the settings
-//! of queues and agents, each before its row.
+//! Rows are binary. Settings are JSON documents ([`crate::document`]) in frames of their own: skills, rules, calendars, policies, and
+//! the settings of each queue and agent, which precede its row.
 //!
 //! Reading trusts nothing: lengths are bounded before they are believed, and whatever does not decode, or does not end in
 //! the right hash, is an error.
@@ -17,24 +16,21 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::agent::Agent;
-use super::conversation::Conversation;
-use super::outbox::Outbox;
 use super::queue::Queue;
 use super::report::{Report, Resolutions};
 use super::rows::Rows;
 use super::tenant::Kept;
-use super::window::{Window, WindowKey};
+use super::window::{Unpacked, Window, WindowKey};
+use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::document;
-use crate::ids::{Channel, ConversationId, Millis, QueueId, TenantId};
+use crate::feed::FeedCount;
+use crate::files::Upload;
+use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
 use crate::keys::Keys;
 use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
-use crate::view::{Presence, QueueRates, Speeds};
+use crate::view::{Mention, Presence, QueueRates, Speeds, Turns};
 
-/// What version 1 wrote: all in binary.
-const BINARY: u16 = 2;
-/// With documents; the version follows.
-const WITH_DOCUMENTS: u16 = 3;
 const MAGIC: [u8; 6] = *b"kaiwaS";
 /// A row's encoded bytes, at most: the largest is a tenant's list of rules.
 const FRAME_MAX_BYTES: u32 = 64 << 20;
@@ -63,6 +59,17 @@ struct TenantHeader {
     name: Arc<str>,
     arrivals: u64,
     forget_at_ms: Option<Millis>,
+    documents_version: u64,
+    turns: Arc<Turns>,
+    feed: Arc<FeedCount>,
+    audit: Arc<AuditChain>,
+    uploads: Arc<BTreeMap<FileId, Upload>>,
+    files_bytes: u64,
+    mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
+    next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
+    // The number of frames of each kind that follow.
+    documents: u64,
+    seeds: u64,
     conversations: u64,
     agents: u64,
     streams: u64,
@@ -90,15 +97,9 @@ impl Captured {
             to,
             hash: Xxh3::new(),
             frame: Vec::new(),
-            version: self.version,
         };
         out.bytes(&MAGIC)?;
-        if out.version > 1 {
-            out.bytes(&WITH_DOCUMENTS.to_le_bytes())?;
-            out.bytes(&self.version.to_le_bytes())?;
-        } else {
-            out.bytes(&BINARY.to_le_bytes())?;
-        }
+        out.bytes(&self.version.to_le_bytes())?;
         let tenants = self.tenants.len() as u64;
         out.frame(&Header {
             index: self.index,
@@ -112,6 +113,16 @@ impl Captured {
                 name: kept.name.clone(),
                 arrivals: kept.arrivals,
                 forget_at_ms: kept.forget_at_ms,
+                documents_version: kept.documents_version,
+                turns: kept.turns.clone(),
+                feed: kept.feed.clone(),
+                audit: kept.audit.clone(),
+                uploads: kept.uploads.clone(),
+                files_bytes: kept.files_bytes,
+                mentions: kept.mentions.clone(),
+                next_outbound_ms: kept.next_outbound_ms.clone(),
+                documents: kept.documents.len() as u64,
+                seeds: kept.keys.seeds.len() as u64,
                 conversations: kept.conversations.len() as u64,
                 agents: kept.agents.len() as u64,
                 streams: kept.streams.len() as u64,
@@ -125,12 +136,9 @@ impl Captured {
                     resolutions: kept.report.resolutions.rows().len() as u64,
                 },
             })?;
-            if out.version >= 3 {
-                out.frame(&(&kept.since_3, kept.documents.len() as u64, kept.keys.seeds.len() as u64))?;
-                out.rows(&kept.documents)?;
-                out.frame(&kept.keys.times_forgotten)?;
-                kept.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
-            }
+            out.rows(&kept.documents)?;
+            out.frame(&kept.keys.times_forgotten)?;
+            kept.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
             out.settings(&kept.skills)?;
             out.settings(&kept.rules)?;
             out.settings(&kept.routing)?;
@@ -142,7 +150,7 @@ impl Captured {
             kept.agents.iter().try_for_each(|row| out.row_with_settings(row))?;
             out.rows(&kept.streams)?;
             out.windows(&kept.windows)?;
-            out.conversations(&kept.conversations)?;
+            out.rows(&kept.conversations)?;
             out.rows(&kept.report.rows)?;
             out.rows(&kept.report.meters)?;
             out.rows(kept.report.resolutions.rows())?;
@@ -156,26 +164,16 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<Captured> {
     let mut source = In {
         from,
         hash: Xxh3::new(),
-        version: 1,
     };
     if source.bytes::<6>()? != MAGIC {
         return Err(garbage("not a state"));
     }
-    let schema = u16::from_le_bytes(source.bytes()?);
-    let version = match schema {
-        BINARY => 1,
-        WITH_DOCUMENTS => u16::from_le_bytes(source.bytes()?),
-        _ => {
-            let known = format!("this program reads {BINARY} and {WITH_DOCUMENTS}");
-            return Err(garbage(&format!("state of schema {schema}; {known}")));
-        }
-    };
+    let version = u16::from_le_bytes(source.bytes()?);
     if version == 0 || version > VERSION {
         return Err(garbage(&format!(
             "state of version {version}; this program reads up to {VERSION}"
         )));
     }
-    source.version = version;
     let header: Header = source.frame()?;
     let mut tenants = Vec::new();
     let mut last = None;
@@ -285,7 +283,6 @@ struct Out<'a> {
     to: &'a mut dyn Write,
     hash: Xxh3,
     frame: Vec<u8>,
-    version: u16,
 }
 
 impl Out<'_> {
@@ -304,19 +301,10 @@ impl Out<'_> {
     }
 
     fn settings<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
-        match self.version > 1 {
-            true => self.put(document::write(value).map_err(io::Error::other)?),
-            false => self.frame(value),
-        }
+        self.put(document::write(value).map_err(io::Error::other)?)
     }
 
-    fn row_with_settings<K: Serialize, V: HasSettings + Serialize>(
-        &mut self,
-        (key, row): (&K, &Arc<V>),
-    ) -> io::Result<()> {
-        if self.version == 1 {
-            return self.frame(&(key, row));
-        }
+    fn row_with_settings<K: Serialize, V: HasSettings>(&mut self, (key, row): (&K, &Arc<V>)) -> io::Result<()> {
         let (settings, rest) = row.parts();
         self.settings(settings)?;
         self.frame(&(key, rest))
@@ -324,9 +312,6 @@ impl Out<'_> {
 
     /// One frame each: together they may be larger than a frame.
     fn policies(&mut self, policies: &Arc<Vec<PolicyVersion>>) -> io::Result<()> {
-        if self.version == 1 {
-            return self.frame(policies);
-        }
         self.frame(&(policies.len() as u64))?;
         policies.iter().try_for_each(|policy| self.settings(policy))
     }
@@ -345,34 +330,15 @@ impl Out<'_> {
     fn rows<K: Ord + Clone + Serialize, V: Serialize>(&mut self, rows: &Rows<K, V>) -> io::Result<()> {
         rows.iter().try_for_each(|row| self.frame(&row))
     }
-}
-
-impl Out<'_> {
-    fn conversations(&mut self, rows: &Rows<ConversationId, Conversation>) -> io::Result<()> {
-        match self.version {
-            ..3 => self.rows(rows),
-            3 => rows
-                .iter()
-                .try_for_each(|(id, row)| self.frame(&(id, row, &row.since_3))),
-            _ => rows.iter().try_for_each(|(id, row)| {
-                self.frame(&(id, row, &row.since_3, row.transferred_by(), &row.more().delivery.outbox))
-            }),
-        }
-    }
 
     fn windows(&mut self, rows: &Rows<WindowKey, Window>) -> io::Result<()> {
-        rows.iter()
-            .try_for_each(|(key, row)| match (self.version, row.unpack()) {
-                (..3, (row, _)) => self.frame(&(key, row)),
-                (_, (row, planned)) => self.frame(&(key, row, planned)),
-            })
+        rows.iter().try_for_each(|(key, row)| self.frame(&(key, row.unpack())))
     }
 }
 
 struct In<'a> {
     from: &'a mut dyn Read,
     hash: Xxh3,
-    version: u16,
 }
 
 impl In<'_> {
@@ -390,26 +356,17 @@ impl In<'_> {
     }
 
     fn settings<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        if self.version == 1 {
-            return self.frame();
-        }
         let settings = document::read(&self.take()?);
         settings.map_err(|error| garbage(&format!("settings do not decode: {error}")))
     }
 
-    fn row_with_settings<K: DeserializeOwned, V: HasSettings + DeserializeOwned>(&mut self) -> io::Result<(K, V)> {
-        if self.version == 1 {
-            return self.frame();
-        }
+    fn row_with_settings<K: DeserializeOwned, V: HasSettings>(&mut self) -> io::Result<(K, V)> {
         let settings = self.settings()?;
         let (key, rest) = self.frame()?;
         Ok((key, V::of(settings, rest)))
     }
 
     fn policies(&mut self) -> io::Result<Arc<Vec<PolicyVersion>>> {
-        if self.version == 1 {
-            return self.frame();
-        }
         let count: u64 = self.frame()?;
         let policies: io::Result<Vec<PolicyVersion>> = (0..count).map(|_| self.settings()).collect();
         policies.map(Arc::new)
@@ -453,34 +410,9 @@ impl In<'_> {
         Ok(rows)
     }
 
-    fn conversation(&mut self) -> io::Result<(ConversationId, Conversation)> {
-        if self.version < 3 {
-            return self.frame();
-        }
-        if self.version == 3 {
-            let (id, row, since_3): (_, Conversation, _) = self.frame()?;
-            return Ok((id, Conversation { since_3, ..row }));
-        }
-        let (id, row, since_3, transferred_by, outbox): (_, Conversation, _, Vec<_>, Outbox) = self.frame()?;
-        let mut row = Conversation { since_3, ..row };
-        if !transferred_by.is_empty() {
-            row.more_mut(|more| more.detours.transferred_by = transferred_by);
-        }
-        if outbox != Outbox::default() {
-            row.more_mut(|more| more.delivery.outbox = outbox);
-        }
-        Ok((id, row))
-    }
-
     fn window(&mut self) -> io::Result<(WindowKey, Window)> {
-        let (key, row, planned) = match self.version {
-            ..3 => {
-                let (key, row) = self.frame()?;
-                (key, row, Vec::new())
-            }
-            _ => self.frame()?,
-        };
-        Ok((key, Window::pack((row, planned))))
+        let (key, row): (WindowKey, Unpacked) = self.frame()?;
+        Ok((key, Window::pack(&row)))
     }
 
     fn keys(&mut self, count: u64) -> io::Result<Keys> {
@@ -494,13 +426,7 @@ impl In<'_> {
 
     fn tenant(&mut self) -> io::Result<(TenantId, Kept)> {
         let header: TenantHeader = self.frame()?;
-        let (since_3, documents, keys) = match self.version {
-            ..3 => Default::default(),
-            _ => {
-                let (since_3, documents, seeds): (_, _, u64) = self.frame()?;
-                (since_3, self.rows(documents)?, Arc::new(self.keys(seeds)?))
-            }
-        };
+        let (documents, keys) = (self.rows(header.documents)?, Arc::new(self.keys(header.seeds)?));
         let (skills, rules) = (self.settings()?, self.settings()?);
         let (routing, calendars, policies) = (self.settings()?, self.settings()?, self.policies()?);
         let mut queues = BTreeMap::new();
@@ -512,7 +438,14 @@ impl In<'_> {
             name: header.name,
             arrivals: header.arrivals,
             forget_at_ms: header.forget_at_ms,
-            since_3,
+            documents_version: header.documents_version,
+            turns: header.turns,
+            feed: header.feed,
+            audit: header.audit,
+            uploads: header.uploads,
+            files_bytes: header.files_bytes,
+            mentions: header.mentions,
+            next_outbound_ms: header.next_outbound_ms,
             documents,
             keys,
             skills,
@@ -524,7 +457,7 @@ impl In<'_> {
             agents: self.rows_by(header.agents, Self::row_with_settings)?,
             streams: self.rows(header.streams)?,
             windows: self.rows_by(header.windows, Self::window)?,
-            conversations: self.rows_by(header.conversations, Self::conversation)?,
+            conversations: self.rows(header.conversations)?,
             report: Report {
                 due_ms: header.report.due_ms,
                 waited_ms: header.report.waited_ms,

@@ -91,11 +91,9 @@ fn what_is_written_is_read() {
     assert_eq!(bytes(&back), bytes(&state));
 }
 
-/// What only documents have is there after a restart.
 #[test]
-fn settings_that_came_later_are_kept() {
+fn settings_that_are_omitted_at_their_default_are_kept() {
     let mut state = state();
-    state.enter(VERSION);
     let greets = QueueSettings {
         greeting: "Good day.".to_owned(),
         ..QueueSettings::named("support")
@@ -163,9 +161,9 @@ fn a_flipped_bit_anywhere_is_refused() {
 }
 
 #[test]
-fn another_schema_is_refused_by_name() {
+fn another_version_is_refused_by_name() {
     let mut whole = bytes(&state());
     whole[6] = 9;
     let error = State::read(&mut whole.as_slice()).expect_err("refused");
-    assert!(error.to_string().contains("schema 9"), "{error}");
+    assert!(error.to_string().contains("version 9"), "{error}");
 }

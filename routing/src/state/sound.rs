@@ -284,12 +284,12 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     match row.stage {
         Stage::Offered { deadline_ms, .. } => needs(Alarm::OfferDeadline, Some(deadline_ms))?,
         Stage::WrapUp { deadline_ms, .. } => needs(Alarm::WrapUpEnd, Some(deadline_ms))?,
-        Stage::Closed { until_ms } if row.more().delivery.told_ms > 0 || row.is_call() => {
+        Stage::Closed { until_ms } if row.delivery().last_message_ms > 0 || row.is_call() => {
             needs(Alarm::Archive, row.alarm(Alarm::Archive).max(Some(until_ms)))?;
         }
         Stage::Closed { until_ms } => needs(Alarm::Archive, Some(until_ms))?,
         Stage::Scheduled => {
-            let due = row.alarm(Alarm::Scheduled).is_some() || row.more().detours.wants.is_some();
+            let due = row.alarm(Alarm::Scheduled).is_some() || row.queueing().pending_queue.is_some();
             let until = row.rare.as_ref().is_some_and(|rare| rare.schedule.is_some());
             holds('I', due && until, || format!("{id} is scheduled without end"))?;
         }

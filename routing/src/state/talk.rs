@@ -21,12 +21,12 @@ pub(crate) fn message(
 ) -> Result<Receipt, Rejection> {
     valid::body(body)?;
     let (author, body) = (author.clone(), body.clone());
-    let is_back = author == Author::Customer && d.conversation(id)?.more().delivery.reach.is_some();
+    let is_back = author == Author::Customer && d.conversation(id)?.delivery().reach.is_some();
     let receipt = says(d, id, EntryKind::Message { author, body })?;
     if is_back {
         // On a page again, after some mails: answers go there.
         d.conversation_mut(id)?
-            .more_mut(|more| (more.delivery.reach, more.delivery.outbox.tracked_from) = (None, None));
+            .update_delivery(|delivery| (delivery.reach, delivery.outbox.tracked_from) = (None, None));
     }
     Ok(receipt)
 }
@@ -54,9 +54,9 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     };
     may_say(d, id, &author)?;
     let row = d.conversation(id)?;
-    let is_recording = d.since(3) && author == Author::System && row.is_call();
+    let is_recording = author == Author::System && row.is_call();
     if !row.open() && !is_recording {
-        if author != Author::Customer || !d.since(3) {
+        if author != Author::Customer {
             return Err(valid::wrong_state(row, "open"));
         }
         // Who writes on wants to go on with it.
@@ -78,8 +78,9 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         silence::broken(d, id)?;
     }
     let (at_ms, row) = (d.at_ms, d.conversation(id)?);
-    if row.more().delivery.reach.is_some() || outsiders(&row.attributes).next().is_some() {
-        d.conversation_mut(id)?.more_mut(|more| more.delivery.told_ms = at_ms);
+    if row.delivery().reach.is_some() || outsiders(&row.attributes).next().is_some() {
+        d.conversation_mut(id)?
+            .update_delivery(|delivery| delivery.last_message_ms = at_ms);
     }
     Ok(Receipt {
         seq: Some(seq),
@@ -117,19 +118,16 @@ pub(crate) fn heard(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> R
 }
 
 fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    let (at_ms, versioned) = (d.at_ms, d.since(3));
+    let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     row.awaiting_reply = false;
     row.clear_alarm(Alarm::NoReply);
-    if versioned && row.waits_for_a_word() {
-        row.more_mut(|more| more.waits.end());
+    if row.waits_for_a_word() {
+        row.update_waits(|waits| waits.end());
     }
     if let (false, Some(queue)) = (row.replied, row.queue) {
         row.replied = true;
-        let after_ms = match versioned {
-            true => row.unanswered_ms(at_ms),
-            false => at_ms.saturating_sub(row.started_at_ms),
-        };
+        let after_ms = row.unanswered_ms(at_ms);
         d.tell(Event::FirstReply {
             conversation: id,
             queue,
@@ -148,7 +146,7 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: 
         || row.is_offered_to(agent)
         || row.offers.last_agent == Some(agent)
         || row.role_of(agent).is_some()
-        || (d.since(3) && row.attributes.contains_key(&mentioned(agent)));
+        || row.attributes.contains_key(&mentioned(agent));
     if !(serves || had || who.settings.supervisor) {
         return Err(valid::not_yours());
     }
@@ -211,7 +209,7 @@ pub(crate) fn attributes(
 ) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     // What it was about is often written down when it is over.
-    let is_wrapped_up = matches!(row.stage, Stage::WrapUp { .. }) && d.since(3);
+    let is_wrapped_up = matches!(row.stage, Stage::WrapUp { .. });
     if !row.open() && !is_wrapped_up {
         return Err(valid::wrong_state(row, "open"));
     }

@@ -10,18 +10,18 @@ use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use super::report::Report;
 use super::rows::Rows;
-use super::since_3;
 use super::window::{Window, WindowKey};
+use crate::audit::AuditChain;
 use crate::command::Principal;
-use crate::document;
 use crate::documents::{Checkpoint, DocumentId};
 use crate::event::{AgentItem, ConversationView};
+use crate::feed::FeedCount;
 use crate::files::Upload;
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
-use crate::view::{Presence, QueueRates, QueueView, Views};
+use crate::view::{Mention, Presence, QueueRates, QueueView, Turns, Views, stride};
 
 /// Rules and fallback, replaced together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -39,8 +39,7 @@ pub(crate) struct CalendarRow {
     pub open: bool,
     /// When it opens or closes next.
     pub edge_ms: Option<Millis>,
-    /// Closed since then, if that was after version 3 came into force.
-    #[serde(default, with = "document::only", skip_serializing_if = "document::is_default")]
+    /// When it closed; `None` while it is open.
     pub closed_since_ms: Option<Millis>,
 }
 
@@ -65,14 +64,72 @@ pub(crate) struct Kept {
     pub arrivals: u64,
     /// When unused idempotency windows are looked through next.
     pub forget_at_ms: Option<Millis>,
-    pub since_3: Arc<since_3::OfTenant>,
-    /// Since version 3.
     pub documents: Rows<DocumentId, Document>,
-    /// Since version 3.
+    /// The number of document changes so far.
+    pub documents_version: u64,
     pub keys: Arc<Keys>,
+    /// The state of round robin and weighted scheduling, so that a new leader continues where the last one stopped.
+    pub turns: Arc<Turns>,
+    pub feed: Arc<FeedCount>,
+    pub audit: Arc<AuditChain>,
+    /// Incomplete uploads.
+    pub uploads: Arc<BTreeMap<FileId, Upload>>,
+    /// The size of all files, including incomplete uploads.
+    pub files_bytes: u64,
+    /// Each agent's unread mentions, oldest first.
+    pub mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
+    /// When the next campaign message may be sent, by the queue that receives the replies.
+    pub next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
+}
+
+/// The facts of an automatic offer that later choices depend on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OfferTurn {
+    pub queue: QueueId,
+    /// The agent, if the queue uses round robin.
+    pub agent: Option<AgentId>,
+    /// The queue's weight, if queues are served by weight.
+    pub weight: Option<u32>,
+    /// Whether the conversation was served first regardless of the weights.
+    pub expedited: bool,
 }
 
 impl Kept {
+    /// Advances round robin and weighted scheduling past an offer.
+    pub(crate) fn record_turn(&mut self, turn: OfferTurn) {
+        let turns = Arc::make_mut(&mut self.turns);
+        if let Some(agent) = turn.agent {
+            turns.last.insert(turn.queue, agent);
+        }
+        if let Some(weight) = turn.weight {
+            let pass = turns.passes.entry(turn.queue).or_default();
+            let (start, next) = stride(*pass, turns.pass, weight);
+            *pass = next;
+            if !turn.expedited {
+                turns.pass = start;
+            }
+        }
+    }
+
+    /// Records since when the rings of a queue are shared. `before` and `after` have one bit per ring.
+    pub(crate) fn record_shared_rings(&mut self, queue: QueueId, before: u8, after: u8, at_ms: Millis) {
+        for ring in (0..8).filter(|ring| (before ^ after) >> ring & 1 == 1) {
+            let since_ms = &mut Arc::make_mut(&mut self.turns).shared_since_ms;
+            match after >> ring & 1 {
+                1 => _ = since_ms.insert((queue, ring), at_ms),
+                _ => _ = since_ms.remove(&(queue, ring)),
+            }
+        }
+    }
+
+    /// Drops the scheduling and pacing state of a deleted queue.
+    pub(crate) fn forget_queue(&mut self, queue: QueueId) {
+        let turns = Arc::make_mut(&mut self.turns);
+        turns.last.remove(&queue);
+        turns.passes.remove(&queue);
+        Arc::make_mut(&mut self.next_outbound_ms).remove(&queue);
+    }
+
     /// The idempotency windows of somebody.
     pub(crate) fn windows_of(&self, whose: &Principal) -> impl Iterator<Item = (&WindowKey, &Arc<Window>)> {
         let windows = self.windows.iter_from((whose.clone(), 0));
@@ -141,7 +198,7 @@ impl Tenant {
                 .filter(QueueRates::observed)
                 .collect(),
             policy_version: self.policy_version(),
-            turns: kept.since_3.turns.clone(),
+            turns: Turns::clone(&kept.turns),
         }
     }
 
@@ -214,13 +271,13 @@ impl Tenant {
 
     /// The first and the last number of the feed that are kept; none, when the first is greater.
     pub fn feed(&self) -> (u64, u64) {
-        let feed = &self.kept.since_3.feed;
+        let feed = &self.kept.feed;
         (feed.first(), feed.last)
     }
 
     /// The first and the last record of the audit log that are kept; none, when the first is greater.
     pub fn audit(&self) -> (u64, u64) {
-        let count = &self.kept.since_3.audit.count;
+        let count = &self.kept.audit.count;
         (count.first(), count.last)
     }
 
@@ -241,17 +298,17 @@ impl Tenant {
 
     /// A file that is not whole yet.
     pub fn upload(&self, id: FileId) -> Option<&Upload> {
-        self.kept.since_3.uploads.get(&id)
+        self.kept.uploads.get(&id)
     }
 
     /// All such files.
     pub fn uploads(&self) -> impl Iterator<Item = (&FileId, &Upload)> {
-        self.kept.since_3.uploads.iter()
+        self.kept.uploads.iter()
     }
 
     /// Grows with each change of any document.
     pub fn documents_version(&self) -> u64 {
-        self.kept.since_3.documents_version
+        self.kept.documents_version
     }
 
     /// Documents of a kind by name, from the one after `after`, with their versions.

@@ -1,4 +1,4 @@
-//! When the agent who transferred a conversation can be offered it again. Since version 4.
+//! When the agent who transferred a conversation can be offered it again.
 //!
 //! A transfer excludes its sender for `decline_exclude_ms`, so that colleagues get the conversation first. The exclusion ends early as
 //! soon as no other agent is eligible, whether that is so at the transfer or becomes so later.
@@ -22,16 +22,16 @@ use crate::view::Presence;
 impl Conversation {
     /// Returns the agents who are excluded because they transferred the conversation, earliest first.
     pub(crate) fn transferred_by(&self) -> &[AgentId] {
-        &self.more().detours.transferred_by
+        &self.queueing().transferred_by
     }
 }
 
 /// Excludes the sender of a transfer for at most `for_ms` milliseconds.
 pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, sender: AgentId, for_ms: u64) -> Result<(), Rejection> {
     offers::keep_from(d, id, sender, for_ms)?;
-    if d.since(4) && !d.agent(sender)?.settings.is_bot() {
+    if !d.agent(sender)?.settings.is_bot() {
         d.conversation_mut(id)?
-            .more_mut(|more| more.detours.transferred_by.push(sender));
+            .update_queueing(|queueing| queueing.transferred_by.push(sender));
     }
     Ok(())
 }
@@ -57,7 +57,7 @@ pub(crate) fn review(d: &mut Draft<'_>) -> Result<(), Rejection> {
         senders.retain(|sender| row.excludes(*sender) && row.owner() != Some(*sender));
         if senders != row.transferred_by() {
             d.conversation_mut(id)?
-                .more_mut(|more| more.detours.transferred_by = senders);
+                .update_queueing(|queueing| queueing.transferred_by = senders);
         }
     }
     Ok(())

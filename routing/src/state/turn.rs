@@ -21,7 +21,7 @@ pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection>
         let row = d.conversation_mut(id)?;
         if row.open() && row.priority < priority {
             row.priority = priority;
-            row.more_mut(|more| more.detours.priority_asked = None);
+            row.update_queueing(|queueing| queueing.requested_priority = None);
         }
     }
     if let Some((agent, epoch, moves)) = &turn.owner {

@@ -17,8 +17,8 @@ use crate::settings::{Calendar, Classification};
 
 pub(crate) type WindowKey = (Principal, u64);
 
-/// An [`Answer`] with the highest numbers: 9 + 9 + 19 + 10 + 10 + 6.
-const ANSWER_MAX_BYTES: usize = 63;
+/// An [`Answer`] with the highest numbers: 9 + 9 + 19 + 10 + 10 + 5.
+const ANSWER_MAX_BYTES: usize = 62;
 /// Around each of them.
 const LENGTHS_BYTES: usize = 2;
 
@@ -46,8 +46,8 @@ struct Answer {
     conversation: Whose,
     seq: Option<Seq>,
     epoch: Option<Epoch>,
-    /// What was asked for with the number, if that was under version 3 or later.
-    planned: Option<Planned>,
+    /// The fingerprint of the command that used the number.
+    planned: Planned,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -59,13 +59,10 @@ enum Whose {
 /// A window as it stands in snapshots.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Unpacked {
-    answers: Vec<(u64, Receipt)>,
+    answers: Vec<(u64, Receipt, Planned)>,
     floor: Option<u64>,
     last_used_ms: Millis,
 }
-
-/// What was asked for with each number, of those since version 3; ascending. It follows the window in snapshots since then.
-pub(crate) type AllPlanned = Vec<(u64, Planned)>;
 
 /// All that whoever gave a command said, in short: a retry says the same, another command does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +80,7 @@ impl Planned {
             _ => {
                 let said = as_said(command.clone());
                 match said.is_settings() {
-                    // Binary does not have the fields that came later.
+                    // Settings omit fields at their default, which only a document does unambiguously.
                     true => xxh3_64_with_seed(&document::write(&said).unwrap_or_default(), 0),
                     false => digest::chain(0, &said),
                 }
@@ -95,9 +92,7 @@ impl Planned {
 
 /// Without what a node fills in: a retry through another one, or a moment later, may have something else there. That is new ids, what the
 /// rules and models said, what a token says, hours and days made from settings, and as what part of a conversation, under which epoch, somebody acts.
-fn as_said(command: Command) -> Command {
-    // As long as a cluster is upgraded, decimals may come in either form.
-    let mut said = command.in_version(1);
+fn as_said(mut said: Command) -> Command {
     let is_from_caller = |name: &str| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name);
     match &mut said {
         Command::StartConversation {
@@ -157,9 +152,7 @@ impl Window {
             return Ok(None);
         }
         match self.place_of(number).ok().and_then(|at| take(&mut &self.packed[at..])) {
-            Some(answer) if answer.planned.is_some_and(|first| first != planned()) => {
-                Err(Rejection::KeyReused { number })
-            }
+            Some(answer) if answer.planned != planned() => Err(Rejection::KeyReused { number }),
             Some(answer) => Ok(Some(Receipt {
                 repeated: true,
                 ..self.receipt(&answer)
@@ -169,8 +162,7 @@ impl Window {
         }
     }
 
-    /// `planned`: since version 3.
-    pub(crate) fn remember(&mut self, number: u64, receipt: &Receipt, planned: Option<Planned>) {
+    pub(crate) fn remember(&mut self, number: u64, receipt: &Receipt, planned: Planned) {
         self.last_used_ms = receipt.at_ms;
         if self.count == 0 {
             self.first = (receipt.at_ms, receipt.conversation);
@@ -257,27 +249,19 @@ impl Window {
         }
     }
 
-    pub(crate) fn unpack(&self) -> (Unpacked, AllPlanned) {
-        let answers = self.answers().map(|answer| (answer.number, self.receipt(&answer)));
-        let unpacked = Unpacked {
-            answers: answers.collect(),
+    pub(crate) fn unpack(&self) -> Unpacked {
+        let unpack = |answer: Answer| (answer.number, self.receipt(&answer), answer.planned);
+        Unpacked {
+            answers: self.answers().map(unpack).collect(),
             floor: self.floor,
             last_used_ms: self.last_used_ms,
-        };
-        let planned = self
-            .answers()
-            .filter_map(|answer| Some((answer.number, answer.planned?)));
-        (unpacked, planned.collect())
+        }
     }
 
-    pub(crate) fn pack((unpacked, planned): (Unpacked, AllPlanned)) -> Self {
+    pub(crate) fn pack(unpacked: &Unpacked) -> Self {
         let mut window = Self::default();
-        for (number, receipt) in &unpacked.answers {
-            let planned = planned
-                .binary_search_by_key(number, |(n, _)| *n)
-                .ok()
-                .map(|at| planned[at].1);
-            window.remember(*number, receipt, planned);
+        for (number, receipt, planned) in &unpacked.answers {
+            window.remember(*number, receipt, *planned);
         }
         Self {
             floor: unpacked.floor,

@@ -17,7 +17,7 @@ fn a_number_is_answered_forgotten_or_new() {
     let count = limits::IDEMPOTENCY_WINDOW as u64;
     for number in 0..count + 3 {
         assert_eq!(window.answer(number, || Planned(1)), Ok(None), "new");
-        window.remember(number, &receipt(number), Some(Planned(1)));
+        window.remember(number, &receipt(number), Planned(1));
     }
     assert_eq!(
         window.answer(2, || Planned(1)),
@@ -40,7 +40,7 @@ fn a_number_is_answered_forgotten_or_new() {
 fn numbers_may_come_out_of_order_within_the_window() {
     let mut window = Window::default();
     for number in [5, 3, 4] {
-        window.remember(number, &receipt(number), None);
+        window.remember(number, &receipt(number), Planned(1));
     }
     assert_eq!(window.answer(4, || Planned(1)).unwrap().unwrap().seq, Some(4));
     assert_eq!(
@@ -62,24 +62,23 @@ fn answers_take_little_room_and_come_back_as_they_were() {
         repeated: false,
     };
     for number in 1..=20 {
-        window.remember(number, &given(number), Some(Planned(u32::MAX)));
+        window.remember(number, &given(number), Planned(u32::MAX));
     }
     assert!(window.packed.capacity() <= 20 * 20, "{}", window.packed.capacity());
     for number in [60, 40, 41, 21, 90, 61, 62] {
-        window.remember(number, &given(number), None);
+        window.remember(number, &given(number), Planned(u32::MAX));
     }
     let all: Vec<u64> = (1..=21).chain([40, 41, 60, 61, 62, 90]).collect();
-    for window in [&window, &Window::pack(window.unpack())] {
-        let (unpacked, planned) = window.unpack();
-        assert!(unpacked.answers.into_iter().eq(all.iter().map(|n| (*n, given(*n)))));
-        assert!(planned.into_iter().eq((1..=20).map(|n| (n, Planned(u32::MAX)))));
+    let expected: Vec<_> = all.iter().map(|n| (*n, given(*n), Planned(u32::MAX))).collect();
+    for window in [&window, &Window::pack(&window.unpack())] {
+        assert_eq!(window.unpack().answers, expected);
     }
 }
 
 #[test]
 fn a_window_is_kept_for_a_day() {
     let mut window = Window::default();
-    window.remember(1, &receipt(1_000), None);
+    window.remember(1, &receipt(1_000), Planned(1));
     assert!(!window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS - 1));
     assert!(window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS));
 }
@@ -198,7 +197,7 @@ fn a_number_is_for_one_deed() {
     ];
     for (number, (first, other)) in (1..).zip(others) {
         let mut window = Window::default();
-        window.remember(number, &receipt(number), Some(Planned::of(&first)));
+        window.remember(number, &receipt(number), Planned::of(&first));
         assert!(window.answer(number, || Planned::of(&first)).unwrap().is_some());
         assert_eq!(
             window.answer(number, || Planned::of(&other)),
@@ -206,12 +205,6 @@ fn a_number_is_for_one_deed() {
             "{first:?} and {other:?}"
         );
     }
-    let mut window = Window::default();
-    window.remember(1, &receipt(1), None);
-    assert!(
-        window.answer(1, || Planned::of(&rate(1))).unwrap().is_some(),
-        "from before version 3"
-    );
 }
 
 /// Another node finds other rules, a new id, an owner who is one no more, and hours of another day.
@@ -237,7 +230,7 @@ fn a_retry_through_another_node_is_the_same_deed() {
 #[test]
 fn the_longest_answer_has_room() {
     let mut window = Window::default();
-    window.remember(1, &receipt(1), None);
+    window.remember(1, &receipt(1), Planned(1));
     let longest = Receipt {
         at_ms: 0,
         conversation: Some(ConversationId(u128::MAX)),
@@ -245,6 +238,6 @@ fn the_longest_answer_has_room() {
         epoch: Some(Epoch(u64::MAX)),
         repeated: true,
     };
-    window.remember(u64::MAX, &longest, Some(Planned(u32::MAX)));
+    window.remember(u64::MAX, &longest, Planned(u32::MAX));
     assert_eq!(window.answer(u64::MAX, || Planned(u32::MAX)), Ok(Some(longest)));
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use naive_waits::{Courses, Step};
 use routing::command::Author;
 use routing::event::{
-    AgentItem, AgentItemKind, CloseOutcome, ConversationView, EntryKind, Event, OfferOutcome, Phase, UnassignReason,
+    AgentItem, AgentItemKind, ConversationView, EntryKind, Event, OfferOutcome, Phase, UnassignReason,
 };
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::report::{ATTENTION_ONE, Figures, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
@@ -21,9 +21,7 @@ const WHOLE: u64 = 720_720;
 #[derive(Default)]
 struct Conversation {
     view: Option<ConversationView>,
-    answered: bool,
     left_at_ms: Option<Millis>,
-    visit: Option<(Option<QueueId>, Millis)>,
     leg: Option<Leg>,
 }
 
@@ -55,8 +53,6 @@ pub(super) struct NaiveReport {
     targets: BTreeMap<QueueId, u64>,
     supplies: BTreeMap<AgentId, Supply>,
     spans: BTreeMap<AgentId, Vec<Span>>,
-    /// Of the log.
-    version: u16,
     courses: Courses,
     met: BTreeMap<ConversationId, Millis>,
     /// Conversations whose customer's last message has no reply.
@@ -64,13 +60,6 @@ pub(super) struct NaiveReport {
 }
 
 impl NaiveReport {
-    pub(super) fn of(version: u16) -> Self {
-        Self {
-            version,
-            ..Self::default()
-        }
-    }
-
     /// One command's events.
     pub(super) fn hear(&mut self, at_ms: Millis, events: &[Event]) {
         let mut touched = BTreeSet::new();
@@ -91,14 +80,9 @@ impl NaiveReport {
                 _ => {}
             }
         }
-        if self.version >= 3 {
-            self.course(at_ms, &touched, events);
-        }
+        self.course(at_ms, &touched, events);
         for id in touched {
             self.leg(at_ms, id, events);
-            if self.version < 3 {
-                self.visit(at_ms, id, events);
-            }
         }
         events.iter().for_each(|event| self.count(at_ms, event));
         self.spans(at_ms);
@@ -132,7 +116,7 @@ impl NaiveReport {
                     if answers {
                         words.insert(entry.conversation);
                         self.unanswered.remove(&entry.conversation);
-                    } else if *author == Author::Customer && self.version >= 4 {
+                    } else if *author == Author::Customer {
                         self.unanswered.insert(entry.conversation);
                     }
                 }
@@ -213,83 +197,6 @@ impl NaiveReport {
         ];
         let keys = subjects.into_iter().flatten();
         keys.map(|subject| RowKey { quarter_ms, subject }).collect()
-    }
-
-    fn visit(&mut self, at_ms: Millis, id: ConversationId, events: &[Event]) {
-        let of =
-            |event: &&Event| matches!(event, Event::Assigned { conversation, first: true, .. } if *conversation == id);
-        let first = events.iter().find(of).is_some();
-        let reopened = events.iter().any(|event| {
-            matches!(event, Event::Entry(entry) if entry.conversation == id && entry.kind == EntryKind::Reopened)
-        });
-        let outcome = events.iter().find_map(|event| match event {
-            Event::Closed {
-                conversation, outcome, ..
-            } if *conversation == id => Some(*outcome),
-            _ => None,
-        });
-        let known = self.conversations.get_mut(&id).expect("touched");
-        known.answered = (known.answered && !reopened) || first;
-        let view = known.view.clone().expect("touched");
-        let waits = matches!(view.phase, Phase::Waiting | Phase::Offered) && !known.answered;
-        let (was, left_at_ms) = (known.visit, known.left_at_ms);
-        known.visit = waits.then_some((view.queue, view.since_ms));
-        let is = known.visit;
-        let channel = Arc::new(view.channel.clone());
-        let key = |(queue, since_ms): (Option<QueueId>, Millis)| {
-            let channel = channel.clone();
-            (quarter_hour_of(since_ms), Subject::Queue { queue, channel })
-        };
-        if outcome == Some(CloseOutcome::Offline) {
-            let (quarter_ms, subject) = key((view.queue, view.since_ms));
-            self.row(quarter_ms, subject).visits.offline += 1;
-        }
-        let here = match (was, is) {
-            (None, None) if !first => return,
-            (None, is) => {
-                let here = is.unwrap_or((view.queue, view.since_ms));
-                let (quarter_ms, subject) = key(here);
-                self.row(quarter_ms, subject).visits.arrived += 1;
-                here
-            }
-            (Some(was), is) => {
-                let here = is.unwrap_or((view.queue, was.1));
-                if here != was {
-                    let (quarter_ms, subject) = key(was);
-                    self.row(quarter_ms, subject).visits.moved_out += 1;
-                    let (quarter_ms, subject) = key(here);
-                    self.row(quarter_ms, subject).visits.moved_in += 1;
-                }
-                here
-            }
-        };
-        if is.is_some() {
-            return;
-        }
-        let target_ms = here.0.and_then(|queue| self.targets.get(&queue).copied()).unwrap_or(0);
-        let (quarter_ms, subject) = key(here);
-        let row = self.row(quarter_ms, subject);
-        let (visits, waited_ms) = (&mut row.visits, at_ms - here.1);
-        if first {
-            visits.answered += 1;
-            visits.answered_within += u64::from(waited_ms <= target_ms);
-            visits.answered_wait_ms += waited_ms;
-            row.wait_max_ms = row.wait_max_ms.max(waited_ms);
-            row.waits.record(waited_ms);
-            return;
-        }
-        match outcome {
-            Some(CloseOutcome::Abandoned | CloseOutcome::ShortAbandoned) => {
-                let waited_ms = left_at_ms.unwrap_or(at_ms).saturating_sub(here.1);
-                visits.abandoned += 1;
-                visits.short_abandoned += u64::from(outcome == Some(CloseOutcome::ShortAbandoned));
-                visits.abandoned_within += u64::from(waited_ms <= target_ms);
-                visits.abandoned_wait_ms += waited_ms;
-                row.wait_max_ms = row.wait_max_ms.max(waited_ms);
-            }
-            _ if view.phase == Phase::Scheduled => visits.put_off += 1,
-            _ => visits.cancelled += 1,
-        }
     }
 
     fn leg(&mut self, at_ms: Millis, id: ConversationId, events: &[Event]) {
@@ -402,9 +309,6 @@ impl NaiveReport {
             | Event::Assigned {
                 conversation, agent, ..
             } => (*conversation, Some(*agent)),
-            Event::FirstReply { conversation, .. } if self.version < 3 => {
-                (*conversation, self.view(*conversation).agent)
-            }
             Event::Relaxed { conversation, .. } | Event::RingOpened { conversation, .. } => (*conversation, None),
             _ => return,
         };
@@ -422,7 +326,6 @@ impl NaiveReport {
                     OfferOutcome::TakenByAnother => &mut work.offers_taken,
                 },
                 Event::Assigned { .. } => &mut work.assignments,
-                Event::FirstReply { .. } => &mut work.replied,
                 Event::Relaxed { .. } => &mut work.relaxed,
                 _ => &mut work.rings_opened,
             } += 1;
@@ -496,8 +399,6 @@ pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Figures>) 
             );
             continue;
         }
-        // Since version 3 an agent's row has the replies too, which the waits are compared for.
-        let replied = |w: &routing::report::Work| if naive.version < 3 { w.replied } else { 0 };
         let of = |w: &routing::report::Work| {
             [
                 w.offers_made,
@@ -517,7 +418,6 @@ pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Figures>) 
                 w.transferred_warm,
                 w.relaxed,
                 w.rings_opened,
-                replied(w),
             ]
         };
         assert_eq!(of(a), of(b), "work of {key:?}");

@@ -1,4 +1,4 @@
-//! Waits for a first word, as version 3 counts them, once more: from the whole course of each conversation, looked at when it is over.
+//! Waits for a first word, counted once more: from the whole course of each conversation, looked at when it is over.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(super) struct Step {
     pub met_ms: Option<Millis>,
     pub left_at_ms: Option<Millis>,
     pub callback: bool,
-    /// The customer's last message has no reply. Always false before version 4.
+    /// The customer's last message has no reply.
     pub unanswered: bool,
     /// An agent said something to the customer.
     pub word: bool,

@@ -40,7 +40,7 @@ pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comm
     })
 }
 
-/// `accounts chat email` creates these channel accounts. The runner skips it before version 4, which is the first to look at them.
+/// `accounts chat email` creates these channel accounts.
 pub(super) fn accounts(words: &mut Words<'_>) -> Command {
     let create = |name: &str| DocumentChange {
         document: DocumentId {

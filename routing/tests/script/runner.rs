@@ -13,13 +13,12 @@
 //! - `draft`, `activate`, `show policies`, `show policy VERSION`: see `policy.rs`.
 //! - any command may have `key=PRINCIPAL/INSTANCE/NUMBER` (`customer@bob/1/7`, `mia/1/7`, `admin@root/1/7`).
 
-use std::collections::VecDeque;
 use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::{Command as Line, Context};
 use routing::audit::AuditVerifier;
-use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, VERSION, WaitEstimate};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, WaitEstimate};
 use routing::event::{Event, Receipt, TenantEvent};
 use routing::ids::{AgentId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants::{self, History};
@@ -83,25 +82,17 @@ pub(super) struct Runner {
     reports: bool,
     /// Whether each `run` is a new leader's.
     leaders_change: bool,
-    /// What offers say was estimated, in place of what the queue manager says; beyond the list: always the same.
-    estimates: Option<VecDeque<Option<WaitEstimate>>>,
+    /// Whether every offer carries the same estimate, instead of the queue manager's.
+    fixed_estimates: bool,
     audit: AuditVerifier,
     /// Records that were not shown yet.
     noted: Vec<String>,
 }
 
 impl Runner {
-    /// On a log of the newest version.
     pub(super) fn new() -> Self {
-        Self::of(VERSION)
-    }
-
-    /// On a log of this version.
-    pub(super) fn of(version: u16) -> Self {
-        let mut state = State::new();
-        state.enter(version);
         Self {
-            state,
+            state: State::new(),
             history: History::default(),
             names: Names::default(),
             queue_manager: None,
@@ -111,24 +102,18 @@ impl Runner {
             drafted: None,
             reports: false,
             leaders_change: false,
-            estimates: None,
+            fixed_estimates: false,
             audit: AuditVerifier::default(),
             noted: Vec::new(),
         }
     }
 
-    /// Proposes offers with these estimates (`50/90`, or `-`): queue managers may learn to estimate better, and what the state makes of
-    /// an offer is still comparable.
-    pub(super) fn with_estimates(mut self, written: &str) -> Self {
-        let one = |word: &str| {
-            let (p50_ms, p90_ms) = word.split_once('/')?;
-            Some(WaitEstimate {
-                p50_ms: p50_ms.parse().ok()?,
-                p90_ms: p90_ms.parse().ok()?,
-            })
-        };
-        self.estimates = Some(written.split_whitespace().map(one).collect());
-        self
+    /// Gives every offer the same estimate, so that the final state does not depend on the queue manager's estimator.
+    pub(super) fn with_fixed_estimates() -> Self {
+        Self {
+            fixed_estimates: true,
+            ..Self::new()
+        }
     }
 
     /// Each `run` begins with a new queue manager, which knows what the log does and nothing else.
@@ -235,11 +220,6 @@ impl Runner {
                 .ok_or_else(|| format!("no command `{}`", line.name))?
         };
         words.end()?;
-        // A node never proposes a command before its version is on. The golden states of versions 1 and 2 were recorded with
-        // the commands of version 3, so those are still applied.
-        if command.since() > self.state.version().max(3) {
-            return Ok(writeln!(out, "refused version_not_on")?);
-        }
         match self.apply(key, command, out)? {
             Err(rejection) => writeln!(out, "{}", self.refusal(&rejection))?,
             Ok(receipt) if receipt.repeated => {
@@ -315,16 +295,14 @@ impl Runner {
                 return Ok(());
             }
             for mut decision in decisions {
-                if let (
-                    Some(estimates),
-                    Command::Offer { explanation, .. } | Command::OfferToMany { explanation, .. },
-                ) = (&mut self.estimates, &mut decision.command)
+                if self.fixed_estimates
+                    && let Command::Offer { explanation, .. } | Command::OfferToMany { explanation, .. } =
+                        &mut decision.command
                 {
-                    let always = WaitEstimate {
+                    explanation.estimate = Some(WaitEstimate {
                         p50_ms: 1_000,
                         p90_ms: 5_000,
-                    };
-                    explanation.estimate = estimates.pop_front().unwrap_or(Some(always));
+                    });
                 }
                 match &decision.command {
                     Command::Offer {
@@ -611,17 +589,12 @@ impl goldenscript::Runner for Runner {
                 }
             }
             "restart" => self.restart()?,
-            "accounts" if self.state.version() < 4 => {}
             "draft" => {
                 let tenant = self.state.tenant(TENANT);
                 policy::draft(&mut self.drafted, tenant, &mut self.names, &mut words)?;
                 words.end()?;
             }
-            "show" => match self.show(&mut words, &mut out) {
-                // In an older version it may have gone otherwise, and what the script looks at is not there.
-                Err(_) if self.state.version() < VERSION => {}
-                shown => shown?,
-            },
+            "show" => self.show(&mut words, &mut out)?,
             _ => self.command(line, &mut out)?,
         }
         Ok(out)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use routing::command::{Author, Body, Command, Envelope, IdempotencyKey, Timer};
 use routing::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event, Receipt};
-use routing::ids::{AgentId, ConversationId, Epoch, Millis, QueueId, Seq};
+use routing::ids::{AgentId, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use routing::invariants::{self, History, Violation};
 use routing::rejection::Rejection;
 use routing::settings::QueueSettings;
@@ -48,6 +48,10 @@ pub(super) struct Oracle {
     first: BTreeMap<IdempotencyKey, Receipt>,
     timers: BTreeMap<Timer, Millis>,
     queues: BTreeMap<QueueId, Arc<QueueSettings>>,
+    closed_queues: BTreeSet<QueueId>,
+    /// The queue in which each conversation last waited.
+    waits_in: BTreeMap<ConversationId, QueueId>,
+    customers: BTreeMap<ConversationId, CustomerId>,
     /// C: by conversation, of all that ever was.
     owners: BTreeMap<ConversationId, (AgentId, Epoch)>,
     epochs: BTreeMap<ConversationId, Epoch>,
@@ -95,6 +99,7 @@ impl Oracle {
             })?;
         } else {
             self.done(&envelope.command, counts)?;
+            self.follow_continued_start(&envelope.command, outcome)?;
         }
         for event in &outcome.events {
             self.history.observe(event)?;
@@ -165,9 +170,42 @@ impl Oracle {
         must('C', right, || format!("{command:?} was done without the right to it"))
     }
 
+    /// F: a start may continue an open conversation, and takes its message there. That conversation must be the same customer's.
+    fn follow_continued_start(&mut self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
+        let Command::StartConversation {
+            conversation,
+            customer,
+            message,
+            ..
+        } = command
+        else {
+            return Ok(());
+        };
+        let actual = outcome.result.as_ref().ok().and_then(|receipt| receipt.conversation);
+        let Some(continued) = actual.filter(|actual| actual != conversation) else {
+            return Ok(());
+        };
+        if let Some(body) = message {
+            self.sends(&body.text, continued);
+        }
+        must('F', self.customers.get(&continued) == Some(customer), || {
+            format!("{command:?} continues {continued}, which is another customer's")
+        })
+    }
+
     fn learn(&mut self, event: &Event) -> Result<(), Violation> {
         match event {
-            Event::Queue(view) => _ = self.queues.insert(view.queue, view.settings.clone()),
+            Event::Queue(view) => {
+                self.queues.insert(view.queue, view.settings.clone());
+                match view.open {
+                    true => _ = self.closed_queues.remove(&view.queue),
+                    false => _ = self.closed_queues.insert(view.queue),
+                }
+            }
+            Event::Demand(demand) => _ = self.waits_in.insert(demand.conversation, demand.queue),
+            Event::Started {
+                conversation, customer, ..
+            } => _ = self.customers.insert(*conversation, customer.clone()),
             Event::QueueEnded { queue } => _ = self.queues.remove(queue),
             Event::TimerSet(due) => _ = self.timers.insert(due.timer, due.at_ms),
             Event::TimerCleared { timer } => _ = self.timers.remove(timer),
@@ -310,9 +348,24 @@ impl Oracle {
         Ok(())
     }
 
+    /// Returns whether the state may refuse a timer that is due: steps wait while their queue is closed.
+    fn is_suspended(&self, timer: Timer) -> bool {
+        match timer {
+            Timer::Escalation { conversation, .. }
+            | Timer::Relaxation { conversation, .. }
+            | Timer::RingOpens { conversation, .. }
+            | Timer::PreferenceEnd { conversation } => {
+                let queue = self.waits_in.get(&conversation);
+                queue.is_some_and(|queue| self.closed_queues.contains(queue))
+            }
+            _ => false,
+        }
+    }
+
     /// Deadlines that have passed for longer than `grace_ms`.
     pub(super) fn overdue(&self, grace_ms: u64) -> Result<(), Violation> {
-        let late = self.timers.iter().find(|(_, due_ms)| **due_ms + grace_ms < self.at_ms);
+        let mut running = self.timers.iter().filter(|(timer, _)| !self.is_suspended(**timer));
+        let late = running.find(|(_, due_ms)| **due_ms + grace_ms < self.at_ms);
         must('I', late.is_none(), || {
             format!("it is {}, and {late:?} has not fired", self.at_ms)
         })

@@ -28,7 +28,6 @@ pub struct RoutingBody {
     #[schema(value_type = Duration)]
     pub repeat_window_ms: u64,
     /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
-    // Not written while it is 0: a node of an earlier build refuses fields that it does not know.
     #[serde(skip_serializing_if = "routing::document::is_default")]
     #[schema(maximum = 65535)]
     pub open_per_channel: u16,

@@ -27,17 +27,6 @@ fn what_is_left_out_has_the_defaults_of_routing() {
     assert_eq!(Policy::from(policy), Policy::default());
 }
 
-/// During an upgrade a policy is read from one node and written to another, whose build refuses fields that it does not know.
-#[test]
-fn a_queue_that_uses_nothing_new_is_read_by_earlier_builds() {
-    let c609a15 = "abandon_hold_ms answer_target_ms at_cap auto_accept calendar choice cross_queue decline_exclude_ms escalations \
-                   idle_pause_ms length_max name no_reply offer_timeout_ms offers_at_once order relaxations reopen_window_ms \
-                   return_when_full rings short_abandon_ms silent_abandon_ms timeouts_until_away wait_max_ms when_closed wrap_up";
-    let queue = serde_json::to_value(QueueSettings::default()).unwrap();
-    let fields: Vec<&str> = queue.as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(fields.join(" "), c609a15);
-}
-
 #[test]
 fn the_words_are_those_of_the_documents() {
     let body: QueueSettings = serde_json::from_value(json!({

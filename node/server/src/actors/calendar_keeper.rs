@@ -19,8 +19,6 @@ use crate::wall_clock::now_ms;
 use policy::calendars::{self, CalendarError};
 use policy::time_zones::{TimeZones, current};
 
-/// The version from which on calendars say by which rules they were made.
-const RELEASES_SINCE: u16 = 3;
 /// How long one proposal may take; the next look makes it again.
 const DEADLINE: Duration = Duration::from_secs(10);
 
@@ -51,17 +49,15 @@ pub fn keep(leader: Arc<LeaderContext>) {
 /// What has to be extended, or made anew because the rules of time zones are newer than those that it was made by.
 fn due(state: &State, now_ms: Millis, zones: &TimeZones) -> Vec<(TenantId, Command)> {
     let now_ms = now_ms.max(state.at_ms());
-    // Before that nothing says by which rules hours were made: two leaders with different ones would turn them back and forth.
-    let says_release = state.version() >= RELEASES_SINCE;
     let mut due = Vec::new();
     for (id, tenant) in state.tenants() {
         for (calendar, given, version, _) in tenant.calendars() {
-            match of_calendar(zones, says_release, (calendar, given, version), now_ms) {
+            match of_calendar(zones, (calendar, given, version), now_ms) {
                 Ok(command) => due.extend(command.map(|command| (id, command))),
                 Err(error) => tracing::warn!(tenant = %id, %calendar, %error, "a calendar cannot be extended"),
             }
         }
-        match of_days(zones, says_release, tenant.routing(), now_ms) {
+        match of_days(zones, tenant.routing(), now_ms) {
             Ok(command) => due.extend(command.map(|command| (id, command))),
             Err(error) => tracing::warn!(tenant = %id, %error, "the tenant's days cannot be extended"),
         }
@@ -71,12 +67,11 @@ fn due(state: &State, now_ms: Millis, zones: &TimeZones) -> Vec<(TenantId, Comma
 
 fn of_calendar(
     zones: &TimeZones,
-    says_release: bool,
     (calendar, given, version): (CalendarId, &Calendar, u64),
     now_ms: Millis,
 ) -> Result<Option<Command>, CalendarError> {
     let made = given.zones_release.as_str();
-    if says_release && made < zones.release() {
+    if made < zones.release() {
         let given = calendars::remade(zones, given, now_ms, now_ms)?;
         return Ok(Some(Command::PutCalendar { calendar, given }));
     }
@@ -96,17 +91,12 @@ fn of_calendar(
     }))
 }
 
-fn of_days(
-    zones: &TimeZones,
-    says_release: bool,
-    routing: &RoutingSettings,
-    now_ms: Millis,
-) -> Result<Option<Command>, CalendarError> {
+fn of_days(zones: &TimeZones, routing: &RoutingSettings, now_ms: Millis) -> Result<Option<Command>, CalendarError> {
     if routing.zone.is_empty() {
         return Ok(None);
     }
     let made = routing.zones_release.as_str();
-    if says_release && made < zones.release() {
+    if made < zones.release() {
         let settings = RoutingSettings {
             day_starts_ms: calendars::days(zones, &routing.zone, now_ms, now_ms)?,
             zones_release: zones.release().to_owned(),
@@ -215,13 +205,6 @@ mod tests {
         let mut state = state_in("America/Havana");
         let before_ms = opens_ms(&state, NOW_MS);
         assert_eq!(
-            look(&mut state, NOW_MS, &newer),
-            0,
-            "nothing says yet by which rules they were made"
-        );
-
-        state.enter(RELEASES_SINCE);
-        assert_eq!(
             look(&mut state, NOW_MS, &own),
             2,
             "the calendar and the days say it now"
@@ -269,6 +252,8 @@ mod tests {
     fn what_runs_out_is_extended_and_then_nothing_is_due() {
         let (mut now_ms, mut state) = (NOW_MS, state_in("Europe/Berlin"));
         let zones = current();
+        // The first look records the release of the time zone database.
+        look(&mut state, now_ms, &zones);
         assert!(due(&state, now_ms, &zones).is_empty());
         for _ in 0..3 {
             now_ms += 300 * DAY_MS;

@@ -14,8 +14,6 @@ use super::supervisor::LeaderContext;
 use crate::engine::answer::retention_rules;
 use crate::error::EngineError;
 
-/// Keys came with this version of the log.
-const KEYS_SINCE: u16 = 3;
 /// Between looks for tenants without keys.
 const LOOK: Duration = Duration::from_secs(1);
 /// Between looks at the rules, in looks.
@@ -57,9 +55,6 @@ pub fn keep(leader: Arc<LeaderContext>) {
 /// The first keys of those that have none.
 fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
     let state = leader.state.read();
-    if state.version() < KEYS_SINCE {
-        return Vec::new();
-    }
     let without = state.tenants().filter(|(_, tenant)| !tenant.keys().any());
     without
         .map(|(id, _)| (id, Command::BeginKeys { seed: rand::random() }))

@@ -22,17 +22,12 @@ use crate::reports::LiveReport;
 pub struct Measures {
     tenants: HashMap<TenantId, String>,
     queues: HashMap<(TenantId, QueueId), Arc<QueueSettings>>,
-    /// An answer is a word (since version 3 of the log), not an assignment.
-    by_word: bool,
 }
 
 impl Measures {
     /// Learns the names that a state has now.
     pub fn of(state: &State) -> Self {
-        let mut measures = Self {
-            by_word: state.version() >= 3,
-            ..Self::default()
-        };
+        let mut measures = Self::default();
         for (id, tenant) in state.tenants() {
             measures.tenants.insert(id, tenant.name().to_owned());
             measures
@@ -68,14 +63,7 @@ impl Measures {
                     metrics::conversation_offered(tenant, &queue.name)
                 });
             }
-            Event::Assigned {
-                queue,
-                waited_ms,
-                first: true,
-                ..
-            } if !self.by_word => self.with(tenant, *queue, |tenant, queue| answered(tenant, queue, *waited_ms)),
             Event::Answered { queue, waited_ms, .. } => {
-                self.by_word = true;
                 self.with(tenant, *queue, |tenant, queue| answered(tenant, queue, *waited_ms));
             }
             Event::Closed {

@@ -24,7 +24,6 @@ use crate::error::EngineError;
 use crate::looks::Looks;
 use crate::placement;
 use crate::query::{Answer, Query};
-use crate::replicas::DIRECTORY;
 use crate::requests::Core;
 use protocol::status::ChangeBody;
 use protocol::token::TenantKey;
@@ -142,11 +141,7 @@ impl Backend for Engine {
         }
         removed?;
         // Clients are not sent there any more; the node itself is gone from every shard already.
-        let leave = match self.shards().version(DIRECTORY) {
-            ..3 => DirectoryCommand::RemoveNode { node: node.0 },
-            _ => DirectoryCommand::RetireNode { node: node.0 },
-        };
-        if let Err(error) = self.direct(leave).await {
+        if let Err(error) = self.direct(DirectoryCommand::RetireNode { node: node.0 }).await {
             tracing::warn!(%node, %error, "the directory still names a node that was removed");
         }
         Ok(())

@@ -289,7 +289,7 @@ pub(crate) fn answer(
         }
         // The leader's queue manager knows, and was asked before.
         Query::Waiting { .. } => Ok(Answer::Waiting(None)),
-        Query::Newcomer { .. } | Query::Outlook { .. } => Ok(Answer::Newcomer(Newcomer::default())),
+        Query::Outlook { .. } => Ok(Answer::Newcomer(Newcomer::default())),
         Query::Room(_) => Ok(Answer::Room(None)),
         Query::Why {
             conversation: id,

@@ -32,10 +32,7 @@ fn observe(speeds: &mut Speeds, at_once: u64, took_ms: u64) {
 
 impl Fold<'_> {
     /// A leg was handled to its end.
-    pub(super) fn learn_from(&mut self, row: &Conversation, agent: AgentId, leg: &Leg) {
-        if self.changes.version < 3 {
-            self.learn_handling(row, leg.all_ms());
-        }
+    pub(super) fn learn_from(&mut self, agent: AgentId, leg: &Leg) {
         let working_ms = leg.talk_ms + leg.wrap_ms;
         if working_ms == 0 {
             return;
@@ -51,10 +48,7 @@ impl Fold<'_> {
 
     /// For how long a leg took a slot: a pause takes none.
     pub(super) fn learn_slot(&mut self, row: &Conversation, leg: &Leg) {
-        self.learn_handling(row, leg.talk_ms + leg.wrap_ms);
-    }
-
-    fn learn_handling(&mut self, row: &Conversation, took_ms: u64) {
+        let took_ms = leg.talk_ms + leg.wrap_ms;
         let Some(queue) = row.queue else { return };
         self.rates(queue, |rates| {
             rates.handle_ms = match rates.handled {
@@ -96,28 +90,17 @@ impl Fold<'_> {
             .into_iter()
             .flatten()
         {
-            for subject in [
-                Subject::Queue {
-                    queue: of,
-                    channel: channel.clone(),
-                },
-                Subject::Visits {
-                    queue: of,
-                    channel: channel.clone(),
-                },
-            ] {
-                let kind = std::mem::discriminant(&subject);
-                let of_queue = |subject: &Subject| {
-                    std::mem::discriminant(subject) == kind
-                        && matches!(subject, Subject::Queue { queue, .. } | Subject::Visits { queue, .. } if *queue == of)
-                };
-                let rows = self.report.rows.iter_from(RowKey { quarter_ms, subject });
-                let rows = rows.take_while(|(key, _)| key.quarter_ms == quarter_ms && of_queue(&key.subject));
-                for (_, row) in rows {
-                    let visits = &row.visits;
-                    offered += visits.answered + visits.abandoned.saturating_sub(visits.abandoned_within);
-                    within += visits.answered_within;
-                }
+            let subject = Subject::Visits {
+                queue: of,
+                channel: channel.clone(),
+            };
+            let of_queue = |subject: &Subject| matches!(subject, Subject::Visits { queue, .. } if *queue == of);
+            let rows = self.report.rows.iter_from(RowKey { quarter_ms, subject });
+            let rows = rows.take_while(|(key, _)| key.quarter_ms == quarter_ms && of_queue(&key.subject));
+            for (_, row) in rows {
+                let visits = &row.visits;
+                offered += visits.answered + visits.abandoned.saturating_sub(visits.abandoned_within);
+                within += visits.answered_within;
             }
         }
         let as_u32 = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);

@@ -143,11 +143,9 @@ impl Fold<'_> {
             }
         });
         // However it ended, it took a slot for so long.
-        if self.changes.version >= 3 {
-            self.learn_slot(row, leg);
-        }
+        self.learn_slot(row, leg);
         if done {
-            self.learn_from(row, agent, leg);
+            self.learn_from(agent, leg);
         }
     }
 }

@@ -14,7 +14,6 @@ pub(super) fn counts(event: &Event) -> bool {
         Event::Started { .. }
         | Event::OfferEnded { .. }
         | Event::Assigned { .. }
-        | Event::FirstReply { .. }
         | Event::Closed { .. }
         | Event::Relaxed { .. }
         | Event::RingOpened { .. }
@@ -59,27 +58,11 @@ impl Fold<'_> {
                 }
             }
             Event::Assigned {
-                conversation,
-                agent,
-                waited_ms,
-                first,
-                ..
+                conversation, agent, ..
             } => {
                 self.given_to(*agent);
                 if let Some(row) = row(conversation) {
-                    self.assigned(row, *agent, first.then_some(*waited_ms).filter(|_| !self.since(3)));
-                }
-            }
-            Event::FirstReply {
-                conversation, after_ms, ..
-            } => {
-                // Since version 3 a reply ends a wait, and is counted with it.
-                if let Some(row) = row(conversation).filter(|_| !self.since(3)) {
-                    self.book_work(row, row.stage.agent(), |figures| {
-                        figures.work.replied += 1;
-                        figures.work.first_reply_ms += after_ms;
-                        figures.first_replies.record(*after_ms);
-                    });
+                    self.assigned(row, *agent);
                 }
             }
             Event::Closed {
@@ -118,9 +101,7 @@ impl Fold<'_> {
         }
     }
 
-    /// `waited_ms`: for a first answer, before version 3.
-    fn assigned(&mut self, row: &Conversation, agent: AgentId, waited_ms: Option<u64>) {
-        let within = waited_ms.is_some_and(|waited_ms| waited_ms <= self.target_ms(row.queue));
+    fn assigned(&mut self, row: &Conversation, agent: AgentId) {
         let skills = self.agent(agent).map(|row| row.settings.clone());
         let asked = row.needs.asked_required.iter().chain(row.needs.asked_preferred.iter());
         let (mut levels_asked, mut levels_met) = (0u64, 0u64);
@@ -134,23 +115,10 @@ impl Fold<'_> {
             figures.work.levels_asked += levels_asked;
             figures.work.levels_met += levels_met;
         });
-        let Some(waited_ms) = waited_ms else { return };
-        let channel = row.channel.clone();
-        let quarter_ms = quarter_hour_of(self.at_ms);
-        self.book(quarter_ms, Subject::Agent { agent, channel }, |figures| {
-            figures.visits.answered += 1;
-            figures.visits.answered_within += u64::from(within);
-            figures.visits.answered_wait_ms += waited_ms;
-            figures.wait_max_ms = figures.wait_max_ms.max(waited_ms);
-            figures.waits.record(waited_ms);
-        });
     }
 
     fn closed(&mut self, row: &Conversation, outcome: CloseOutcome) {
-        let (took_ms, answered) = match self.since(3) {
-            true => (row.active_ms(self.at_ms), row.had_a_word()),
-            false => (self.at_ms.saturating_sub(row.started_at_ms), row.answered),
-        };
+        let (took_ms, answered) = (row.active_ms(self.at_ms), row.had_a_word());
         let agent = row.offers.last_agent.filter(|_| answered);
         self.book_work(row, agent, |figures| {
             figures.work.closed += 1;

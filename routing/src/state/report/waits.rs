@@ -1,4 +1,4 @@
-//! Waits for a first word, as they are counted since version 3; before, see [`super::visit`].
+//! Waits for a first word.
 //!
 //! A wait ends with a word: of the owner or of a guest who confers, to the customer. It lasted until the assignment under which that
 //! word was said, so that the wait and the time to the first reply stay two figures: who got an agent at once and was left without a
@@ -104,7 +104,7 @@ impl Wait {
 impl Mark {
     /// From then until `until_ms`, without the time that it has rested.
     fn until(self, row: &Conversation, until_ms: Millis) -> u64 {
-        let rested_ms = row.more().detours.rested_ms.saturating_sub(self.rested_ms);
+        let rested_ms = row.queueing().excluded_ms.saturating_sub(self.rested_ms);
         until_ms.saturating_sub(self.at_ms).saturating_sub(rested_ms)
     }
 }
@@ -127,17 +127,7 @@ impl Conversation {
     }
 
     fn began_to_wait(&self) -> Option<Mark> {
-        let began = self.more().waits.get().queue.and_then(|wait| wait.began);
-        began.or_else(|| self.began_before_3())
-    }
-
-    /// Counted by the rules of an earlier version so far.
-    fn began_before_3(&self) -> Option<Mark> {
-        let so = self.in_queue() && !self.answered && self.more().waits.get().queue.is_none();
-        so.then_some(Mark {
-            at_ms: self.since_ms,
-            rested_ms: 0,
-        })
+        self.waits().get().queue.and_then(|wait| wait.began)
     }
 
     /// How long who gives up now has waited in the queue; `closed_since_ms`: of the queue, while it is closed.
@@ -155,7 +145,7 @@ impl Conversation {
 
     /// How long the customer has waited for the first reply.
     pub(crate) fn unanswered_ms(&self, at_ms: Millis) -> u64 {
-        let came = self.more().waits.get().customer.map(|wait| wait.came);
+        let came = self.waits().get().customer.map(|wait| wait.came);
         let came = came.unwrap_or(Mark {
             at_ms: self.started_at_ms,
             rested_ms: 0,
@@ -166,7 +156,7 @@ impl Conversation {
     /// From the beginning until now, without the time that it has rested.
     pub(crate) fn active_ms(&self, at_ms: Millis) -> u64 {
         let since_ms = at_ms.saturating_sub(self.started_at_ms);
-        since_ms.saturating_sub(self.more().detours.rested_ms)
+        since_ms.saturating_sub(self.queueing().excluded_ms)
     }
 
     /// In a queue's care: waiting, or with an agent.
@@ -184,9 +174,8 @@ enum Of {
 
 impl Fold<'_> {
     pub(super) fn waits(&mut self, before: Option<&Conversation>, row: &mut Conversation) {
-        let mut waits = row.more().waits.get();
+        let mut waits = row.waits().get();
         let spoken = std::mem::take(&mut waits.spoken);
-        self.take_over(before, &mut waits);
         self.begin(before, row, &mut waits);
         if spoken || (row.by_telephone() && row.owner().is_some()) {
             self.end_with_a_word(row, &waits, spoken);
@@ -204,26 +193,8 @@ impl Fold<'_> {
             self.end_in_vain(before.unwrap_or(row), row, &waits);
             (waits.customer, waits.queue) = (None, None);
         }
-        if waits != row.more().waits.get() {
-            row.more_mut(|more| more.waits = waits.into());
-        }
-    }
-
-    /// Who began to wait before version 3 goes on by its rules; their arrival moves to the rows that it reads.
-    fn take_over(&mut self, before: Option<&Conversation>, waits: &mut Waits) {
-        let Some((row, began)) = before.and_then(|row| Some((row, row.began_before_3()?))) else {
-            return;
-        };
-        let (queue, channel) = (row.queue, row.channel.clone());
-        self.book(quarter_hour_of(began.at_ms), Subject::Queue { queue, channel }, |row| {
-            row.visits.moved_out += 1;
-        });
-        for (of, wait) in [
-            (Of::Queue(queue), &mut waits.queue),
-            (Of::Customers, &mut waits.customer),
-        ] {
-            self.book_wait(of, row, began.at_ms, |row| row.visits.arrived += 1);
-            *wait = Wait::begin(None, began);
+        if waits != row.waits().get() {
+            row.update_waits(|kept| *kept = waits.into());
         }
     }
 
@@ -231,7 +202,7 @@ impl Fold<'_> {
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
         let now = Mark {
             at_ms: self.at_ms,
-            rested_ms: row.more().detours.rested_ms,
+            rested_ms: row.queueing().excluded_ms,
         };
         let was = before.filter(|before| before.in_care());
         let moved_on = was.filter(|was| was.queue != row.queue);

@@ -49,7 +49,7 @@ impl LeaderContext {
     ) -> Result<Result<Receipt, Rejection>, ProposeError> {
         let version = self.shards.version(self.shard);
         // Actors decide and keep time: nothing of theirs is large, or newer than what is on.
-        let bytes = log_format::encode(tenant, None, command.clone(), version).map_err(|_| ProposeError::TooLarge)?;
+        let bytes = log_format::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?;
         let bytes = crate::next_format::encode(bytes, || version);
         let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
         let proposed = match proposing.await {

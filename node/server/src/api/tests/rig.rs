@@ -139,11 +139,6 @@ impl OneNode {
         result.map_err(EngineError::Rejected)
     }
 
-    /// The log is of this version from here on.
-    pub(crate) fn enter(&self, version: u16) {
-        self.state.write().enter(version);
-    }
-
     /// All that there is, to be put back.
     pub(crate) fn keep(&self) -> Kept {
         let mut bytes = Vec::new();
@@ -495,7 +490,6 @@ impl Rig {
             began_ms: AtomicU64::new(1_000),
             looks: Looks::default(),
         });
-        node.enter(VERSION);
         let auth = AuthSettings {
             admin_keys: Vec::new(),
             audience: "kaiwa".to_owned(),

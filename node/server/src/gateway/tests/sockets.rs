@@ -316,10 +316,11 @@ async fn a_repeat_on_another_node_gets_the_first_answer() {
     );
     let mut other = Raw::greeted(two, "customer:ann", 78).await;
     other.send(start).await;
-    assert_ne!(
-        other.frame("ack").await["conversation"],
-        ack["conversation"],
-        "another instance is another client"
+    let continued = other.frame("ack").await;
+    assert_ne!(continued["repeated"], true, "another instance is another client");
+    assert_eq!(
+        (&continued["conversation"], &continued["seq"]),
+        (&ack["conversation"], &json!(2))
     );
 }
 

@@ -1,0 +1,106 @@
+//! The part of a conversation's row that tracks its queueing, its waits and the delivery of its messages.
+//!
+//! The row has room for only one more pointer, so these share a box. The box is dropped when it holds nothing but defaults, so that
+//! equal histories give equal bytes.
+
+use serde::{Deserialize, Serialize};
+
+use super::Conversation;
+use crate::channels::{Fate, ProviderId, Reach};
+use crate::command::Author;
+use crate::ids::{AgentId, Millis, QueueId, Seq};
+use crate::state::outbox::Outbox;
+use crate::state::report::KeptWaits;
+use crate::state::seldom::{Seldom, usually_default};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Tracking {
+    queueing: Seldom<Queueing>,
+    waits: KeptWaits,
+    delivery: Seldom<Delivery>,
+}
+
+/// Deviations from simply waiting in a queue until an agent is free.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Queueing {
+    /// The priority before an escalation raised it.
+    pub requested_priority: Option<u8>,
+    /// The queue that the conversation moves to as soon as that queue admits it.
+    pub pending_queue: Option<QueueId>,
+    /// Whether it arrived while its queue was closed. It is not offered before the queue opens.
+    pub for_opening: bool,
+    /// A preferred agent who was skipped because they could not take it in time.
+    pub not_awaited: Option<AgentId>,
+    /// Time that does not count as waiting: snoozed, closed before a reopening, or outside business hours.
+    pub excluded_ms: u64,
+    /// When the current snooze began.
+    pub snoozed_since_ms: Option<Millis>,
+    /// Agents who are excluded because they transferred it, earliest first.
+    pub transferred_by: Vec<AgentId>,
+}
+
+/// The state of a conversation whose messages go through a channel provider.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Delivery {
+    /// The address that the customer last wrote from, unless they are connected.
+    pub reach: Option<Reach>,
+    /// The provider's ids of the latest inbound messages.
+    pub received: Vec<ProviderId>,
+    /// The provider's ids of the latest outbound messages.
+    pub sent: Vec<(ProviderId, Seq)>,
+    /// Delivery receipts that arrived before the provider's response with the message id.
+    pub early: Vec<(ProviderId, Fate)>,
+    /// Messages that did not reach the customer.
+    pub failed: Vec<Seq>,
+    /// When the last message was written, if a participant is reached through a channel.
+    pub last_message_ms: Millis,
+    /// The latest automatic replies.
+    pub by_programs: Vec<(Seq, Author)>,
+    pub outbox: Outbox,
+}
+
+usually_default!(Queueing, Delivery);
+
+static EMPTY: Tracking = Tracking {
+    queueing: Seldom::USUAL,
+    waits: KeptWaits::None,
+    delivery: Seldom::USUAL,
+};
+
+impl Conversation {
+    pub(crate) fn queueing(&self) -> &Queueing {
+        &self.tracked().queueing
+    }
+
+    pub(crate) fn waits(&self) -> &KeptWaits {
+        &self.tracked().waits
+    }
+
+    pub(crate) fn delivery(&self) -> &Delivery {
+        &self.tracked().delivery
+    }
+
+    pub(crate) fn update_queueing(&mut self, change: impl FnOnce(&mut Queueing)) {
+        self.update_tracking(|tracking| change(&mut tracking.queueing));
+    }
+
+    pub(crate) fn update_waits(&mut self, change: impl FnOnce(&mut KeptWaits)) {
+        self.update_tracking(|tracking| change(&mut tracking.waits));
+    }
+
+    pub(crate) fn update_delivery(&mut self, change: impl FnOnce(&mut Delivery)) {
+        self.update_tracking(|tracking| change(&mut tracking.delivery));
+    }
+
+    fn tracked(&self) -> &Tracking {
+        self.tracking.as_deref().unwrap_or(&EMPTY)
+    }
+
+    fn update_tracking(&mut self, change: impl FnOnce(&mut Tracking)) {
+        let mut tracking = self.tracking.take().unwrap_or_else(|| Box::new(EMPTY.clone()));
+        change(&mut tracking);
+        tracking.queueing.tidy();
+        tracking.delivery.tidy();
+        self.tracking = Some(tracking).filter(|tracking| **tracking != EMPTY);
+    }
+}

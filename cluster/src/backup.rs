@@ -38,7 +38,6 @@ use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
 
 const MAGIC: &[u8; 8] = b"kaiwa-bk";
-const SCHEMA: u16 = 1;
 const HEAD: u8 = 1;
 const ROWS: u8 = 2;
 const STATE: u8 = 3;
@@ -112,14 +111,14 @@ impl Shards {
             at_ms: self.now_ms(shard),
         };
         let (pieces, stream) = mpsc::channel(4);
-        let (rows, told) = (self.rows(), about.clone());
+        let (rows, format, told) = (self.rows(), self.format(), about.clone());
         tokio::task::spawn_blocking(move || {
             let mut give = |piece: Bytes| {
                 pieces
                     .blocking_send(Ok(piece))
                     .map_err(|_| io::ErrorKind::BrokenPipe.into())
             };
-            if let Err(error) = write_all(&*rows, &told, content, &mut give) {
+            if let Err(error) = write_all(&*rows, format, &told, content, &mut give) {
                 // Who stopped listening is no error.
                 let _ = pieces.blocking_send(Err(error));
             }
@@ -130,12 +129,13 @@ impl Shards {
 
 fn write_all(
     rows: &dyn RowStore,
+    format: u16,
     about: &About,
     mut content: Box<dyn Read + Send>,
     give: &mut dyn FnMut(Bytes) -> io::Result<()>,
 ) -> io::Result<()> {
     give(Bytes::from_static(MAGIC))?;
-    give(piece(HEAD, &codec::encode(&(SCHEMA, about))))?;
+    give(piece(HEAD, &codec::encode(&(format, about))))?;
     let mut cursor = None;
     loop {
         let (page, next) = rows.export(about.shard, about.after, about.index, cursor, SNAPSHOT_CHUNK_BYTES)?;
@@ -179,7 +179,7 @@ struct Pieces<R> {
 }
 
 impl<R: Read> Pieces<R> {
-    fn begin(mut from: R) -> io::Result<(About, Self)> {
+    fn begin(mut from: R, format: u16) -> io::Result<(About, Self)> {
         let mut magic = [0; 8];
         from.read_exact(&mut magic).map_err(cut)?;
         if magic != *MAGIC {
@@ -191,14 +191,16 @@ impl<R: Read> Pieces<R> {
         let Some((HEAD, head)) = pieces.read()? else {
             return Err(damaged("it has no head"));
         };
-        match codec::decode::<(u16, About)>(&head, PIECE_MAX_BYTES) {
-            Ok((SCHEMA, about)) => Ok((about, pieces)),
-            Ok((schema, _)) => Err(io::Error::new(
-                io::ErrorKind::Unsupported,
-                format!("a backup of schema {schema}: use the build that made it, or a newer one"),
-            )),
-            Err(error) => Err(damaged(&error.to_string())),
+        let malformed = |error: codec::CodecError| damaged(&error.to_string());
+        let found = codec::leading_u16(&head).map_err(malformed)?;
+        if found != format {
+            let why = format!(
+                "the backup has data format {found}, but this build uses format {format}: only the build that took it can read it"
+            );
+            return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
+        let (_, about): (u16, About) = codec::decode(&head, PIECE_MAX_BYTES).map_err(malformed)?;
+        Ok((about, pieces))
     }
 
     /// The next piece; `None` after the last. A stream that just stops is damaged.
@@ -232,8 +234,8 @@ impl<R: Read> Pieces<R> {
 ///
 /// # Errors
 /// As for [`verify`].
-pub fn state_of(from: impl Read, reads: Versions) -> io::Result<Vec<u8>> {
-    let (_, mut pieces) = Pieces::begin(from)?;
+pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec<u8>> {
+    let (_, mut pieces) = Pieces::begin(from, format)?;
     let mut state = Vec::new();
     while let Some((kind, body)) = pieces.read()? {
         if kind == STATE {
@@ -248,9 +250,9 @@ pub fn state_of(from: impl Read, reads: Versions) -> io::Result<Vec<u8>> {
 /// Reads a stream to its end, and says what it holds.
 ///
 /// # Errors
-/// It cannot be read, is damaged, or is cut short.
-pub fn verify(from: impl Read) -> io::Result<About> {
-    let (about, mut pieces) = Pieces::begin(from)?;
+/// It cannot be read, is damaged, or is cut short. [`io::ErrorKind::Unsupported`] if its data format is not `format`.
+pub fn verify(from: impl Read, format: u16) -> io::Result<About> {
+    let (about, mut pieces) = Pieces::begin(from, format)?;
     while pieces.read()?.is_some() {}
     Ok(about)
 }
@@ -307,14 +309,20 @@ pub fn restore(
             "the directory, shard 0, is not in the backup".to_owned(),
         ));
     }
+    // A backup with another format is refused before the data directory is created.
+    let mut begun = BTreeMap::new();
+    for (shard, streams) in streams {
+        let streams = streams.into_iter().map(|stream| Pieces::begin(stream, config.format));
+        begun.insert(shard, streams.collect::<io::Result<Vec<_>>>()?);
+    }
     let environment = Environment::open(config)?;
     let identity = Identity::load(environment.identity.clone())?;
     if identity.get().is_some() {
         return Err(RestoreError::NotEmpty);
     }
-    let shards: BTreeSet<ShardId> = streams.keys().copied().collect();
+    let shards: BTreeSet<ShardId> = begun.keys().copied().collect();
     let mut last = Vec::new();
-    for (shard, streams) in streams {
+    for (shard, streams) in begun {
         last.push(restore_shard(
             config,
             &environment,
@@ -342,13 +350,12 @@ fn restore_shard(
     environment: &Environment,
     shard: ShardId,
     nodes: &BTreeMap<NodeId, PeerAddress>,
-    streams: Vec<Box<dyn Read + Send>>,
+    streams: Vec<(About, Pieces<impl Read>)>,
     part: Option<Arc<dyn Part>>,
 ) -> Result<About, RestoreError> {
     let (rows, snapshots) = (&environment.rows, (environment.open_snapshots)(shard)?);
     let mut found: Option<(About, _)> = None;
-    for stream in streams {
-        let (about, mut pieces) = Pieces::begin(stream)?;
+    for (about, mut pieces) in streams {
         let before = found.as_ref().map_or(0, |(before, _)| before.index);
         let follows = about.shard == shard && about.after <= before && about.index >= before;
         if !follows

@@ -98,6 +98,12 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, Code
         .map_err(|error| CodecError::Malformed(error.to_string()))
 }
 
+/// Decodes the number at the start of `bytes` and ignores the rest, whose layout may depend on that number.
+pub(crate) fn leading_u16(bytes: &[u8]) -> Result<u16, CodecError> {
+    let number = options().allow_trailing_bytes().deserialize(bytes);
+    number.map_err(|error| CodecError::Malformed(error.to_string()))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

@@ -61,6 +61,8 @@ pub struct Config {
     pub snapshot_entries: u64,
     /// Entries kept behind the snapshot before the newest, for followers that lag a little.
     pub keep_entries: u64,
+    /// The data format of this build; see [`crate::format`].
+    pub format: u16,
     /// Versions that this build reads; see [`crate::version`].
     pub reads: Versions,
     /// A version is switched on by itself when all nodes have run builds that read it for so long; `None`: only an operator

@@ -1,6 +1,7 @@
 //! Failures, one type per cause.
 
 use std::io;
+use std::path::PathBuf;
 
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
@@ -12,6 +13,20 @@ pub enum StartError {
     /// Log, snapshots or rows could not be opened.
     #[error("storage cannot be opened: {0}")]
     Storage(#[from] io::Error),
+    /// A build with another data format wrote the data directory. Nothing in it was modified.
+    #[error(
+        "the data directory {} has data format {found}, but this build uses format {expected}. It was left unchanged: run the \
+         build that wrote it, or use an empty directory",
+        .dir.display()
+    )]
+    IncompatibleFormat {
+        /// The data directory.
+        dir: PathBuf,
+        /// The format of the directory.
+        found: u16,
+        /// The format of this build.
+        expected: u16,
+    },
     /// The links cannot be served: port taken, certificate unreadable.
     #[error("links cannot be opened: {0}")]
     Links(String),
@@ -46,6 +61,9 @@ pub enum InitError {
     /// One of the nodes did not answer.
     #[error("node {0} does not answer: {1}")]
     Unreachable(NodeId, String),
+    /// The node runs a build with another data format.
+    #[error("node {0} runs an incompatible build: {1}")]
+    Incompatible(NodeId, String),
     /// The cluster was made, but a shard has no leader yet; calling again goes on where this call ended.
     #[error("shard {0} has no leader yet; try again")]
     NoLeader(ShardId),
@@ -128,6 +146,9 @@ pub enum MembershipError {
     /// The node did not answer.
     #[error("node {0} does not answer: {1}")]
     Unreachable(NodeId, String),
+    /// The node runs a build with another data format.
+    #[error("node {0} runs an incompatible build: {1}")]
+    Incompatible(NodeId, String),
     /// The change would leave the shard without a safe quorum.
     #[error("shard {shard}: refused, quorum would be at risk: {reason}")]
     QuorumAtRisk {

@@ -26,6 +26,7 @@ pub mod descriptors;
 pub mod environment;
 pub mod error;
 mod failover;
+pub mod format;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod identity;

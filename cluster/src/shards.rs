@@ -144,6 +144,7 @@ pub trait Service: Send + Sync + 'static {
 ///     raft: RaftTimes::default(),
 ///     snapshot_entries: 1_000,
 ///     keep_entries: 100,
+///     format: 2,
 ///     reads: Versions::up_to(1),
 ///     switch_after: None,
 ///     checkpoint_every: None,
@@ -182,6 +183,8 @@ pub(crate) struct Inner {
     refills: Refills,
     bundles: bundles::Bundles,
     silences: silence::Silences,
+    /// See [`Config::format`].
+    format: u16,
     versions: KnownVersions,
     /// See [`Config::checkpoint_every`].
     checkpoint_every: Option<Duration>,
@@ -413,6 +416,7 @@ impl Shards {
             refills: Refills::default(),
             bundles: Default::default(),
             silences: Default::default(),
+            format: config.format,
             versions: KnownVersions::new(config.reads, config.switch_after),
             checkpoint_every: config.checkpoint_every,
             broken: watch::channel(None).0,
@@ -476,6 +480,10 @@ impl Shards {
 
     pub(crate) fn replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
         self.inner.replica(shard)
+    }
+
+    pub(crate) fn format(&self) -> u16 {
+        self.inner.format
     }
 
     /// All shards of the cluster; none before it is made or joined.

@@ -85,6 +85,9 @@ pub enum CallError {
     /// No link; the frame was certainly not delivered.
     #[error("node {0} is unreachable: {1}")]
     Unreachable(NodeId, String),
+    /// No link, because the peer runs a build with another data format. The frame was not delivered.
+    #[error("node {0} runs an incompatible build: {1}")]
+    Incompatible(NodeId, String),
     /// The link broke, or the deadline passed, after the frame was queued: the outcome is unknown.
     #[error("no reply from node {0}: {1}")]
     OutcomeUnknown(NodeId, String),

@@ -33,6 +33,7 @@ fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
         raft: RaftTimes::default(),
         snapshot_entries: 1_000,
         keep_entries: 100,
+        format: 2,
         reads: Versions::up_to(1),
         switch_after: None,
         checkpoint_every: None,

@@ -2,6 +2,8 @@
 
 #[path = "three_nodes/backup.rs"]
 mod backup;
+#[path = "three_nodes/formats.rs"]
+mod formats;
 #[path = "three_nodes/full_disk.rs"]
 mod full_disk;
 #[path = "three_nodes/harness.rs"]

@@ -1,25 +1,32 @@
-//! Commands of a frozen log version never change, and a frozen version never gains a command.
+//! Fails when the data format changes and its identifier, [`FORMAT`], does not.
 //!
-//! The files in `frozen_format/` list every variant and field that the frozen versions have. Do not edit them. A new variant or
-//! field belongs to the open version, which `since` must return for every command that uses it.
+//! The files in `frozen_format/` are generated. Each starts with the identifier, and `KAIWA_UPDATE=1` rewrites a file only if that
+//! line is out of date. There are two ways to change the format:
 //!
-//! To freeze the open version, raise [`FROZEN`] and run these tests with `KAIWA_UPDATE=1`.
+//! - Incompatibly, until the first release: increment [`FORMAT`] and regenerate the files.
+//! - Compatibly: add variants or fields in an open log version, which `since` must return for every command that uses them. To
+//!   freeze that version, raise [`FROZEN`] and regenerate the files.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use routing::command::{Envelope, VERSION};
+use routing::command::{Envelope, FORMAT, VERSION};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use server::directory::DirectoryCommand;
+use server::log_format;
 
 use self::sampler::{Schema, explore};
 
+#[path = "frozen_format/data.rs"]
+mod data;
 #[path = "frozen_format/sampler.rs"]
 mod sampler;
 
+const REGENERATE: &str = "run `KAIWA_UPDATE=1 cargo test --workspace format_identifier`";
+
 /// The newest version that a cluster may have switched on.
-const FROZEN: u16 = 4;
+const FROZEN: u16 = 1;
 const _: () = assert!(
     FROZEN <= VERSION && VERSION <= FROZEN + 1,
     "freeze the open version before starting another"
@@ -75,39 +82,79 @@ fn violations<T: Debug + Serialize + DeserializeOwned>(frozen: &Schema, since: S
     violations
 }
 
-fn assert_frozen<T: Debug + Serialize + DeserializeOwned>(file: &str, since: Since<T>) {
+/// Returns the lines that `file` records for [`FORMAT`] at log version `version`.
+///
+/// If the file is of another format or version and `KAIWA_UPDATE` is set, writes `current` to it first.
+fn recorded(file: &str, version: u16, current: impl FnOnce() -> Vec<String>) -> Vec<String> {
     let path = format!("{}/tests/frozen_format/{file}", env!("CARGO_MANIFEST_DIR"));
-    let header = format!("# Versions 1 to {FROZEN} of the log. Do not edit: see frozen_format.rs.\n");
-    let mut text = std::fs::read_to_string(&path).unwrap();
-    if !text.starts_with(&header) && FROZEN == VERSION && std::env::var_os("KAIWA_UPDATE").is_some() {
-        text.clone_from(&header);
-        let (schema, _) = inspect(None, since);
-        text.extend(schema.iter().map(|(name, is)| format!("{name} = {is}\n")));
-        std::fs::write(&path, &text).unwrap();
+    let header = format!("# Format {FORMAT}, log version {version}.\n");
+    if let Some(text) = std::fs::read_to_string(&path).unwrap().strip_prefix(&header) {
+        return text.lines().map(str::to_owned).collect();
     }
-    let lines = text.strip_prefix(&header).expect("the file describes version FROZEN");
+    assert_eq!(version, VERSION, "freeze the open version before changing the format");
+    assert!(
+        std::env::var_os("KAIWA_UPDATE").is_some(),
+        "{file} is out of date: {REGENERATE}"
+    );
+    let lines = current();
+    std::fs::write(&path, format!("{header}{}\n", lines.join("\n"))).unwrap();
+    lines
+}
+
+fn assert_frozen<T: Debug + Serialize + DeserializeOwned>(file: &str, since: Since<T>) {
+    let lines = recorded(file, FROZEN, || {
+        let (schema, _) = inspect(None, since);
+        schema.iter().map(|(name, is)| format!("{name} = {is}")).collect()
+    });
     let entries = lines
-        .lines()
+        .iter()
         .map(|line| line.split_once(" = ").expect("name = description"));
     let frozen: Schema = entries.map(|(name, is)| (name.to_owned(), is.to_owned())).collect();
     let violations = violations(&frozen, since);
     assert!(
         violations.is_empty(),
-        "Versions 1 to {FROZEN} are frozen. Append new variants, skip new fields at their default, and return {} for both \
-         from `since`.\n{}",
+        "Commands have changed. Increment `routing::command::FORMAT` and {REGENERATE}. For a compatible change, append new \
+         variants, skip new fields at their default, and return {} for both from `since`.\n{}",
         FROZEN + 1,
         violations.join("\n")
     );
 }
 
 #[test]
-fn frozen_versions_of_conversation_commands_are_unchanged() {
+fn the_format_identifier_covers_conversation_commands() {
     assert_frozen::<Envelope>("commands.txt", |envelope| envelope.command.since());
 }
 
 #[test]
-fn frozen_versions_of_directory_commands_are_unchanged() {
+fn the_format_identifier_covers_directory_commands() {
     assert_frozen("directory.txt", DirectoryCommand::since);
+}
+
+#[test]
+fn the_format_identifier_covers_rows_and_peer_frames() {
+    let current = data::describe();
+    let lines = recorded("data.txt", VERSION, || current.iter().cloned().collect());
+    let before = BTreeSet::from_iter(lines);
+    let removed = before.difference(&current).map(|line| format!("- {line}"));
+    let added = current.difference(&before).map(|line| format!("+ {line}"));
+    let changes: Vec<String> = removed.chain(added).collect();
+    assert!(
+        changes.is_empty(),
+        "Rows or frames have changed. Increment `routing::command::FORMAT` and {REGENERATE}.\n{}",
+        changes.join("\n")
+    );
+}
+
+#[test]
+fn every_command_survives_the_log_encoding() {
+    for sample in explore::<Envelope>(None, true).1 {
+        let Envelope {
+            tenant, key, command, ..
+        } = sample.value;
+        let bytes = log_format::encode(tenant, key.clone(), command.clone()).unwrap();
+        let decoded = log_format::decode(&bytes).unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        assert_eq!((decoded.tenant, decoded.key, decoded.command), (tenant, key, command));
+    }
 }
 
 #[test]
@@ -148,7 +195,7 @@ fn the_guard_detects_each_kind_of_change() {
         (violations::<Reordered>(&frozen, |_| 1), "changed: Command.Clear"),
         (violations::<Retyped>(&frozen, |_| 1), "changed: Command.Put.size"),
         (violations::<Shortened>(&frozen, |_| 1), "removed: Command.Clear"),
-        (violations::<Original>(&frozen, |_| 2), "changed: samples"),
+        (violations::<Original>(&frozen, |_| OPEN), "changed: samples"),
         (violations::<Original>(&frozen, |_| OPEN), "moved"),
     ] {
         assert!(

@@ -12,6 +12,7 @@ mod frozen_format;
 mod kept_files;
 mod masks;
 mod one_model;
+mod other_formats;
 mod outbound;
 mod placed;
 mod real_nodes;

@@ -381,7 +381,7 @@ impl Suites<'_> {
         let node = cargo_test(
             "nodes",
             "--package kaiwa --test node",
-            "--include-ignored upgrade:: undecodable:: frozen_format::",
+            "--include-ignored upgrade:: undecodable:: frozen_format:: other_formats::",
         );
         vec![scenario("upgrade"), scenario("operations"), node]
     }

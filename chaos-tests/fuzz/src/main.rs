@@ -44,7 +44,9 @@ const DECODERS: [(&str, Decoder); 8] = [
         }
     }),
     ("states", |mut bytes| _ = State::read(&mut bytes)),
-    ("backups", |bytes| _ = cluster::backup::verify(bytes)),
+    ("backups", |bytes| {
+        _ = cluster::backup::verify(bytes, routing::command::FORMAT)
+    }),
     ("mails", |bytes| {
         for sender in ["", "hana@mail.example"] {
             let _ = server::channels::mail::read(bytes, sender, ("support@shop.example", None));

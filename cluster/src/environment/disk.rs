@@ -1,6 +1,7 @@
 //! The real thing: the data folder, links over TCP, the system's clock.
 //!
 //! ```text
+//!   <data>/format            the data format, written first
 //!   <data>/identity          which cluster, which replicas
 //!   <data>/shards/<n>/log    raft-log
 //!   <data>/shards/<n>/snapshots
@@ -25,6 +26,7 @@ use rand::Rng;
 use super::{Blocking, Environment, IdentityFile, Links, Refill, SnapshotFiles, Spool};
 use crate::config::Config;
 use crate::error::StartError;
+use crate::format::prepare_data_dir;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
 use crate::storage::durable_file::{patiently, sync_folder};
@@ -49,10 +51,10 @@ impl Environment {
     /// The environment of a real node.
     pub fn open(config: &Config) -> Result<Self, StartError> {
         let data = config.data_dir.clone();
-        fs::create_dir_all(&data)?;
+        prepare_data_dir(&data, config.format)?;
         let rows = open_rows(&data)?;
         let (log_data, snapshot_data) = (data.clone(), data.clone());
-        let (node, listen, tls) = (config.node, config.listen, config.tls.clone());
+        let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
             open_log: Arc::new(move |shard| {
                 let log = WalLog::open(&shard_folder(&log_data, shard).join("log"))?;
@@ -67,7 +69,7 @@ impl Environment {
             identity: Arc::new(IdentityOnDisk { folder: data }),
             connect: Box::new(move |handler| {
                 let incarnation = rand::rng().random();
-                let transport = TcpTransport::start(node, listen, tls.as_ref(), incarnation, handler)
+                let transport = TcpTransport::start(node, format, listen, tls.as_ref(), incarnation, handler)
                     .map_err(|error| StartError::Links(error.to_string()))?;
                 Ok(Box::new(TcpLinks(transport)) as Box<dyn Links>)
             }),

@@ -143,7 +143,7 @@ fn read_answer<T: DeserializeOwned>(
             Some((_, value)) => Ok(value),
             None => Err(NetworkError::from_string("unreadable answer").into()),
         },
-        Err(error @ (CallError::Refused(_) | CallError::Unreachable(..))) => {
+        Err(error @ (CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..))) => {
             Err(Unreachable::from_string(error).into())
         }
         Err(CallError::OutcomeUnknown(_, reason)) => {

@@ -77,7 +77,9 @@ fn call_error(links: &Links, target: NodeId, error: CallError) -> StreamingError
             timeout: CHUNK_DEADLINE,
         }
         .into(),
-        CallError::Refused(_) | CallError::Unreachable(..) => Unreachable::from_string(error).into(),
+        CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..) => {
+            Unreachable::from_string(error).into()
+        }
         CallError::Busy(_) => NetworkError::from_string(error).into(),
     }
 }

@@ -24,7 +24,9 @@ pub(super) fn not_answered(error: &CallError) -> ProposeAnswer {
         CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeAnswer::NotLeader(None),
         CallError::OutcomeUnknown(..) => ProposeAnswer::Unknown,
         CallError::Busy(_) => ProposeAnswer::Overloaded { retry_after_ms: 100 },
-        CallError::Refused(_) | CallError::Unreachable(..) => ProposeAnswer::NotLeader(None),
+        CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..) => {
+            ProposeAnswer::NotLeader(None)
+        }
     }
 }
 

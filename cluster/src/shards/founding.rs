@@ -26,6 +26,12 @@ const RETRY: Duration = Duration::from_millis(100);
 /// For one attempt at opening replicas on another node.
 const OPEN_DEADLINE: Duration = Duration::from_secs(10);
 
+/// Why a node did not answer a request to open replicas.
+enum NoAnswer {
+    Unreachable(String),
+    Incompatible(String),
+}
+
 impl Inner {
     /// Belongs to a cluster from now on: saves that, connects, opens the replicas.
     pub(super) async fn join(self: &Arc<Self>, known: Membership) -> Result<(), StartError> {
@@ -75,7 +81,7 @@ impl Inner {
     }
 
     /// Asks `node` to open the replicas of `frame`, until it answers.
-    async fn ask_to_open(&self, node: NodeId, frame: &OpenFrame, deadline: Instant) -> Result<OpenAnswer, String> {
+    async fn ask_to_open(&self, node: NodeId, frame: &OpenFrame, deadline: Instant) -> Result<OpenAnswer, NoAnswer> {
         loop {
             let body = pack(ShardId(0), frame);
             let called = self
@@ -87,10 +93,11 @@ impl Inner {
                     Some((_, answer)) => return Ok(answer),
                     None => "unreadable answer".to_string(),
                 },
+                Err(CallError::Incompatible(_, reason)) => return Err(NoAnswer::Incompatible(reason)),
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= deadline || self.stop.is_cancelled() {
-                return Err(reason);
+                return Err(NoAnswer::Unreachable(reason));
             }
             tokio::time::sleep(RETRY).await;
         }
@@ -137,7 +144,10 @@ impl Inner {
             match self.ask_to_open(node, &frame, deadline).await {
                 Ok(OpenAnswer::Open) => {}
                 Ok(OpenAnswer::OtherCluster(_)) => return Err(InitError::AlreadyInCluster(node)),
-                Ok(OpenAnswer::Failed(reason)) | Err(reason) => return Err(InitError::Unreachable(node, reason)),
+                Ok(OpenAnswer::Failed(reason)) | Err(NoAnswer::Unreachable(reason)) => {
+                    return Err(InitError::Unreachable(node, reason));
+                }
+                Err(NoAnswer::Incompatible(reason)) => return Err(InitError::Incompatible(node, reason)),
             }
         }
         for &shard in &known.shards {
@@ -170,6 +180,7 @@ impl Inner {
                     Some((_, Some(_))) => return Err(InitError::AlreadyInCluster(node)),
                     _ => return Ok(()),
                 },
+                Err(CallError::Incompatible(_, reason)) => return Err(InitError::Incompatible(node, reason)),
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= deadline || self.stop.is_cancelled() {
@@ -319,7 +330,10 @@ impl Inner {
             match self.ask_to_open(node, &frame, deadline).await {
                 Ok(OpenAnswer::Open) => {}
                 Ok(OpenAnswer::OtherCluster(_)) => return Err(MembershipError::OtherCluster(node)),
-                Ok(OpenAnswer::Failed(reason)) | Err(reason) => return Err(MembershipError::Unreachable(node, reason)),
+                Ok(OpenAnswer::Failed(reason)) | Err(NoAnswer::Unreachable(reason)) => {
+                    return Err(MembershipError::Unreachable(node, reason));
+                }
+                Err(NoAnswer::Incompatible(reason)) => return Err(MembershipError::Incompatible(node, reason)),
             }
         }
         for shard in known.shards.into_iter().filter(|shard| of(*shard)) {

@@ -13,7 +13,11 @@ use tokio::time::timeout;
 use super::frame::{Frame, FrameError, FrameReader, FrameType, Hello, HelloError, PURPOSE_PROBE, purpose_from_u8};
 use super::sockets::{ReadHalf, Socket, Sockets, WriteHalf};
 use super::tls::TlsContext;
+use crate::format::UNRECORDED;
 use crate::transport::{NodeId, PeerAddress, Purpose};
+
+/// How builds of format [`UNRECORDED`] begin their refusal of a hello with another format.
+const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 
 /// Times of a link.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +60,7 @@ impl Default for LinkTimes {
 /// Who this process says it is, and what it reaches others over.
 pub(super) struct Identity {
     pub node: NodeId,
+    pub format: u16,
     pub incarnation: u64,
     pub cluster: RwLock<Option<[u8; 16]>>,
     /// Who may connect; `None` for everybody (with TLS: who has a certificate of the authority).
@@ -65,9 +70,16 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn new(node: NodeId, incarnation: u64, tls: Option<TlsContext>, sockets: Arc<dyn Sockets>) -> Self {
+    pub(super) fn new(
+        node: NodeId,
+        format: u16,
+        incarnation: u64,
+        tls: Option<TlsContext>,
+        sockets: Arc<dyn Sockets>,
+    ) -> Self {
         Self {
             node,
+            format,
             incarnation,
             cluster: RwLock::new(None),
             admitted: RwLock::new(None),
@@ -163,10 +175,10 @@ pub(super) async fn dial(
             Some(tls) => split(tls.connect(peer, tcp).await.map_err(ConnectError::Tls)?),
         };
         let mut reader = FrameReader::new(reader);
-        say(&mut writer, identity.hello(purpose).to_frame())
+        say(&mut writer, identity.hello(purpose).to_frame(identity.format))
             .await
             .map_err(FrameError::Io)?;
-        let hello = read_hello(&mut reader).await?;
+        let hello = read_hello(&mut reader, identity.format).await?;
         check(identity, &hello)?;
         if hello.node != peer.0 {
             return Err(ConnectError::OtherNode {
@@ -223,7 +235,7 @@ pub(super) async fn accept(
         let mut reader = FrameReader::new(reader);
         match greet(identity, &mut reader, certified.as_deref()).await {
             Ok(hello) => {
-                say(&mut writer, identity.hello(hello.purpose).to_frame())
+                say(&mut writer, identity.hello(hello.purpose).to_frame(identity.format))
                     .await
                     .map_err(FrameError::Io)?;
                 reader.trust();
@@ -234,8 +246,13 @@ pub(super) async fn accept(
                 })
             }
             Err(error) => {
+                let answer = match &error {
+                    // The peer then detects the mismatch itself, and need not parse a message.
+                    ConnectError::Hello(HelloError::Format { .. }) => Hello::format_only(identity.format),
+                    other => refusal(other),
+                };
                 // It will learn why, or it is gone and will not.
-                let _ = say(&mut writer, refusal(&error)).await;
+                let _ = say(&mut writer, answer).await;
                 let _ = writer.shutdown().await;
                 Err(error)
             }
@@ -251,7 +268,7 @@ async fn greet(
     reader: &mut FrameReader<ReadHalf>,
     certified: Option<&[String]>,
 ) -> Result<Hello, ConnectError> {
-    let hello = read_hello(reader).await?;
+    let hello = read_hello(reader, identity.format).await?;
     check(identity, &hello)?;
     if hello.purpose != PURPOSE_PROBE && purpose_from_u8(hello.purpose).is_none() {
         return Err(ConnectError::Purpose(hello.purpose));
@@ -279,10 +296,14 @@ fn check(identity: &Identity, hello: &Hello) -> Result<(), ConnectError> {
     }
 }
 
-async fn read_hello(reader: &mut FrameReader<ReadHalf>) -> Result<Hello, ConnectError> {
+async fn read_hello(reader: &mut FrameReader<ReadHalf>, ours: u16) -> Result<Hello, ConnectError> {
     let frame = reader.read_frame().await?.ok_or(ConnectError::NoHello)?;
     match frame.frame_type {
-        FrameType::Hello => Ok(Hello::from_body(frame.body)?),
+        FrameType::Hello => Ok(Hello::from_body(frame.body, ours)?),
+        FrameType::Refused if frame.body.starts_with(UNRECORDED_REFUSAL) => {
+            let theirs = UNRECORDED;
+            Err(HelloError::Format { theirs, ours }.into())
+        }
         FrameType::Refused => Err(ConnectError::Refused(reason(&frame))),
         other => Err(ConnectError::NotHello(other)),
     }

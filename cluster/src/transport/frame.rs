@@ -21,9 +21,6 @@ pub(super) const SCHEMA: u16 = 1;
 /// Bytes before the body, the length included.
 pub(super) const HEADER_BYTES: usize = 18;
 const MAGIC: [u8; 8] = *b"kaiwalnk";
-/// The version of what links say, and the oldest that is still understood.
-const PROTOCOL: u16 = 1;
-const PROTOCOL_OLDEST: u16 = 1;
 /// The purpose of a connection that only asks who is there.
 pub(super) const PURPOSE_PROBE: u8 = 255;
 /// Bytes that a read makes room for.
@@ -248,7 +245,7 @@ pub(crate) async fn read_all(bytes: &[u8], is_trusted: bool) -> Vec<Bytes> {
         reader.trust();
     }
     while let Ok(Some(frame)) = reader.read_frame().await {
-        let _ = Hello::from_body(frame.body.clone());
+        let _ = Hello::from_body(frame.body.clone(), 1);
         bodies.push(frame.body);
     }
     bodies
@@ -268,32 +265,44 @@ pub(super) struct Hello {
 pub(super) enum HelloError {
     #[error("no kaiwa node speaks there")]
     Magic,
-    #[error("the peer speaks protocols {0} to {1}, this node {PROTOCOL_OLDEST} to {PROTOCOL}")]
-    Protocol(u16, u16),
+    #[error("the peer uses data format {theirs}, but this node uses format {ours}: run the same build on all nodes")]
+    Format { theirs: u16, ours: u16 },
     #[error("unreadable hello: {0}")]
     Body(#[from] codec::CodecError),
 }
 
+/// Returns the start of every hello. Its layout never changes, so that any two builds can tell whether their formats differ.
+fn hello_prefix(format: u16) -> BytesMut {
+    let mut body = BytesMut::new();
+    body.put_slice(&MAGIC);
+    // Twice, because builds of format 1 read a range.
+    body.put_u16_le(format);
+    body.put_u16_le(format);
+    body
+}
+
 impl Hello {
-    /// Magic and protocol versions stand before the rest in a fixed layout, so that every version can read them.
-    pub(super) fn to_frame(&self) -> Frame {
-        let mut body = BytesMut::new();
-        body.put_slice(&MAGIC);
-        body.put_u16_le(PROTOCOL_OLDEST);
-        body.put_u16_le(PROTOCOL);
+    /// Encodes the hello of a build of `format`.
+    pub(super) fn to_frame(&self, format: u16) -> Frame {
+        let mut body = hello_prefix(format);
         body.put_slice(&codec::encode(self));
         Frame::control(FrameType::Hello, 0, body.freeze())
     }
 
-    /// Reads what [`Self::to_frame`] wrote.
-    pub(super) fn from_body(mut body: Bytes) -> Result<Self, HelloError> {
+    /// Encodes the answer to a peer with another format. It reveals nothing but `format`.
+    pub(super) fn format_only(format: u16) -> Frame {
+        Frame::control(FrameType::Hello, 0, hello_prefix(format).freeze())
+    }
+
+    /// Decodes what [`Self::to_frame`] wrote, provided that the peer's format is `ours`.
+    pub(super) fn from_body(mut body: Bytes, ours: u16) -> Result<Self, HelloError> {
         if body.len() < MAGIC.len() + 4 || !body.starts_with(&MAGIC) {
             return Err(HelloError::Magic);
         }
-        body.advance(MAGIC.len());
-        let (oldest, newest) = (body.get_u16_le(), body.get_u16_le());
-        if oldest > PROTOCOL || newest < PROTOCOL_OLDEST {
-            return Err(HelloError::Protocol(oldest, newest));
+        body.advance(MAGIC.len() + 2);
+        let theirs = body.get_u16_le();
+        if theirs != ours {
+            return Err(HelloError::Format { theirs, ours });
         }
         Ok(codec::decode(&body, HELLO_MAX_BYTES)?)
     }
@@ -350,28 +359,29 @@ mod tests {
         bytes.push(1);
         bytes.extend_from_slice(&[9; 16]);
         bytes.extend_from_slice(&[7, 253, 8, 7, 6, 5, 4, 3, 2, 1, 1]);
-        assert_eq!(hello().to_frame().to_bytes()[..], bytes);
+        assert_eq!(hello().to_frame(1).to_bytes()[..], bytes);
         assert_eq!(
-            Hello::from_body(Bytes::copy_from_slice(&bytes[HEADER_BYTES..])).unwrap(),
+            Hello::from_body(Bytes::copy_from_slice(&bytes[HEADER_BYTES..]), 1).unwrap(),
             hello()
         );
     }
 
     #[test]
-    fn other_versions_and_strangers_are_told_apart() {
-        let body = hello().to_frame().body;
+    fn other_formats_and_strangers_are_told_apart() {
+        let body = hello().to_frame(1).body;
         let changed = |at: usize, byte: u8| {
             let mut body = body.to_vec();
             body[at] = byte;
-            Hello::from_body(body.into())
+            Hello::from_body(body.into(), 1)
         };
         assert_eq!(changed(0, b'K'), Err(HelloError::Magic));
-        // A newer peer that still speaks version 1 is understood, one that does not is not.
-        assert_eq!(changed(10, 9), Ok(hello()));
-        assert_eq!(changed(8, 2), Err(HelloError::Protocol(2, 1)));
+        for other in [hello().to_frame(2), Hello::format_only(2)] {
+            let mismatch = HelloError::Format { theirs: 2, ours: 1 };
+            assert_eq!(Hello::from_body(other.body, 1), Err(mismatch));
+        }
         assert!(matches!(changed(12, 7), Err(HelloError::Body(_))));
         for cut in 0..body.len() {
-            assert!(Hello::from_body(body.slice(..cut)).is_err());
+            assert!(Hello::from_body(body.slice(..cut), 1).is_err());
         }
     }
 

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::connection::{LinkTimes, reason};
 use super::frame::{Frame, FrameReader, FrameType, HEADER_BYTES, Hello};
 use super::tcp_tests::{
-    ECHO, HOLD, ONE, PATIENCE, TWO, connected, event, loopback, peer, quick, start, start_at, until, up,
+    ECHO, FORMAT, HOLD, ONE, PATIENCE, TWO, connected, event, loopback, peer, quick, start, start_at, until, up,
 };
 use crate::limits::{FRAME_MAX_BYTES, HANDSHAKES_MAX, HELLO_MAX_BYTES, LINK_CALLS_MAX_BYTES};
 use crate::transport::{CallError, LinkEvent, Purpose, Transport};
@@ -28,7 +28,7 @@ fn hello(node: u64) -> Hello {
 /// A peer that has said hello and been greeted, and does as the test likes.
 async fn raw(address: std::net::SocketAddr) -> FrameReader<TcpStream> {
     let mut tcp = TcpStream::connect(address).await.unwrap();
-    tcp.write_all(&hello(9).to_frame().to_bytes()).await.unwrap();
+    tcp.write_all(&hello(9).to_frame(FORMAT).to_bytes()).await.unwrap();
     let mut reader = FrameReader::new(tcp);
     reader.trust();
     assert_eq!(next(&mut reader).await.frame_type, FrameType::Hello);
@@ -71,7 +71,7 @@ async fn garbage_from_strangers_is_refused_and_service_goes_on() {
         purpose: 77,
         ..hello(9)
     }
-    .to_frame()
+    .to_frame(FORMAT)
     .to_bytes();
     let early_call = call(ECHO, 1, "no hello").to_bytes();
     let wrong_magic = Frame::control(FrameType::Hello, 0, vec![b'x'; 40]).to_bytes();
@@ -102,6 +102,28 @@ async fn garbage_from_strangers_is_refused_and_service_goes_on() {
             .unwrap(),
         "x"
     );
+}
+
+#[tokio::test]
+async fn a_build_of_format_1_is_recognized_by_its_refusal() {
+    let (one, _) = start(ONE, None);
+    let listener = TcpListener::bind(loopback()).await.unwrap();
+    one.set_peers(peer(TWO, listener.local_addr().unwrap()));
+    let old_build = tokio::spawn(async move {
+        loop {
+            let (mut tcp, _) = listener.accept().await.unwrap();
+            let _ = FrameReader::new(&mut tcp).read_frame().await;
+            let refusal = "the peer speaks protocols 2 to 2, this node 1 to 1";
+            let refusal = Frame::control(FrameType::Refused, 0, refusal);
+            let _ = tcp.write_all(&refusal.to_bytes()).await;
+        }
+    });
+    until("the link reports the mismatch", || {
+        let sent = one.send(TWO, Purpose::Commands, ECHO, Bytes::new());
+        matches!(sent, Err(CallError::Incompatible(TWO, why)) if why.contains("data format 1"))
+    })
+    .await;
+    old_build.abort();
 }
 
 #[tokio::test]
@@ -155,7 +177,7 @@ async fn a_slow_handshake_is_cut_at_its_deadline() {
     // Bytes that trickle in do not put the deadline off.
     let mut slow = TcpStream::connect(two.local_addr()).await.unwrap();
     let trickle = async {
-        for byte in hello(9).to_frame().to_bytes() {
+        for byte in hello(9).to_frame(FORMAT).to_bytes() {
             tokio::time::sleep(Duration::from_millis(20)).await;
             if slow.write_all(&[byte]).await.is_err() {
                 return true;
@@ -224,7 +246,7 @@ async fn a_peer_that_falls_silent_is_cut_from_both_sides() {
         let mut kept = Vec::new();
         loop {
             let (mut tcp, _) = listener.accept().await.unwrap();
-            tcp.write_all(&Hello { node: 2, ..hello(2) }.to_frame().to_bytes())
+            tcp.write_all(&Hello { node: 2, ..hello(2) }.to_frame(FORMAT).to_bytes())
                 .await
                 .unwrap();
             kept.push(tcp);

@@ -131,7 +131,7 @@ impl Inbound {
                     ConnectError::OtherCluster
                     | ConnectError::Certificate(_)
                     | ConnectError::NotAdmitted(_)
-                    | ConnectError::Hello(HelloError::Protocol(..)) => {
+                    | ConnectError::Hello(HelloError::Format { .. }) => {
                         tracing::warn!(%from, %error, "connection refused");
                     }
                     _ => tracing::debug!(%from, %error, "connection refused"),

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::connection::{ConnectError, Connection, Identity, LinkTimes, byte_counter, dial, reason};
-use super::frame::{Frame, FrameReader, FrameType};
+use super::frame::{Frame, FrameReader, FrameType, HelloError};
 use super::outbox::{NotQueued, Outbox};
 use crate::limits::{FRAME_MAX_BYTES, LINK_CALLS_MAX, LINK_QUEUE, LINK_QUEUE_BYTES};
 use crate::raft::runtime::next_seed;
@@ -296,10 +296,10 @@ impl Link {
         let peer = self.peer;
         let refused = matches!(error, ConnectError::NobodyListens);
         let why = error.to_string();
-        let now = if refused {
-            CallError::Refused(peer)
-        } else {
-            CallError::Unreachable(peer, why.clone())
+        let now = match error {
+            ConnectError::NobodyListens => CallError::Refused(peer),
+            ConnectError::Hello(HelloError::Format { .. }) => CallError::Incompatible(peer, why.clone()),
+            _ => CallError::Unreachable(peer, why.clone()),
         };
         let before = std::mem::replace(&mut *self.state.lock(), State::Down(now.clone()));
         connect_failures(peer, self.purpose).increment(1);
@@ -307,7 +307,11 @@ impl Link {
         if matches!(&before, State::Down(before) if *before == now) {
             return;
         }
-        tracing::info!(%peer, purpose = self.purpose.name(), why, "no link");
+        if matches!(now, CallError::Incompatible(..)) {
+            tracing::error!(%peer, purpose = self.purpose.name(), why, "the peer runs an incompatible build");
+        } else {
+            tracing::info!(%peer, purpose = self.purpose.name(), why, "no link");
+        }
         if refused {
             let _ = events.send(LinkEvent::Refused { peer });
         }

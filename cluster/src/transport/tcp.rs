@@ -93,15 +93,16 @@ pub struct TcpTransport {
 
 impl TcpTransport {
     /// Listens, and is ready to connect. Must be called on a tokio runtime. `incarnation` is a random number, new for
-    /// every start of the process. Without `tls` anyone who reaches the port is believed.
+    /// every start of the process. Without `tls` anyone who reaches the port is believed. Peers with another `format` are refused.
     pub fn start(
         node: NodeId,
+        format: u16,
         listen: SocketAddr,
         tls: Option<&TlsFiles>,
         incarnation: u64,
         handler: SharedHandler,
     ) -> Result<Arc<Self>, StartError> {
-        Self::start_with(node, listen, tls, incarnation, handler, LinkTimes::default())
+        Self::start_with(node, format, listen, tls, incarnation, handler, LinkTimes::default())
     }
 
     /// Like [`Self::start`], without TLS, over other streams than the system's: for a simulation.
@@ -112,12 +113,14 @@ impl TcpTransport {
         incarnation: u64,
         handler: SharedHandler,
     ) -> Result<Arc<Self>, StartError> {
-        let identity = Identity::new(node, incarnation, None, sockets);
+        // All nodes of a simulation are of one build, so any format will do.
+        let identity = Identity::new(node, 0, incarnation, None, sockets);
         Self::start_as(identity, listen, handler, LinkTimes::default())
     }
 
     pub(super) fn start_with(
         node: NodeId,
+        format: u16,
         listen: SocketAddr,
         tls: Option<&TlsFiles>,
         incarnation: u64,
@@ -125,7 +128,7 @@ impl TcpTransport {
         times: LinkTimes,
     ) -> Result<Arc<Self>, StartError> {
         let tls = tls.map(|files| TlsContext::load(node, files)).transpose()?;
-        let identity = Identity::new(node, incarnation, tls, Arc::new(SystemSockets));
+        let identity = Identity::new(node, format, incarnation, tls, Arc::new(SystemSockets));
         Self::start_as(identity, listen, handler, times)
     }
 

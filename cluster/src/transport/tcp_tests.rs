@@ -20,6 +20,7 @@ use crate::transport::{
 
 /// What no test may wait longer for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const FORMAT: u16 = 2;
 pub(super) const ECHO: u16 = 1000;
 pub(super) const HOLD: u16 = 1001;
 const LET_FALL: u16 = 1002;
@@ -79,7 +80,7 @@ pub(super) fn start_at(
 ) -> (Arc<TcpTransport>, Arc<Recorder>) {
     let recorder = Arc::new(Recorder::default());
     let handler: SharedHandler = recorder.clone();
-    let transport = TcpTransport::start_with(node, listen, tls, incarnation, handler, times).unwrap();
+    let transport = TcpTransport::start_with(node, FORMAT, listen, tls, incarnation, handler, times).unwrap();
     (transport, recorder)
 }
 
@@ -215,7 +216,7 @@ async fn a_call_that_the_handler_lets_fall_fails_at_once_as_unknown() {
 #[tokio::test]
 async fn a_late_handler_lets_calls_fall_until_it_is_bound() {
     let late = LateHandler::new();
-    let two = TcpTransport::start(TWO, loopback(), None, 2, late.clone()).unwrap();
+    let two = TcpTransport::start(TWO, FORMAT, loopback(), None, 2, late.clone()).unwrap();
     let (one, _) = start(ONE, None);
     connected(&one, &two).await;
     let call = || one.call(TWO, Purpose::Commands, ECHO, body(1), PATIENCE);

@@ -20,7 +20,7 @@ use super::connection::{ConnectError, Identity, LinkTimes, accept, dial};
 use super::frame::{FrameReader, FrameType, Hello, PURPOSE_PROBE};
 use super::sockets::SystemSockets;
 use super::tcp::{StartError, TcpTransport};
-use super::tcp_tests::{ECHO, ONE, PATIENCE, Recorder, TWO, connected, event, loopback, peer, start, up};
+use super::tcp_tests::{ECHO, FORMAT, ONE, PATIENCE, Recorder, TWO, connected, event, loopback, peer, start, up};
 use super::tls::{TlsContext, TlsError};
 use crate::config::TlsFiles;
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose, Transport};
@@ -38,7 +38,7 @@ fn files(dir: &TempDir, node: NodeId) -> TlsFiles {
 }
 
 fn identity(node: NodeId, tls: Option<TlsContext>) -> Identity {
-    Identity::new(node, 1, tls, Arc::new(SystemSockets))
+    Identity::new(node, FORMAT, 1, tls, Arc::new(SystemSockets))
 }
 
 fn unreachable<T: std::fmt::Debug>(result: Result<T, CallError>) -> String {
@@ -96,7 +96,14 @@ async fn the_certificate_of_one_node_does_not_pass_for_another() {
     let dir = authority();
     let (one, _) = start(ONE, Some(&files(&dir, ONE)));
     let of_two = files(&dir, TWO);
-    let started = TcpTransport::start(THREE, loopback(), Some(&of_two), 1, Arc::new(Recorder::default()));
+    let started = TcpTransport::start(
+        THREE,
+        FORMAT,
+        loopback(),
+        Some(&of_two),
+        1,
+        Arc::new(Recorder::default()),
+    );
     assert!(matches!(started.err(), Some(StartError::Tls(TlsError::Name { .. }))));
 
     // A process that does not check itself, as the dialler: it shows node 2's certificate and says that it is node 3.
@@ -139,7 +146,7 @@ async fn plain_text_and_tls_do_not_meet() {
         incarnation: 1,
         purpose: 0,
     }
-    .to_frame()
+    .to_frame(FORMAT)
     .to_bytes();
     tokio::io::AsyncWriteExt::write_all(&mut tcp, &hello).await.unwrap();
     let mut answer = Vec::new();
@@ -179,7 +186,7 @@ async fn greeted(to: &TcpTransport, dir: &Path, versions: &[&'static SupportedPr
         incarnation: 1,
         purpose: PURPOSE_PROBE,
     }
-    .to_frame()
+    .to_frame(FORMAT)
     .to_bytes();
     let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, &hello).await;
     let answer = timeout(PATIENCE, FrameReader::new(stream).read_frame())

@@ -177,7 +177,7 @@ impl Truth {
                 });
                 "refused"
             }
-            Err(CallError::Unreachable(..)) => "unreachable",
+            Err(CallError::Unreachable(..) | CallError::Incompatible(..)) => "unreachable",
             Err(CallError::OutcomeUnknown(..)) => "unknown",
             Err(CallError::Busy(_)) => "busy",
         };

@@ -336,6 +336,7 @@ fn config(node: u64) -> Config {
         raft: RaftTimes::default(),
         snapshot_entries: 25,
         keep_entries: 10,
+        format: 2,
         reads: Versions::up_to(1),
         switch_after: None,
         checkpoint_every: None,

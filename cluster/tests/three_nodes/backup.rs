@@ -19,7 +19,7 @@ async fn taken(from: &Shards, shard: ShardId, after: u64) -> (u64, Vec<u8>) {
     while let Some(piece) = stream.recv().await {
         bytes.extend_from_slice(&piece.unwrap());
     }
-    assert_eq!(verify(&*bytes).unwrap(), about);
+    assert_eq!(verify(&*bytes, 2).unwrap(), about);
     (about.index, bytes)
 }
 
@@ -37,7 +37,7 @@ async fn everything_acknowledged_is_in_the_backup_and_comes_back() {
         let mut rotten = full.clone();
         rotten[at] ^= 1;
         for wrong in [&rotten[..], &full[..at]] {
-            assert_eq!(verify(wrong).unwrap_err().kind(), ErrorKind::InvalidData, "{at}");
+            assert_eq!(verify(wrong, 2).unwrap_err().kind(), ErrorKind::InvalidData, "{at}");
         }
     }
 
@@ -55,6 +55,11 @@ async fn everything_acknowledged_is_in_the_backup_and_comes_back() {
     };
     let nodes = cluster.addresses();
     let config = |node: u64| cluster.nodes[&node].config.clone();
+    let mut other_build = config(1);
+    other_build.format = 3;
+    let refused = restore(&other_build, &nodes, streams(&[&full]), None).unwrap_err();
+    assert!(refused.to_string().contains("has data format 2"), "{refused}");
+    assert!(!other_build.data_dir.exists());
     let gap = restore(&config(1), &nodes, streams(&[&since]), None);
     assert!(matches!(gap, Err(RestoreError::Unfit(_))), "{gap:?}");
     std::fs::remove_dir_all(&config(1).data_dir).unwrap();

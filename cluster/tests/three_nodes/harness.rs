@@ -226,6 +226,7 @@ impl Cluster {
             raft: RaftTimes::default(),
             snapshot_entries: 1_000,
             keep_entries: 10,
+            format: 2,
             reads: Versions::up_to(1),
             switch_after: None,
             checkpoint_every: None,

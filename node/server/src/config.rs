@@ -297,6 +297,7 @@ impl NodeConfig {
             raft: self.cluster.raft.clone(),
             snapshot_entries: self.cluster.snapshot_entries,
             keep_entries: self.cluster.keep_entries,
+            format: routing::command::FORMAT,
             reads: crate::next_format::supported_versions(),
             switch_after: unless_0(self.cluster.upgrade_after_s),
             checkpoint_every: unless_0(self.cluster.checkpoint_s),

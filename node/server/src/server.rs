@@ -11,8 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::{Extension, Router};
+use cluster::format::check_data_dir;
 use cluster::shards::Shards;
 use parking_lot::Mutex;
+use routing::command::FORMAT;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
@@ -95,8 +97,10 @@ pub struct Until {
 /// ```
 ///
 /// # Errors
-/// A listener's address is taken, storage cannot be opened, or it has failed since.
+/// The data directory has another format, a listener's address is taken, storage cannot be opened, or it has failed since.
 pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> {
+    // First, because a directory of another build must stay untouched, including its permissions.
+    check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
     metrics::install().context("metrics cannot be recorded")?;
     traces::install(&config.tracing, config.node.id)?;
     keep_private(&config, &file);

@@ -14,6 +14,7 @@ use ::cluster::state_machine::ShardId;
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
 use reqwest::Method;
+use routing::command::FORMAT;
 
 use self::sealed::{MAGIC, Opened, Sealed};
 use self::store::{Kept, Store};
@@ -173,7 +174,7 @@ async fn some_files(store: &Store, place: &str) -> Result<BTreeMap<ShardId, Vec<
 
 /// Reads a file to its end.
 fn check(file: File, secret: Option<&[u8]>) -> anyhow::Result<About> {
-    Ok(verify(open(file, secret)?)?)
+    Ok(verify(open(file, secret)?, FORMAT)?)
 }
 
 fn when(at_ms: u64) -> String {
@@ -223,10 +224,30 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
     }
 }
 
+/// Fails if `store` holds a backup with another data format. No build could restore a mix of two formats.
+async fn refuse_other_format(
+    store: &Store,
+    files: &BTreeMap<ShardId, Vec<Kept>>,
+    secret: Option<&[u8]>,
+) -> anyhow::Result<()> {
+    let Some(newest) = files.get(&DIRECTORY).and_then(|files| files.last()) else {
+        return Ok(());
+    };
+    let is_other_format = |error: &io::Error| error.kind() == io::ErrorKind::Unsupported;
+    match check(store.open(newest).await?, secret) {
+        Err(error) if error.downcast_ref::<io::Error>().is_some_and(is_other_format) => {
+            Err(error.context(format!("{newest} cannot be continued; back up to another place")))
+        }
+        // Damage or a lost key must not prevent a new full backup.
+        _ => Ok(()),
+    }
+}
+
 async fn take(place: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
     let (store, secret) = (Store::at(place)?, key.bytes()?);
-    let (holders, cluster) = holders(admins).await?;
     let files = store.files().await?;
+    refuse_other_format(&store, &files, secret).await?;
+    let (holders, cluster) = holders(admins).await?;
     for (shard, admin) in holders {
         let newest = files.get(&shard).and_then(|files| files.last());
         let after = newest.filter(|_| !full).map_or(0, |file| file.index);
@@ -297,6 +318,7 @@ async fn alone(place: &str, secret: Option<&[u8]>, wanted: &str) -> Result<Arc<d
     let newest = newest.with_context(|| format!("{place}: the directory, shard 0, is not in the backup"))?;
     let state = state_of(
         open(store.open(newest).await?, secret)?,
+        FORMAT,
         server::next_format::supported_versions(),
     );
     let state = state.map_err(anyhow::Error::from)?;

@@ -7,7 +7,9 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use rustix::fs::{FlockOperation, flock};
 
+use cluster::format::check_data_dir;
 use cluster::private;
+use routing::command::FORMAT;
 
 /// The file that makes a folder a demo's.
 const MARK: &str = "kaiwa-demo";
@@ -26,6 +28,14 @@ pub(super) fn prepare(folder: &Path, fresh: bool) -> Result<File> {
             "{} is not a demo's folder (it has no file `{MARK}`) and not empty; choose another with --data",
             folder.display()
         );
+    }
+    if !empty && !fresh {
+        for entry in fs::read_dir(folder)? {
+            let path = entry?.path();
+            if path.is_dir() {
+                check_data_dir(&path, FORMAT).context("the demo cannot continue (--fresh deletes its data)")?;
+            }
+        }
     }
     private::create_folder(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
     if let Err(open) = private::close(folder) {
@@ -74,6 +84,17 @@ mod tests {
         prepare(&folder, true).unwrap();
         assert!(!folder.join("node-1").exists(), "emptied");
         assert!(folder.join(MARK).exists());
+    }
+
+    #[test]
+    fn data_of_another_format_is_refused_unless_the_demo_starts_fresh() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(MARK), "old").unwrap();
+        fs::create_dir_all(dir.path().join("node-1/rows")).unwrap();
+        let refusal = format!("{:#}", prepare(dir.path(), false).unwrap_err());
+        assert!(refusal.contains("--fresh") && refusal.contains("format 1"), "{refusal}");
+        assert_eq!(fs::read_to_string(dir.path().join(MARK)).unwrap(), "old");
+        prepare(dir.path(), true).unwrap();
     }
 
     #[test]

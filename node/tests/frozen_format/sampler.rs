@@ -214,7 +214,8 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
     fn deserialize_str<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
         self.record("string");
         self.walk.last_string = Some(self.path);
-        visitor.visit_str("x")
+        // A digit, because cluster IDs have no binary form and parse it as hexadecimal.
+        visitor.visit_str("1")
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

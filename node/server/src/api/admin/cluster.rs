@@ -80,6 +80,7 @@ impl From<InitError> for Problem {
             InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_among_nodes"),
             InitError::AlreadyInCluster(_) => (StatusCode::CONFLICT, "already_in_cluster"),
             InitError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
+            InitError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
             InitError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
             InitError::Start(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
@@ -93,6 +94,7 @@ impl From<MembershipError> for Problem {
             MembershipError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
             MembershipError::UnknownNode(_) => (StatusCode::NOT_FOUND, "unknown_node"),
             MembershipError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
+            MembershipError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
             MembershipError::QuorumAtRisk { .. } => (StatusCode::CONFLICT, "quorum_at_risk"),
             MembershipError::TooOld { .. } => (StatusCode::CONFLICT, "build_too_old"),
             MembershipError::Timeout(..) => (StatusCode::GATEWAY_TIMEOUT, "not_finished"),

@@ -1,0 +1,139 @@
+//! Keeps builds with different data formats apart.
+//!
+//! A format is one number ([`crate::config::Config::format`]) for everything that a build stores or sends to its peers. Data
+//! directories, backups and the handshake of every connection record it, and a build refuses any number but its own. Compatible
+//! changes within a format are log versions; see [`crate::version`].
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+use serde::de::DeserializeOwned;
+
+use crate::error::StartError;
+use crate::raft::frames;
+use crate::storage::durable_file::{patiently, sync_folder};
+
+/// The format of builds from before formats were recorded. Their backups and handshakes contain this number.
+pub(crate) const UNRECORDED: u16 = 1;
+/// The file in a data directory that holds its format as decimal text.
+const FILE: &str = "format";
+/// A directory with one of these entries holds data.
+const DATA: [&str; 3] = ["identity", "rows", "shards"];
+
+/// Checks that a build of `format` may use the data directory `dir`. Never modifies anything.
+///
+/// A directory that does not exist, or holds no data yet, passes.
+///
+/// # Errors
+/// [`StartError::IncompatibleFormat`] if the directory has another format, and [`StartError::Storage`] if its format cannot be read.
+pub fn check_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
+    match format_of(dir)? {
+        Some(found) if found != format => Err(StartError::IncompatibleFormat {
+            dir: dir.to_owned(),
+            found,
+            expected: format,
+        }),
+        _ => Ok(()),
+    }
+}
+
+fn format_of(dir: &Path) -> io::Result<Option<u16>> {
+    let file = dir.join(FILE);
+    let in_file = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()));
+    match fs::read_to_string(&file) {
+        Ok(text) => {
+            let invalid = |_| in_file(io::Error::new(io::ErrorKind::InvalidData, "not a format number"));
+            text.trim().parse().map(Some).map_err(invalid)
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Ok(DATA.iter().any(|name| dir.join(name).exists()).then_some(UNRECORDED))
+        }
+        Err(error) => Err(in_file(error)),
+    }
+}
+
+/// Checks `dir`, creates it if needed, and records its format. The record is durable before the caller writes any data.
+pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
+    check_data_dir(dir, format)?;
+    let file = dir.join(FILE);
+    if !file.exists() {
+        fs::create_dir_all(dir)?;
+        let partial = file.with_extension("partial");
+        let mut out = patiently(|| File::create(&partial))?;
+        writeln!(out, "{format}")?;
+        out.sync_all()?;
+        fs::rename(&partial, &file)?;
+        sync_folder(dir)?;
+    }
+    Ok(())
+}
+
+/// Receives the types listed by [`visit_types`].
+pub trait TypeVisitor {
+    /// Called once for each type.
+    fn visit<T: DeserializeOwned>(&mut self);
+}
+
+/// Lists the serde types that this crate stores or sends, so that a test can detect when one of them changes.
+///
+/// Types that belong to openraft are not listed.
+pub fn visit_types(visitor: &mut impl TypeVisitor) {
+    visitor.visit::<crate::backup::About>();
+    visitor.visit::<crate::identity::Membership>();
+    visitor.visit::<crate::storage::LogPosition>();
+    visitor.visit::<crate::version::Versions>();
+    visitor.visit::<frames::ChangeAnswer>();
+    visitor.visit::<frames::ChangeFrame>();
+    visitor.visit::<frames::DigestsAnswer>();
+    visitor.visit::<frames::FlushesAnswer>();
+    visitor.visit::<frames::HeldAnswer>();
+    visitor.visit::<frames::OpenAnswer>();
+    visitor.visit::<frames::OpenFrame>();
+    visitor.visit::<frames::PlaceFrame>();
+    visitor.visit::<frames::ProposeAnswer>();
+    visitor.visit::<frames::ProposeFrame>();
+    visitor.visit::<frames::ReadAnswer>();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused_format(dir: &Path, format: u16) -> u16 {
+        match prepare_data_dir(dir, format) {
+            Err(StartError::IncompatibleFormat { found, .. }) => found,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_new_directory_gets_the_format_of_its_first_build() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("data");
+        check_data_dir(&dir, 7).unwrap();
+        assert!(!dir.exists());
+        prepare_data_dir(&dir, 7).unwrap();
+        fs::create_dir(dir.join("rows")).unwrap();
+        prepare_data_dir(&dir, 7).unwrap();
+        assert_eq!((refused_format(&dir, 6), refused_format(&dir, 8)), (7, 7));
+    }
+
+    #[test]
+    fn data_without_a_recorded_format_is_refused() {
+        for name in DATA {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join(name), "old").unwrap();
+            assert_eq!(refused_format(dir.path(), 2), UNRECORDED);
+            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+        }
+    }
+
+    #[test]
+    fn a_damaged_format_file_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(FILE), "").unwrap();
+        let error = prepare_data_dir(dir.path(), 2).unwrap_err().to_string();
+        assert!(error.contains("not a format number"), "{error}");
+    }
+}

@@ -1,0 +1,130 @@
+//! Describes what a node stores or sends besides commands: rows, replies, the directory's snapshot, and peer frames.
+
+use std::collections::BTreeSet;
+
+use cluster::format::{TypeVisitor, visit_types};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope};
+use routing::customers::{CustomerFact, Feedback};
+use routing::documents::{DocumentId, DocumentVersion};
+use routing::event::{ConversationView, Entry, Receipt};
+use routing::feed::FeedItem;
+use routing::files::FileHead;
+use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
+use routing::keys::{CustomerNumber, Place};
+use routing::rejection::Rejection;
+use routing::report::{Figures, RowKey};
+use routing::state::State;
+use routing::view::Presence;
+use serde::de::DeserializeOwned;
+use server::directory::{DirectoryReply, DirectoryState};
+use server::{calls, stored};
+
+use super::sampler::explore;
+
+const TENANT: TenantId = TenantId(1);
+
+/// Lines of the form `name = description`.
+#[derive(Default)]
+struct Description(BTreeSet<String>);
+
+impl TypeVisitor for Description {
+    fn visit<T: DeserializeOwned>(&mut self) {
+        let (schema, _) = explore::<T>(None, true);
+        self.0.extend(schema.iter().map(|(name, is)| format!("{name} = {is}")));
+    }
+}
+
+/// Returns the description as a set of lines.
+pub(super) fn describe() -> BTreeSet<String> {
+    let mut all = Description::default();
+    visit_types(&mut all);
+    add_frames(&mut all);
+    add_row_values(&mut all);
+    add_row_keys(&mut all);
+    all.visit::<DirectoryState>();
+    all.visit::<DirectoryReply>();
+    all.visit::<Receipt>();
+    all.visit::<Rejection>();
+    all.0
+}
+
+fn add_frames(all: &mut Description) {
+    all.visit::<calls::ListenCall>();
+    all.visit::<calls::ListenReply>();
+    all.visit::<calls::PushHead>();
+    all.visit::<calls::QueryCall>();
+    all.visit::<calls::QueryReply>();
+    all.visit::<calls::SignalFrame>();
+    all.visit::<calls::TypingFrame>();
+    all.visit::<calls::WirePush>();
+    let kinds = [
+        calls::QUERY,
+        calls::LISTEN,
+        calls::TYPING,
+        calls::PUSHES,
+        calls::QUERY_SETTINGS,
+        calls::RIGHTS,
+        calls::MASKS,
+        calls::SIGNAL,
+    ];
+    all.0.insert(format!("frame kinds = {kinds:?}"));
+}
+
+fn add_row_values(all: &mut Description) {
+    all.visit::<ConversationView>();
+    all.visit::<CustomerFact>();
+    all.visit::<DocumentVersion>();
+    all.visit::<Entry>();
+    all.visit::<FeedItem>();
+    all.visit::<Feedback>();
+    all.visit::<Figures>();
+    all.visit::<FileHead>();
+    all.visit::<Presence>();
+    all.visit::<RowKey>();
+
+    // The bytes of an encrypted row also depend on the cipher and on how its key is derived.
+    let mut state = State::new();
+    let name = "shop".to_owned();
+    for (index, command) in (1..).zip([Command::PutTenant { name }, Command::BeginKeys { seed: [7; 16] }]) {
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant: TENANT,
+            key: None,
+            command,
+        };
+        state.apply(index, index, &envelope, &mut Vec::new()).unwrap();
+    }
+    let keys = state.tenant(TENANT).unwrap().keys();
+    let place = Place::conversation(ConversationId(2));
+    let encrypted = stored::Sealer::default().seal(TENANT, keys, place, &"text").unwrap();
+    all.0.insert(format!("encrypted row = {encrypted:x}"));
+    all.0.insert(format!("plain row = {:x}", stored::plain(&"text")));
+}
+
+fn add_row_keys(all: &mut Description) {
+    let (conversation, customer, file) = (ConversationId(2), CustomerNumber(3), FileId(4));
+    let channel = Channel("sms".to_owned());
+    let document = DocumentId {
+        kind: "macro".to_owned(),
+        name: "hello".to_owned(),
+    };
+    let keys = [
+        (stored::ADDRESSES, stored::address_key(TENANT, &channel, "+1", 5, 6)),
+        (stored::AUDIT, stored::feed_key(TENANT, 5)),
+        (stored::CLOSED, stored::conversation_key(TENANT, conversation)),
+        (stored::CUSTOMERS, stored::fact_key(TENANT, customer, 5, 6)),
+        (stored::CUSTOMERS, stored::visit_key(TENANT, customer, conversation)),
+        (stored::DOCUMENTS, stored::document_key(TENANT, &document, 5)),
+        (stored::ENTRIES, stored::entry_key(TENANT, conversation, 5)),
+        (stored::FEED, stored::feed_key(TENANT, 5)),
+        (stored::FEEDBACK, stored::feedback_key(TENANT, (conversation, 5))),
+        (stored::FILES, stored::file_key(TENANT, file)),
+        (stored::FILE_PARTS, stored::part_key(TENANT, file, 5)),
+        (stored::PRESENCES, stored::presence_key(TENANT, 5, AgentId(6), 7)),
+        (stored::REPORTS, stored::report_key(TENANT, 5, 6, 7)),
+    ];
+    for (position, (table, key)) in keys.into_iter().enumerate() {
+        let key = bytes::Bytes::from(key);
+        all.0.insert(format!("row key {position:02} = table {table}, {key:x}"));
+    }
+}

@@ -18,6 +18,7 @@ mod admission;
 mod agent;
 mod arrive;
 mod calendar;
+mod chunked_map;
 mod commit;
 mod consequences;
 mod conversation;
@@ -33,6 +34,7 @@ mod forget;
 mod goes_on_tests;
 mod hand_over;
 mod hours;
+mod idempotency;
 mod index;
 mod let_in;
 mod mentions;
@@ -52,20 +54,18 @@ mod relax;
 mod report;
 mod reroute;
 mod returns;
-mod rows;
 mod schedule;
-mod seldom;
 mod short_way;
 mod silence;
 mod snapshot;
 mod sound;
+mod sparse_box;
 mod talk;
 mod tenant;
 mod timers;
 mod transfer_exclusion;
 mod turn;
-mod valid;
-mod window;
+mod validate;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -89,7 +89,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
 use draft::{Changes, Draft, Moment};
-use window::Planned;
+use idempotency::Planned;
 
 /// One shard's state.
 ///
@@ -717,14 +717,14 @@ impl Tenant {
 
     fn remember(&mut self, key: &IdempotencyKey, (receipt, planned): (&Receipt, Planned), told: &mut Vec<Event>) {
         let window = (key.principal.clone(), key.instance);
-        let remember = |row: &mut window::Window| row.remember(key.number, receipt, planned);
+        let remember = |row: &mut idempotency::Window| row.remember(key.number, receipt, planned);
         if self.kept.windows.get_mut(&window).map(remember).is_none() {
             self.make_room_for(&key.principal);
             self.kept.windows.change(window, remember);
         }
         if self.kept.forget_at_ms.is_none() {
-            self.kept.forget_at_ms = Some(window::forget_at_ms(receipt.at_ms));
-            told.extend(window::forget_timer(self.kept.forget_at_ms).map(Event::TimerSet));
+            self.kept.forget_at_ms = Some(idempotency::forget_at_ms(receipt.at_ms));
+            told.extend(idempotency::forget_timer(self.kept.forget_at_ms).map(Event::TimerSet));
         }
     }
 

@@ -51,7 +51,7 @@ pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Place, Rejectio
     }
     match queues.first() {
         Some(first) => not_admitted(d, *first),
-        None => Err(super::valid::invalid("queues", "none is named")),
+        None => Err(super::validate::invalid("queues", "none is named")),
     }
 }
 

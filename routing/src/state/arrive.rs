@@ -9,8 +9,8 @@ use super::admission::{self, Place};
 use super::agent::Agent;
 use super::conversation::{Alarm, Conversation, Needs, Stage};
 use super::draft::Draft;
-use super::seldom::Seldom;
-use super::{end, escalate, hours, let_in, offers, participants, relax, returns, schedule, talk, valid};
+use super::sparse_box::Seldom;
+use super::{end, escalate, hours, let_in, offers, participants, relax, returns, schedule, talk, validate};
 use crate::channels::Reach;
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
@@ -40,17 +40,17 @@ pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Re
             what: format!("conversation {}", who.id),
         });
     }
-    valid::channel(who.channel)?;
-    valid::customer(who.customer)?;
-    valid::attributes(who.attributes)?;
+    validate::channel(who.channel)?;
+    validate::customer(who.customer)?;
+    validate::attributes(who.attributes)?;
     who.schedule.map(|given| schedule::valid(d, given)).transpose()?;
     who.callback.map(schedule::valid_contact).transpose()?;
-    valid::classification(d, who.classification)
+    validate::classification(d, who.classification)
 }
 
 pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     valid_newcomer(d, &who)?;
-    message.map(valid::body).transpose()?;
+    message.map(validate::body).transpose()?;
     if let Some(open) = goes_on_with(d, &who) {
         let called = (who.callback)
             .map(|contact| schedule::note_callback(d, open, contact))
@@ -184,14 +184,14 @@ pub(crate) fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejec
         let served = &d.base().index.served;
         let known: Vec<&str> = served.keys().take(16).map(|channel| channel.0.as_str()).collect();
         let why = format!("nobody serves `{}`; there are {}", who.channel.0, known.join(", "));
-        return Err(valid::invalid("channel", why));
+        return Err(validate::invalid("channel", why));
     }
     let theirs = d.base().conversations_of_customer(who.customer);
     let open = theirs
         .filter(|id| d.conversation(*id).is_ok_and(|row| row.open()))
         .count();
     let most = limits::OPEN_PER_CUSTOMER_MAX.max(d.routing().open_per_channel.into());
-    valid::at_most("number of the customer's open conversations", open + 1, most)
+    validate::at_most("number of the customer's open conversations", open + 1, most)
 }
 
 /// Returns whether a customer may start a conversation on `channel`. Customers choose the name, and reports keep a row for each
@@ -244,7 +244,7 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
             let (author, body) = (Author::Customer, body.clone());
             return talk::heard(d, id, EntryKind::Message { author, body }).map(Some);
         }
-        Some(by @ Principal::Agent(agent)) => match valid::supervisor(d, by) {
+        Some(by @ Principal::Agent(agent)) => match validate::supervisor(d, by) {
             Ok(()) => Author::Supervisor(by.clone()),
             Err(_) => Author::Agent {
                 agent: *agent,

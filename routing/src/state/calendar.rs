@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::draft::Draft;
 use super::queue::Queue;
 use super::tenant::CalendarRow;
-use super::valid;
+use super::validate;
 use crate::command::{Due, Timer};
 use crate::event::{Event, Receipt};
 use crate::ids::{CalendarId, Millis};
@@ -94,7 +94,7 @@ pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result
 }
 
 pub(crate) fn changed_meanwhile(what: &str) -> Rejection {
-    valid::invalid(
+    validate::invalid(
         "zones_release",
         format!("the {what} is not the one that this was made for any more"),
     )
@@ -111,7 +111,7 @@ pub(crate) fn place(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Resu
         None => d.index,
     };
     if before.is_none() {
-        valid::at_most("number of calendars", d.calendars().len() + 1, limits::CALENDARS_MAX)?;
+        validate::at_most("number of calendars", d.calendars().len() + 1, limits::CALENDARS_MAX)?;
     }
     put_row(d, id, CalendarRow::at(given.clone(), version, d.at_ms));
     Ok(())
@@ -160,11 +160,11 @@ pub(crate) fn extend(
     let known_ms = row.given.covered_until_ms;
     if covered_until_ms <= known_ms {
         let why = format!("{covered_until_ms}: the hours are known until {known_ms} already");
-        return Err(valid::invalid("covered_until_ms", why));
+        return Err(validate::invalid("covered_until_ms", why));
     }
     if let Some(first) = hours.first().filter(|first| first.from_ms < known_ms) {
         let why = format!("{} is before {known_ms}, until when they are known", first.from_ms);
-        return Err(valid::invalid("hours", why));
+        return Err(validate::invalid("hours", why));
     }
     let mut given = row.given.clone();
     given.covered_until_ms = covered_until_ms;
@@ -213,18 +213,18 @@ fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
 
 fn check(given: &Calendar) -> Result<(), Rejection> {
     let s = &given.settings;
-    valid::name("name", &s.name)?;
-    valid::name("zone", &s.zone)?;
-    valid::text("zones_release", &given.zones_release)?;
-    valid::at_most("number of weekly hours", s.weekly.len(), limits::WEEKLY_HOURS_MAX)?;
+    validate::name("name", &s.name)?;
+    validate::name("zone", &s.zone)?;
+    validate::text("zones_release", &given.zones_release)?;
+    validate::at_most("number of weekly hours", s.weekly.len(), limits::WEEKLY_HOURS_MAX)?;
     s.weekly.iter().try_for_each(weekly)?;
-    valid::at_most("number of exceptions", s.exceptions.len(), limits::EXCEPTIONS_MAX)?;
+    validate::at_most("number of exceptions", s.exceptions.len(), limits::EXCEPTIONS_MAX)?;
     s.exceptions.iter().try_for_each(exception)?;
-    valid::at_most("number of open hours", given.hours.len(), limits::OPEN_HOURS_MAX)?;
+    validate::at_most("number of open hours", given.hours.len(), limits::OPEN_HOURS_MAX)?;
     let mut last_ms = None;
     for OpenHours { from_ms, to_ms } in &given.hours {
         if from_ms >= to_ms {
-            return Err(valid::invalid(
+            return Err(validate::invalid(
                 "hours",
                 format!("{from_ms}–{to_ms} end before they begin"),
             ));
@@ -232,7 +232,7 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
         if last_ms.is_some_and(|last_ms| last_ms >= *from_ms) {
             let why =
                 format!("{from_ms}–{to_ms} begin before those ahead of them have ended: they ascend, and are apart");
-            return Err(valid::invalid("hours", why));
+            return Err(validate::invalid("hours", why));
         }
         last_ms = Some(*to_ms);
     }
@@ -243,7 +243,7 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
                 "{} is before {last_ms}, when the last hours end",
                 given.covered_until_ms
             );
-            Err(valid::invalid("covered_until_ms", why))
+            Err(validate::invalid("covered_until_ms", why))
         }
     }
 }
@@ -251,7 +251,7 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
 fn weekly(hours: &WeeklyHours) -> Result<(), Rejection> {
     if !(1..=7).contains(&hours.weekday) {
         let why = format!("{} is not from 1 (Monday) to 7 (Sunday)", hours.weekday);
-        return Err(valid::invalid("weekday", why));
+        return Err(validate::invalid("weekday", why));
     }
     minutes("weekly hours", hours.from_minute, hours.to_minute)
 }
@@ -261,12 +261,12 @@ fn minutes(what: &str, from: u16, to: u16) -> Result<(), Rejection> {
         return Ok(());
     }
     let why = format!("{from}–{to} are not minutes of one day, 0–{DAY_MINUTES}");
-    Err(valid::invalid(what, why))
+    Err(validate::invalid(what, why))
 }
 
 fn exception(day: &CalendarException) -> Result<(), Rejection> {
-    valid::text("name of an exception", &day.name)?;
-    valid::at_most("hours of an exception", day.hours.len(), limits::WEEKLY_HOURS_MAX)?;
+    validate::text("name of an exception", &day.name)?;
+    validate::at_most("hours of an exception", day.hours.len(), limits::WEEKLY_HOURS_MAX)?;
     let parts: Vec<&str> = day.date.split('-').collect();
     let number = |text: &str, digits: usize| {
         let plain = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -281,7 +281,7 @@ fn exception(day: &CalendarException) -> Result<(), Rejection> {
     if !(year && is_date) {
         let date: String = day.date.chars().take(limits::NAME_MAX_BYTES).collect();
         let why = format!("`{date}` is neither YYYY-MM-DD nor MM-DD");
-        return Err(valid::invalid("exception", why));
+        return Err(validate::invalid("exception", why));
     }
     day.hours
         .iter()

@@ -204,16 +204,16 @@ impl Tenant {
         }
     }
 
-    fn forget_windows(&mut self, keys: &[super::window::WindowKey], pictures: &mut Pictures) {
+    fn forget_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut Pictures) {
         for key in keys {
             self.kept.windows.remove(key);
         }
-        let before = super::window::forget_timer(self.kept.forget_at_ms);
+        let before = super::idempotency::forget_timer(self.kept.forget_at_ms);
         let oldest = self.kept.windows.iter().map(|(_, window)| window.last_used_ms).min();
-        self.kept.forget_at_ms = oldest.map(super::window::forget_at_ms);
+        self.kept.forget_at_ms = oldest.map(super::idempotency::forget_at_ms);
         pictures.timers(
             before.as_slice(),
-            super::window::forget_timer(self.kept.forget_at_ms).as_slice(),
+            super::idempotency::forget_timer(self.kept.forget_at_ms).as_slice(),
         );
     }
 }

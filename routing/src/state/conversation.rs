@@ -14,7 +14,7 @@ use self::parts::{Notes, Offers, Service};
 use self::tracking::Tracking;
 use super::index::Interned;
 use super::report::Leg;
-use super::seldom::Seldom;
+use super::sparse_box::Seldom;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::event::{ConversationView, Entry, EntryKind, Phase};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};

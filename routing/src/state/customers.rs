@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::draft::Draft;
-use super::valid;
+use super::validate;
 use crate::command::Principal;
 use crate::customers::{CustomerFact, Known, Verdict};
 use crate::event::{EntryKind, Event, Receipt};
@@ -12,22 +12,22 @@ use crate::limits;
 use crate::rejection::Rejection;
 
 pub(crate) fn learn(d: &mut Draft<'_>, news: &[(CustomerId, Known)], by: &Principal) -> Result<Receipt, Rejection> {
-    valid::at_most("number of customers", news.len(), limits::CUSTOMERS_AT_ONCE_MAX)?;
+    validate::at_most("number of customers", news.len(), limits::CUSTOMERS_AT_ONCE_MAX)?;
     for (customer, known) in news {
-        valid::customer(customer)?;
+        validate::customer(customer)?;
         match known {
             Known::Fields(fields) => {
-                valid::at_most("number of fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
+                validate::at_most("number of fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
                 for (name, value) in fields {
-                    valid::attribute(name, value.as_ref())?;
+                    validate::attribute(name, value.as_ref())?;
                 }
             }
             Known::Address { channel, address, .. } => {
-                valid::channel(channel)?;
+                validate::channel(channel)?;
                 if address.is_empty() {
-                    return Err(valid::invalid("address", "empty"));
+                    return Err(validate::invalid("address", "empty"));
                 }
-                valid::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
+                validate::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
             }
             Known::Other { other, .. } => others(customer, other)?,
             Known::Feedback(feedback) => valid_verdict(&feedback.verdict)?,
@@ -39,7 +39,7 @@ pub(crate) fn learn(d: &mut Draft<'_>, news: &[(CustomerId, Known)], by: &Princi
 
 /// What the visitor has begun goes on as the customer's, and so does what was told of them.
 pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &CustomerId) -> Result<Receipt, Rejection> {
-    valid::customer(customer)?;
+    validate::customer(customer)?;
     others(customer, visitor)?;
     let begun: Vec<_> = d.base().conversations_of_customer(visitor).collect();
     let known = Arc::new(customer.clone());
@@ -57,21 +57,21 @@ pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &Custo
 fn valid_verdict(verdict: &Verdict) -> Result<(), Rejection> {
     match verdict {
         Verdict::Opinion { survey, words, .. } => {
-            valid::name("survey", survey.as_deref().unwrap_or_default())?;
-            valid::at_most("number of answers", words.len(), limits::SURVEY_WORDS_MAX)?;
+            validate::name("survey", survey.as_deref().unwrap_or_default())?;
+            validate::at_most("number of answers", words.len(), limits::SURVEY_WORDS_MAX)?;
             words.iter().try_for_each(|(question, answer)| {
-                valid::name("question", question)?;
-                valid::at_most("length of an answer", answer.len(), limits::SURVEY_WORDS_MAX_BYTES)
+                validate::name("question", question)?;
+                validate::at_most("length of an answer", answer.len(), limits::SURVEY_WORDS_MAX_BYTES)
             })
         }
-        Verdict::Order { id, currency, .. } => valid::name("order", id).and(valid::name("currency", currency)),
+        Verdict::Order { id, currency, .. } => validate::name("order", id).and(validate::name("currency", currency)),
     }
 }
 
 fn others(customer: &CustomerId, other: &CustomerId) -> Result<(), Rejection> {
-    valid::customer(other)?;
+    validate::customer(other)?;
     match customer == other {
-        true => Err(valid::invalid("customer", "nobody is merged with themselves")),
+        true => Err(validate::invalid("customer", "nobody is merged with themselves")),
         false => Ok(()),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::draft::Draft;
-use super::valid;
+use super::validate;
 use crate::command::Principal;
 use crate::documents::{Checkpoint, DocumentChange, DocumentContent, DocumentId, DocumentVersion, Needed};
 use crate::event::{Event, Receipt};
@@ -26,9 +26,9 @@ pub(crate) fn change(
     by: &Principal,
     note: &str,
 ) -> Result<Receipt, Rejection> {
-    valid::supervisor(d, by)?;
-    valid::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
-    valid::at_most("number of changes", changes.len(), limits::DOCUMENT_CHANGES_MAX)?;
+    validate::supervisor(d, by)?;
+    validate::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
+    validate::at_most("number of changes", changes.len(), limits::DOCUMENT_CHANGES_MAX)?;
     let version = d.kept().documents_version + 1;
     for DocumentChange {
         document,
@@ -38,7 +38,7 @@ pub(crate) fn change(
     {
         named(document)?;
         if d.changes.documents.contains_key(document) {
-            return Err(valid::invalid(&document.to_string(), "it is changed twice"));
+            return Err(validate::invalid(&document.to_string(), "it is changed twice"));
         }
         let row = d.document(document);
         let current = row.map_or(0, |row| row.version);
@@ -78,7 +78,7 @@ pub(crate) fn change(
             body: content.as_ref().map(|content| content.body.clone()),
         })));
     }
-    valid::at_most("number of documents", d.documents().count(), limits::DOCUMENTS_MAX)?;
+    validate::at_most("number of documents", d.documents().count(), limits::DOCUMENTS_MAX)?;
     nothing_missing(d, changes)?;
     Ok(Receipt {
         seq: Some(version),
@@ -93,7 +93,7 @@ pub(crate) fn checkpoint(
     expected: u64,
     content: &Arc<str>,
 ) -> Result<Receipt, Rejection> {
-    valid::at_most("checkpoint", content.len(), limits::CHECKPOINT_MAX_BYTES)?;
+    validate::at_most("checkpoint", content.len(), limits::CHECKPOINT_MAX_BYTES)?;
     let row = d.document(document);
     let row = row.ok_or_else(|| Rejection::UnknownDocument(document.to_string()))?;
     let Checkpoint {
@@ -118,21 +118,21 @@ pub(crate) fn checkpoint(
 
 fn named(document: &DocumentId) -> Result<(), Rejection> {
     for (what, text) in [("kind", &document.kind), ("name", &document.name)] {
-        valid::name(what, text)?;
+        validate::name(what, text)?;
         if text.chars().any(char::is_control) {
-            return Err(valid::invalid(what, "there is a control character in it"));
+            return Err(validate::invalid(what, "there is a control character in it"));
         }
     }
     Ok(())
 }
 
 fn within_limits(document: &DocumentId, content: &DocumentContent) -> Result<(), Rejection> {
-    valid::at_most(
+    validate::at_most(
         &document.to_string(),
         content.body.len(),
         limits::DOCUMENT_BODY_MAX_BYTES,
     )?;
-    valid::at_most("what a document names", content.needs.len(), limits::DOCUMENT_NEEDS_MAX)
+    validate::at_most("what a document names", content.needs.len(), limits::DOCUMENT_NEEDS_MAX)
 }
 
 /// Whatever the documents name is there after all changes.

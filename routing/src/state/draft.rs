@@ -70,7 +70,7 @@ pub(crate) struct Changes {
     pub(super) arrivals: u64,
     pub(super) turn: Option<OfferTurn>,
     pub(super) outbound: Option<super::outbound::Pace>,
-    pub(super) forget: Option<Vec<super::window::WindowKey>>,
+    pub(super) forget: Option<Vec<super::idempotency::WindowKey>>,
     pub(super) events: Vec<Event>,
 }
 
@@ -257,7 +257,7 @@ impl<'a> Draft<'a> {
         self.said = Some((by.clone(), note.to_owned()));
     }
 
-    pub(super) fn forget_windows(&mut self, keys: Vec<super::window::WindowKey>) {
+    pub(super) fn forget_windows(&mut self, keys: Vec<super::idempotency::WindowKey>) {
         self.changes.forget = Some(keys);
     }
 

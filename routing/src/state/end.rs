@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::admission::Place;
 use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::Draft;
-use super::{admission, arrive, calendar, let_in, offers, outbox, participants, reroute, talk, valid};
+use super::{admission, arrive, calendar, let_in, offers, outbox, participants, reroute, talk, validate};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
@@ -20,16 +20,18 @@ pub(crate) fn close(
     disposition: Option<&str>,
     resolved: Option<bool>,
 ) -> Result<Receipt, Rejection> {
-    disposition.map(|text| valid::name("disposition", text)).transpose()?;
+    disposition
+        .map(|text| validate::name("disposition", text))
+        .transpose()?;
     let row = d.conversation(id)?;
     if !row.open() {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     match by {
         Author::Customer | Author::System => {}
-        Author::Agent { agent, epoch } => _ = valid::owner(d, id, *agent, *epoch)?,
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
-        Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
+        Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Participant { .. } | Author::Outsider { .. } => return Err(validate::not_yours()),
     }
     let (outcome, resolved) = judged(d, id, by, resolved)?;
     note_disposition(d, id, disposition)?;
@@ -274,7 +276,9 @@ pub(crate) fn finish_wrap_up(
     epoch: Epoch,
     disposition: Option<&str>,
 ) -> Result<Receipt, Rejection> {
-    disposition.map(|text| valid::name("disposition", text)).transpose()?;
+    disposition
+        .map(|text| validate::name("disposition", text))
+        .transpose()?;
     in_wrap_up(d, id, agent, epoch)?;
     note_disposition(d, id, disposition)?;
     end_wrap_up(d, id)?;
@@ -286,11 +290,11 @@ pub(crate) fn finish_wrap_up(
 
 fn in_wrap_up(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<Stage, Rejection> {
     let row = d.conversation(id)?;
-    valid::current(row, epoch)?;
+    validate::current(row, epoch)?;
     match row.stage {
         Stage::WrapUp { agent: owner, .. } if owner == agent => Ok(row.stage),
-        Stage::WrapUp { .. } => Err(valid::not_yours()),
-        _ => Err(valid::wrong_state(row, "in wrap-up")),
+        Stage::WrapUp { .. } => Err(validate::not_yours()),
+        _ => Err(validate::wrong_state(row, "in wrap-up")),
     }
 }
 
@@ -362,13 +366,15 @@ pub(crate) fn may_go_on(d: &Draft<'_>, row: &Conversation) -> bool {
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. }) = row.stage else {
-        return Err(valid::wrong_state(row, "closed"));
+        return Err(validate::wrong_state(row, "closed"));
     };
     match by {
         Author::Customer | Author::System => {}
         Author::Agent { agent, .. } if row.offers.last_agent == Some(*agent) => {}
-        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
+        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => {
+            return Err(validate::not_yours());
+        }
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
     }
     // A telephone call has no line any more.
     if let Some(until_ms) = row.service.ended_at_ms.filter(|_| row.is_call()) {
@@ -467,15 +473,15 @@ pub(crate) fn rate(
 ) -> Result<Receipt, Rejection> {
     if !(1..=limits::RATING_MAX).contains(&rating) {
         let why = format!("{rating} is none; a rating is 1 to {}", limits::RATING_MAX);
-        return Err(valid::invalid("rating", why));
+        return Err(validate::invalid("rating", why));
     }
     if let Some(comment) = comment {
-        valid::at_most("length of the comment", comment.len(), limits::REMARK_MAX_BYTES)?;
+        validate::at_most("length of the comment", comment.len(), limits::REMARK_MAX_BYTES)?;
     }
     let row = d.conversation(id)?;
     let (queue, agent) = (row.queue, row.offers.last_agent);
     if agent.is_none() {
-        return Err(valid::wrong_state(row, "answered by an agent"));
+        return Err(validate::wrong_state(row, "answered by an agent"));
     }
     if row.rare.as_ref().is_some_and(|rare| rare.rating.is_some()) {
         return Err(Rejection::AlreadyExists {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::draft::Draft;
 use super::receive::keep_last;
-use super::{talk, valid};
+use super::{talk, validate};
 use crate::channels::outsiders;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
@@ -21,11 +21,11 @@ pub(crate) fn begin(
     (name, bytes): (&str, u64),
 ) -> Result<Receipt, Rejection> {
     talk::may_say(d, conversation, &author(d, conversation, by)?)?;
-    valid::name("name of the file", name)?;
+    validate::name("name of the file", name)?;
     if bytes == 0 {
-        return Err(valid::invalid("file", "it is empty"));
+        return Err(validate::invalid("file", "it is empty"));
     }
-    valid::within("length of the file", bytes, limits::FILE_MAX_BYTES)?;
+    validate::within("length of the file", bytes, limits::FILE_MAX_BYTES)?;
     let kept = d.kept();
     if kept.uploads.contains_key(&file) {
         return Err(Rejection::AlreadyExists { what: file.to_string() });
@@ -40,8 +40,8 @@ pub(crate) fn begin(
         d.tell(Event::FileRemoved { file, bytes });
     }
     let uploads = kept.uploads.len() + 1 - d.changes.uploads.len();
-    valid::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
-    valid::within("length of all files", all + bytes, limits::FILES_MAX_BYTES)?;
+    validate::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
+    validate::within("length of all files", all + bytes, limits::FILES_MAX_BYTES)?;
     d.changes.files_bytes = Some(all + bytes);
     let upload = Upload {
         conversation,
@@ -66,7 +66,7 @@ pub(crate) fn append(d: &mut Draft<'_>, file: FileId, offset: u64, content: &Blo
     let rest = upload.bytes - upload.received;
     let part = rest.min(limits::FILE_PART_MAX_BYTES as u64);
     if content.0.len() as u64 != part {
-        return Err(valid::invalid(
+        return Err(validate::invalid(
             "part of a file",
             format!("it has {part} bytes, not {}", content.0.len()),
         ));
@@ -94,7 +94,7 @@ pub(crate) fn finish(
     media_type: &str,
     (sha256, elsewhere): ([u8; 32], bool),
 ) -> Result<Receipt, Rejection> {
-    valid::name("media type", media_type)?;
+    validate::name("media type", media_type)?;
     let upload = upload(d, file)?.clone();
     let Upload {
         conversation, bytes, ..
@@ -172,7 +172,7 @@ pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Rece
         Some(upload) => (upload.bytes, upload.received),
         None => (bytes, bytes),
     };
-    valid::within("length of the file", length, limits::FILE_MAX_BYTES)?;
+    validate::within("length of the file", length, limits::FILE_MAX_BYTES)?;
     d.changes.files_bytes = Some(kept.files_bytes.saturating_sub(length));
     d.changes.uploads.push((file, None));
     let bytes = received;

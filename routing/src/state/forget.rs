@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::conversation::Stage;
 use super::draft::Draft;
 use super::tenant::Kept;
-use super::{end, valid};
+use super::{end, validate};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};
 use crate::ids::{ConversationId, CustomerId, Millis};
@@ -38,20 +38,20 @@ pub(crate) fn these(
     customers: &[CustomerId],
     by: &Principal,
 ) -> Result<Receipt, Rejection> {
-    valid::supervisor(d, by)?;
+    validate::supervisor(d, by)?;
     has_keys(d)?;
     let most = limits::FORGOTTEN_AT_ONCE_MAX;
-    valid::at_most("number of conversations", conversations.len(), most)?;
-    valid::at_most("number of customers", customers.len(), most)?;
+    validate::at_most("number of conversations", conversations.len(), most)?;
+    validate::at_most("number of customers", customers.len(), most)?;
     let mut all: BTreeSet<_> = conversations.iter().copied().collect();
     for customer in customers {
-        valid::customer(customer)?;
+        validate::customer(customer)?;
         all.extend(d.base().conversations_of_customer(customer));
     }
     for id in all {
         if let Ok(row) = d.conversation(id) {
             if !matches!(row.stage, Stage::Closed { .. }) {
-                return Err(valid::wrong_state(row, "closed"));
+                return Err(validate::wrong_state(row, "closed"));
             }
             end::leave(d, id)?;
         }
@@ -75,7 +75,7 @@ pub(crate) fn these(
 pub(crate) fn before(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
     has_keys(d)?;
     if before_ms > d.at_ms {
-        return Err(valid::invalid("before_ms", "it is not over yet"));
+        return Err(validate::invalid("before_ms", "it is not over yet"));
     }
     let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
     let ids = d.kept().conversations.iter().map(|(id, _)| *id);
@@ -88,7 +88,7 @@ pub(crate) fn before(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> 
 fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
     match d.kept().keys.any() {
         true => Ok(()),
-        false => Err(valid::invalid("tenant", "it has no keys yet: try again in a moment")),
+        false => Err(validate::invalid("tenant", "it has no keys yet: try again in a moment")),
     }
 }
 

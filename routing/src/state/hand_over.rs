@@ -2,15 +2,15 @@
 
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
-use super::{admission, arrive, escalate, offers, participants, returns, transfer_exclusion, valid};
+use super::{admission, arrive, escalate, offers, participants, returns, transfer_exclusion, validate};
 use crate::command::{Author, Override, Principal, TransferTarget};
 use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::rejection::Rejection;
 
 pub(crate) fn pause(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<Receipt, Rejection> {
-    let Stage::Assigned { .. } = valid::owner(d, id, agent, epoch)? else {
-        return Err(valid::wrong_state(d.conversation(id)?, "assigned"));
+    let Stage::Assigned { .. } = validate::owner(d, id, agent, epoch)? else {
+        return Err(validate::wrong_state(d.conversation(id)?, "assigned"));
     };
     rests(d, id)?;
     Ok(Receipt {
@@ -33,15 +33,15 @@ pub(crate) fn rests(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
 pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let Stage::Paused { agent: owner, .. } = row.stage else {
-        return Err(valid::wrong_state(row, "paused"));
+        return Err(validate::wrong_state(row, "paused"));
     };
     match by {
         Author::Customer => arrive::is_present(d, id)?,
         Author::System => {}
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
-        Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Participant { .. } | Author::Outsider { .. } => return Err(validate::not_yours()),
         Author::Agent { agent, epoch } => {
-            valid::owner(d, id, *agent, *epoch)?;
+            validate::owner(d, id, *agent, *epoch)?;
             super::draft::must_be_here(d.agent(owner)?)?;
             offers::must_have_room(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
         }
@@ -66,11 +66,11 @@ pub(crate) fn transfer(
     let supervised = d.agent(by)?.settings.supervisor;
     let stage = row.stage;
     match stage {
-        Stage::Assigned { .. } | Stage::Paused { .. } if supervised => valid::current(row, epoch)?,
-        _ => _ = valid::owner(d, id, by, epoch)?,
+        Stage::Assigned { .. } | Stage::Paused { .. } if supervised => validate::current(row, epoch)?,
+        _ => _ = validate::owner(d, id, by, epoch)?,
     }
     let (Some(from), Some(old_queue)) = (stage.agent(), d.conversation(id)?.queue) else {
-        return Err(valid::wrong_state(d.conversation(id)?, "assigned"));
+        return Err(validate::wrong_state(d.conversation(id)?, "assigned"));
     };
     let exclude_ms = d.queue(old_queue)?.settings.decline_exclude_ms;
     match *target {
@@ -82,7 +82,7 @@ pub(crate) fn transfer(
         }
         TransferTarget::Agent { agent, wait_ms } => {
             d.agent(agent)?;
-            valid::duration("wait_ms", wait_ms)?;
+            validate::duration("wait_ms", wait_ms)?;
             if agent == from {
                 return Err(Rejection::NotEligible {
                     why: "it is theirs already".to_owned(),
@@ -125,15 +125,15 @@ pub(crate) fn change(
     by: &Principal,
     change: &Override,
 ) -> Result<Receipt, Rejection> {
-    valid::supervisor(d, by)?;
+    validate::supervisor(d, by)?;
     let row = d.conversation(id)?;
     if !row.open() {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     let (waits, offered) = (row.in_queue(), matches!(row.stage, Stage::Offered { .. }));
     match *change {
         Override::Priority(priority) => {
-            valid::priority(priority)?;
+            validate::priority(priority)?;
             let row = d.conversation_mut(id)?;
             row.priority = priority;
             row.update_queueing(|queueing| queueing.requested_priority = None);
@@ -143,12 +143,12 @@ pub(crate) fn change(
             ref preferred,
         } => {
             if !waits {
-                return Err(valid::wrong_state(row, "waiting"));
+                return Err(validate::wrong_state(row, "waiting"));
             }
-            valid::asked(d, required, preferred)?;
+            validate::asked(d, required, preferred)?;
             escalate::ask_anew(d, id, required, preferred)?;
         }
-        _ if !waits => return Err(valid::wrong_state(row, "waiting")),
+        _ if !waits => return Err(validate::wrong_state(row, "waiting")),
         Override::Expedite => d.conversation_mut(id)?.expedited = true,
         Override::Move(queue) => {
             d.queue(queue)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::draft::Draft;
 use super::tenant::Tenant;
-use super::{talk, valid};
+use super::{talk, validate};
 use crate::command::{Body, Value, mentioned};
 use crate::event::{AgentItemKind, Receipt};
 use crate::ids::{AgentId, ConversationId, Seq};
@@ -27,7 +27,7 @@ pub(crate) fn mention(
     by: AgentId,
     (body, whom): (&Body, &[AgentId]),
 ) -> Result<Receipt, Rejection> {
-    valid::at_most("number of colleagues mentioned", whom.len(), limits::MENTIONED_MAX)?;
+    validate::at_most("number of colleagues mentioned", whom.len(), limits::MENTIONED_MAX)?;
     let receipt = talk::note(d, id, by, body)?;
     let seq = receipt.seq.unwrap_or_default();
     let mut attributes = (*d.conversation(id)?.attributes).clone();
@@ -39,7 +39,7 @@ pub(crate) fn mention(
         attributes.insert(mentioned(*agent), Value::Number(i64::try_from(seq).unwrap_or(i64::MAX)));
         add(d, *agent, (id, seq), by)?;
     }
-    valid::attributes(&attributes)?;
+    validate::attributes(&attributes)?;
     d.conversation_mut(id)?.attributes = Arc::new(attributes);
     Ok(receipt)
 }

@@ -15,7 +15,7 @@ use super::conversation::{Alarm, Conversation, OfferTerms, Stage};
 use super::draft::{Draft, must_be_here};
 use super::queue::Queue;
 use super::tenant::OfferTurn;
-use super::{participants, presence, silence, valid};
+use super::{participants, presence, silence, validate};
 use crate::command::{Explanation, Principal};
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
@@ -31,7 +31,7 @@ pub(crate) fn offer(
     agent: AgentId,
     explanation: &Explanation,
 ) -> Result<Receipt, Rejection> {
-    valid::explanation(explanation)?;
+    validate::explanation(explanation)?;
     let (row, serving) = waiting(d, id)?;
     may_have(d.agent(agent)?, agent, row, &serving, d.at_ms)?;
     make(d, id, &[agent], explanation)
@@ -45,11 +45,11 @@ pub(crate) fn offer_to_many(
     agents: &[AgentId],
     explanation: &Explanation,
 ) -> Result<Receipt, Rejection> {
-    valid::explanation(explanation)?;
-    valid::at_most("number of agents", agents.len(), limits::OFFERS_AT_ONCE_MAX)?;
+    validate::explanation(explanation)?;
+    validate::at_most("number of agents", agents.len(), limits::OFFERS_AT_ONCE_MAX)?;
     let twice = |(at, agent): (usize, &AgentId)| agents[..at].contains(agent);
     if agents.is_empty() || agents.iter().enumerate().any(twice) {
-        return Err(valid::invalid("agents", "name at least one, and each once"));
+        return Err(validate::invalid("agents", "name at least one, and each once"));
     }
     let (row, serving) = waiting(d, id)?;
     let (mut able, mut refusal) = (Vec::with_capacity(agents.len()), None);
@@ -72,8 +72,8 @@ fn waiting<'d>(d: &'d Draft<'_>, id: ConversationId) -> Result<(&'d Conversation
     let row = d.conversation(id)?;
     match (row.stage, row.queue) {
         (Stage::Waiting, Some(queue)) => Ok((row, d.queue(queue)?)),
-        (Stage::Waiting, None) => Err(valid::wrong_state(row, "in a queue")),
-        _ => Err(valid::wrong_state(row, "waiting")),
+        (Stage::Waiting, None) => Err(validate::wrong_state(row, "in a queue")),
+        _ => Err(validate::wrong_state(row, "waiting")),
     }
 }
 
@@ -467,7 +467,7 @@ pub(crate) fn decline(
     epoch: Epoch,
     reason: &str,
 ) -> Result<Receipt, Rejection> {
-    valid::text("reason", reason)?;
+    validate::text("reason", reason)?;
     outstanding(d, id, agent, epoch)?;
     d.agent_mut(agent)?.timeouts_in_a_row = 0;
     let outcome = OfferOutcome::Declined {
@@ -528,7 +528,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
     }
     let put_by = row.stage == Stage::Scheduled;
     if row.stage != Stage::Waiting && !put_by {
-        return Err(valid::wrong_state(row, "waiting"));
+        return Err(validate::wrong_state(row, "waiting"));
     }
     if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !who.settings.supervisor {
         return Err(Rejection::NotEligible {
@@ -552,14 +552,14 @@ pub(crate) fn assign_by_hand(
     agent: AgentId,
     by: &Principal,
 ) -> Result<Receipt, Rejection> {
-    valid::supervisor(d, by)?;
+    validate::supervisor(d, by)?;
     let row = d.conversation(id)?;
     if !row.open() || row.queue.is_none() {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     let stage = row.stage;
     if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {
-        return Err(valid::wrong_state(row, "with another agent"));
+        return Err(validate::wrong_state(row, "with another agent"));
     }
     must_be_here(d.agent(agent)?)?;
     let stays = participants::is_in_conference(d, id, agent)?;

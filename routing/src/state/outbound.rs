@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::arrive::{self, Newcomer};
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
-use super::{outbox, talk, valid};
+use super::{outbox, talk, validate};
 use crate::channels::{OutboundStart, Reach};
 use crate::command::Body;
 use crate::event::{Event, Receipt};
@@ -31,11 +31,11 @@ pub(crate) type Pace = (QueueId, Millis);
 
 pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
     arrive::valid_newcomer(d, &who)?;
-    valid::name("account", &said.to.account)?;
-    valid::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
-    valid::body(said.body)?;
-    valid::duration("answers_ms", said.answers_ms)?;
-    valid::duration("pace_ms", said.pace_ms)?;
+    validate::name("account", &said.to.account)?;
+    validate::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::body(said.body)?;
+    validate::duration("answers_ms", said.answers_ms)?;
+    validate::duration("pace_ms", said.pace_ms)?;
     d.queue(said.queue)?;
     let at_ms = d.at_ms;
     let paces = &d.kept().next_outbound_ms;
@@ -79,8 +79,8 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
         recipient: Some(&start.to),
     };
     arrive::valid_newcomer(d, &who)?;
-    valid::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
-    start.message.as_ref().map(valid::body).transpose()?;
+    validate::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    start.message.as_ref().map(validate::body).transpose()?;
     let account = outbox::account_of(&start.to);
     if d.document(&account).is_none() {
         return Err(Rejection::UnknownDocument(account.to_string()));

@@ -17,7 +17,7 @@
 use super::agent::presence_word;
 use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::{Draft, must_be_here};
-use super::{arrive, offers, valid};
+use super::{arrive, offers, validate};
 use crate::command::{Body, Principal, Role};
 use crate::event::{AgentItemKind, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, Millis};
@@ -59,7 +59,7 @@ impl Conversation {
             .rare
             .as_ref()
             .map_or(0, |rare| rare.participants.len() + rare.invited.len());
-        valid::at_most("number of participants", taken + 1, limits::PARTICIPANTS_MAX)
+        validate::at_most("number of participants", taken + 1, limits::PARTICIPANTS_MAX)
     }
 }
 
@@ -81,9 +81,9 @@ pub(crate) fn invite(
             "{} is a supervisor's; an invitation is to consult or to confer",
             role.word()
         );
-        return Err(valid::invalid("role", why));
+        return Err(validate::invalid("role", why));
     }
-    valid::owner(d, id, by, epoch)?;
+    validate::owner(d, id, by, epoch)?;
     if agent == by {
         return Err(not_eligible("the agent owns the conversation"));
     }
@@ -184,7 +184,7 @@ pub(crate) fn remove(
     (by, epoch): (AgentId, Epoch),
     agent: AgentId,
 ) -> Result<Receipt, Rejection> {
-    valid::owner(d, id, by, epoch)?;
+    validate::owner(d, id, by, epoch)?;
     let row = d.conversation(id)?;
     match (row.role_of(agent), row.invitation_of(agent)) {
         (Some(role), _) if role.supervises() => {
@@ -212,7 +212,7 @@ pub(crate) fn complete_transfer(
     (by, epoch): (AgentId, Epoch),
     to: AgentId,
 ) -> Result<Receipt, Rejection> {
-    valid::owner(d, id, by, epoch)?;
+    validate::owner(d, id, by, epoch)?;
     match d.conversation(id)?.role_of(to) {
         None => return Err(Rejection::NotAParticipant),
         Some(role) if role.supervises() => {
@@ -257,7 +257,7 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
             "{} is by invitation; a supervisor joins to monitor, whisper or barge",
             role.word()
         );
-        return Err(valid::invalid("role", why));
+        return Err(validate::invalid("role", why));
     }
     let who = d.agent(agent)?;
     if !who.settings.supervisor {
@@ -268,7 +268,7 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
     must_be_here(who)?;
     let row = d.conversation(id)?;
     if !row.open() {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     if row.owner() == Some(agent) {
         return Err(not_eligible("the agent owns the conversation"));
@@ -320,11 +320,11 @@ pub(crate) fn whisper(
     agent: AgentId,
     body: &Body,
 ) -> Result<Receipt, Rejection> {
-    valid::body(body)?;
+    validate::body(body)?;
     d.agent(agent)?;
     let row = d.conversation(id)?;
     if !row.open() {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     match row.role_of(agent) {
         _ if row.owner() == Some(agent) => {}
@@ -556,7 +556,7 @@ pub(crate) fn look(d: &mut Draft<'_>, conversation: ConversationId, by: &Princip
     match by {
         Principal::Agent(agent) => _ = d.agent(*agent)?,
         Principal::Admin(_) => {}
-        Principal::Customer(_) => return Err(valid::invalid("by", "only what staff looks at is noted")),
+        Principal::Customer(_) => return Err(validate::invalid("by", "only what staff looks at is noted")),
     }
     Ok(d.receipt_for(conversation))
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::conversation::Stage;
 use super::draft::Draft;
-use super::{arrive, offers, valid};
+use super::{arrive, offers, validate};
 use crate::command::Value;
 use crate::event::{OfferOutcome, Receipt, UnassignReason};
 use crate::ids::ConversationId;
@@ -20,7 +20,7 @@ const WANTED: &str = "wants_person";
 pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     if !row.open() {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     arrive::is_present(d, id)?;
     let row = d.conversation(id)?;
@@ -62,7 +62,7 @@ fn only_people(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     }
     let mut attributes = (*row.attributes).clone();
     attributes.insert(WANTED.to_owned(), Value::Bool(true));
-    valid::attributes(&attributes)?;
+    validate::attributes(&attributes)?;
     row.attributes = Arc::new(attributes);
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::draft::{Changes, Draft};
 use super::tenant::{Kept, Rules, Tenant};
-use super::{calendar, put, queue_settings, valid};
+use super::{calendar, put, queue_settings, validate};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};
 use crate::ids::Millis;
@@ -25,8 +25,8 @@ pub(crate) fn activate(
     by: &Principal,
     note: &str,
 ) -> Result<Receipt, Rejection> {
-    valid::supervisor(d, by)?;
-    valid::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
+    validate::supervisor(d, by)?;
+    validate::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
     let current = d.base().policy_version();
     if let Some(expected) = expected.filter(|expected| *expected != current) {
         return Err(Rejection::StaleVersion { expected, current });
@@ -70,7 +70,7 @@ fn skills(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
     if *d.kept().skills == policy.skills {
         return Ok(());
     }
-    valid::at_most("number of skills", policy.skills.len(), limits::SKILLS_MAX)?;
+    validate::at_most("number of skills", policy.skills.len(), limits::SKILLS_MAX)?;
     for (skill, description) in &policy.skills {
         put::skill_words(skill, description)?;
     }
@@ -87,7 +87,7 @@ fn skills(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
 }
 
 fn queues(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
-    valid::at_most("number of queues", policy.queues.len(), limits::QUEUES_MAX)?;
+    validate::at_most("number of queues", policy.queues.len(), limits::QUEUES_MAX)?;
     let mut names = BTreeSet::new();
     for (id, settings) in &policy.queues {
         if !names.insert(&settings.name) {
@@ -110,14 +110,14 @@ fn queues(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
 }
 
 pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Result<Receipt, Rejection> {
-    valid::at_most(
+    validate::at_most(
         "batch_max",
         usize::from(settings.batch_max),
         usize::from(limits::BATCH_MAX),
     )?;
-    valid::text("zone", &settings.zone)?;
-    valid::text("zones_release", &settings.zones_release)?;
-    valid::duration("repeat_window_ms", settings.repeat_window_ms)?;
+    validate::text("zone", &settings.zone)?;
+    validate::text("zones_release", &settings.zones_release)?;
+    validate::duration("repeat_window_ms", settings.repeat_window_ms)?;
     days(&settings.day_starts_ms)?;
     let now = d.routing();
     let mut settings = settings.clone();
@@ -136,9 +136,9 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
 }
 
 fn days(starts_ms: &[Millis]) -> Result<(), Rejection> {
-    valid::at_most("number of days", starts_ms.len(), limits::OPEN_HOURS_MAX)?;
+    validate::at_most("number of days", starts_ms.len(), limits::OPEN_HOURS_MAX)?;
     if starts_ms.windows(2).any(|pair| pair[0] >= pair[1]) {
-        return Err(valid::invalid("day_starts_ms", "they do not ascend"));
+        return Err(validate::invalid("day_starts_ms", "they do not ascend"));
     }
     Ok(())
 }
@@ -150,14 +150,14 @@ pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Rec
     let now = d.routing();
     let known = &now.day_starts_ms;
     let (Some(last), Some(first)) = (known.last(), starts_ms.first()) else {
-        return Err(valid::invalid(
+        return Err(validate::invalid(
             "starts_ms",
             "there are no days to follow, or none that follow",
         ));
     };
     if last != first {
         let why = format!("{last} is the last day known, not {first}");
-        return Err(valid::invalid("starts_ms", why));
+        return Err(validate::invalid("starts_ms", why));
     }
     let today = known.iter().rposition(|start| *start <= d.at_ms).unwrap_or(0);
     let mut all = known[today..].to_vec();

@@ -3,7 +3,7 @@
 use super::agent::presence_word;
 use super::conversation::Stage;
 use super::draft::Draft;
-use super::{arrive, end, offers, participants, returns, schedule, valid};
+use super::{arrive, end, offers, participants, returns, schedule, validate};
 use crate::command::PresenceChange;
 use crate::event::{AgentItemKind, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
@@ -47,7 +47,7 @@ fn wished(change: &PresenceChange) -> Result<Presence, Rejection> {
     Ok(match change {
         PresenceChange::Available => Presence::Available,
         PresenceChange::Away(reason) => {
-            valid::name("reason", reason)?;
+            validate::name("reason", reason)?;
             Presence::Away(reason.clone())
         }
         PresenceChange::Draining => Presence::Draining,

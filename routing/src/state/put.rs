@@ -8,7 +8,7 @@ use super::draft::Draft;
 use super::queue::Queue;
 use super::queue_settings;
 use super::tenant::Rules;
-use super::{calendar, documents, participants, relax, valid};
+use super::{calendar, documents, participants, relax, validate};
 use crate::command::Principal;
 use crate::documents::Needed;
 use crate::event::Receipt;
@@ -19,7 +19,7 @@ use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement,
 use crate::view::{Presence, QueueRates};
 
 pub(crate) fn tenant(d: &mut Draft<'_>, name: &str) -> Result<Receipt, Rejection> {
-    valid::name("name", name)?;
+    validate::name("name", name)?;
     d.put_name(name);
     Ok(d.receipt())
 }
@@ -32,7 +32,7 @@ pub(crate) fn queue(d: &mut Draft<'_>, id: QueueId, settings: &QueueSettings) ->
     }
     let is_new = d.queue(id).is_err();
     if is_new {
-        valid::at_most("number of queues", d.kept().queues.len() + 1, limits::QUEUES_MAX)?;
+        validate::at_most("number of queues", d.kept().queues.len() + 1, limits::QUEUES_MAX)?;
     }
     queue_row(d, id, settings);
     queue_settings::check(d, id, settings)?;
@@ -114,14 +114,14 @@ pub(crate) fn skill(d: &mut Draft<'_>, skill: &SkillName, description: &str) -> 
     skill_words(skill, description)?;
     let mut skills = (*d.kept().skills).clone();
     skills.insert(skill.clone(), description.to_owned());
-    valid::at_most("number of skills", skills.len(), limits::SKILLS_MAX)?;
+    validate::at_most("number of skills", skills.len(), limits::SKILLS_MAX)?;
     d.put_skills(skills);
     Ok(d.receipt())
 }
 
 pub(crate) fn skill_words(skill: &SkillName, description: &str) -> Result<(), Rejection> {
-    valid::name("skill", &skill.0)?;
-    valid::at_most("description", description.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES)
+    validate::name("skill", &skill.0)?;
+    validate::at_most("description", description.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES)
 }
 
 pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Receipt, Rejection> {
@@ -179,7 +179,7 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
             }
         }
         false => {
-            valid::at_most("number of agents", d.kept().agents.len() + 1, limits::AGENTS_MAX)?;
+            validate::at_most("number of agents", d.kept().agents.len() + 1, limits::AGENTS_MAX)?;
             let row = Agent::new(settings, d.at_ms);
             d.put_agent(id, Some(row));
         }
@@ -188,48 +188,48 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
 }
 
 fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), Rejection> {
-    valid::name("name", &s.name)?;
+    validate::name("name", &s.name)?;
     if d.base().agent_named(&s.name).is_some_and(|other| other != id) {
         return Err(Rejection::AlreadyExists {
             what: format!("agent `{}`", s.name),
         });
     }
-    valid::at_most("number of skills", s.skills.len(), limits::AGENT_SKILLS_MAX)?;
+    validate::at_most("number of skills", s.skills.len(), limits::AGENT_SKILLS_MAX)?;
     for (skill, level) in &s.skills {
-        valid::level(*level)?;
+        validate::level(*level)?;
         if !d.kept().skills.contains_key(skill) {
             return Err(Rejection::UnknownSkill(skill.0.clone()));
         }
     }
-    valid::at_most("number of queues", s.queues.len(), limits::AGENT_QUEUES_MAX)?;
+    validate::at_most("number of queues", s.queues.len(), limits::AGENT_QUEUES_MAX)?;
     for (queue, membership) in &s.queues {
         d.queue(*queue)?;
-        valid::at_most("tier", usize::from(membership.tier), limits::RINGS_MAX)?;
+        validate::at_most("tier", usize::from(membership.tier), limits::RINGS_MAX)?;
         if membership.weight == 0 {
-            return Err(valid::invalid("weight", "0: the least is 1"));
+            return Err(validate::invalid("weight", "0: the least is 1"));
         }
     }
-    valid::agent_attributes(&s.attributes)?;
-    valid::at_most("number of channels", s.capacity.channels.len(), limits::CHANNELS_MAX)?;
+    validate::agent_attributes(&s.attributes)?;
+    validate::at_most("number of channels", s.capacity.channels.len(), limits::CHANNELS_MAX)?;
     for (channel, limits) in &s.capacity.channels {
-        valid::channel(channel)?;
+        validate::channel(channel)?;
         if limits.exclusive && limits.interruptible {
             let why = format!("{} cannot be exclusive and interruptible", channel.0);
-            return Err(valid::invalid("channel", why));
+            return Err(validate::invalid("channel", why));
         }
     }
     if let Some(rate) = s.rate {
         if rate.max == 0 || rate.window_ms == 0 {
-            return Err(valid::invalid(
+            return Err(validate::invalid(
                 "rate",
                 "at least 1 within at least 1 ms; none at all: no rate",
             ));
         }
-        valid::at_most("rate", usize::from(rate.max), usize::from(limits::RATE_MAX))?;
-        valid::duration("window_ms", rate.window_ms)?;
+        validate::at_most("rate", usize::from(rate.max), usize::from(limits::RATE_MAX))?;
+        validate::duration("window_ms", rate.window_ms)?;
     }
-    valid::duration("warm_up_ms", s.warm_up_ms)?;
-    valid::duration("lease_hold_ms", s.lease_hold_ms)
+    validate::duration("warm_up_ms", s.warm_up_ms)?;
+    validate::duration("lease_hold_ms", s.lease_hold_ms)
 }
 
 pub(crate) fn remove_agent(d: &mut Draft<'_>, id: AgentId) -> Result<Receipt, Rejection> {
@@ -256,17 +256,17 @@ pub(crate) fn rules(
     rules: &[Rule],
     fallback: Option<&Classification>,
 ) -> Result<Receipt, Rejection> {
-    valid::at_most("number of rules", rules.len(), limits::RULES_MAX)?;
+    validate::at_most("number of rules", rules.len(), limits::RULES_MAX)?;
     let mut names = BTreeSet::new();
     for rule in rules {
-        valid::name("rule", &rule.name)?;
+        validate::name("rule", &rule.name)?;
         if !names.insert(&rule.name) {
-            return Err(valid::invalid("rule", format!("`{}` is named twice", rule.name)));
+            return Err(validate::invalid("rule", format!("`{}` is named twice", rule.name)));
         }
-        valid::at_most("rule's expression", rule.when.len(), limits::RULE_MAX_BYTES)?;
-        valid::at_most("parts of a rule", rule.parts.len(), limits::RULE_PARTS_MAX)?;
+        validate::at_most("rule's expression", rule.when.len(), limits::RULE_MAX_BYTES)?;
+        validate::at_most("parts of a rule", rule.parts.len(), limits::RULE_PARTS_MAX)?;
         if rule.parts.iter().all(|(weight, _)| *weight == 0) {
-            return Err(valid::invalid(
+            return Err(validate::invalid(
                 "rule",
                 format!("`{}` has no part with a weight", rule.name),
             ));
@@ -277,7 +277,7 @@ pub(crate) fn rules(
         fallback: fallback.cloned(),
     };
     for given in classifications(&new) {
-        valid::classification(d, given)?;
+        validate::classification(d, given)?;
         for queue in &given.queues {
             d.queue(*queue)?;
         }
@@ -290,8 +290,8 @@ pub(crate) fn rules(
 
 /// Changes nothing but the audit log.
 pub(crate) fn note_change(d: &Draft<'_>, did: &str, to: &str, by: &Principal) -> Result<Receipt, Rejection> {
-    valid::supervisor(d, by)?;
-    valid::name("did", did)?;
-    valid::at_most("to", to.len(), limits::REMARK_MAX_BYTES)?;
+    validate::supervisor(d, by)?;
+    validate::name("did", did)?;
+    validate::at_most("to", to.len(), limits::REMARK_MAX_BYTES)?;
     Ok(d.receipt())
 }

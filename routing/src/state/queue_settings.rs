@@ -1,6 +1,6 @@
 //! What a queue's settings must be to be taken.
 
-use super::valid::{self, AllKnown, Known};
+use super::validate::{self, AllKnown, Known};
 use crate::ids::{QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -11,18 +11,21 @@ use crate::settings::{
 
 /// Queues, skills and calendars that it names must be in the draft. Whether its name is taken is asked by the caller.
 pub(crate) fn check(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
-    valid::name("name", &s.name)?;
+    validate::name("name", &s.name)?;
     durations(s)?;
     if s.offer_timeout_ms == 0 && !s.auto_accept {
-        return Err(valid::invalid("offer_timeout_ms", "an offer needs time to be answered"));
+        return Err(validate::invalid(
+            "offer_timeout_ms",
+            "an offer needs time to be answered",
+        ));
     }
     let at_once = usize::from(s.offers_at_once);
     if at_once == 0 {
-        return Err(valid::invalid("offers_at_once", "0: the least is 1"));
+        return Err(validate::invalid("offers_at_once", "0: the least is 1"));
     }
-    valid::at_most("offers_at_once", at_once, limits::OFFERS_AT_ONCE_MAX)?;
+    validate::at_most("offers_at_once", at_once, limits::OFFERS_AT_ONCE_MAX)?;
     if at_once > 1 && s.auto_accept {
-        return Err(valid::invalid(
+        return Err(validate::invalid(
             "offers_at_once",
             "one agent at a time is assigned without asking",
         ));
@@ -30,7 +33,7 @@ pub(crate) fn check(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<()
     order(&s.order)?;
     texts(s)?;
     relaxations(d, s)?;
-    valid::at_most("number of rings", s.rings.len(), limits::RINGS_MAX)?;
+    validate::at_most("number of rings", s.rings.len(), limits::RINGS_MAX)?;
     s.rings.iter().try_for_each(ring)?;
     if let Some(calendar) = s.calendar {
         d.calendar(calendar)?;
@@ -111,58 +114,58 @@ fn durations(s: &QueueSettings) -> Result<(), Rejection> {
     if let Some(no_reply) = &s.no_reply {
         all.extend([("after_ms", no_reply.after_ms), ("exclude_ms", no_reply.exclude_ms)]);
         if no_reply.after_ms == 0 {
-            return Err(valid::invalid("after_ms", "an answer needs time"));
+            return Err(validate::invalid("after_ms", "an answer needs time"));
         }
     }
-    all.into_iter().try_for_each(|(what, ms)| valid::duration(what, ms))
+    all.into_iter().try_for_each(|(what, ms)| validate::duration(what, ms))
 }
 
 fn order(order: &Order) -> Result<(), Rejection> {
     match order {
         Order::StrictPriority => Ok(()),
-        Order::LinearAgeing { step_ms } => valid::duration("step_ms", *step_ms),
+        Order::LinearAgeing { step_ms } => validate::duration("step_ms", *step_ms),
         Order::AccumulatingPriority { rates } => {
             if rates.iter().all(|rate| *rate == 0) {
-                return Err(valid::invalid("rates", "at least one must be above 0"));
+                return Err(validate::invalid("rates", "at least one must be above 0"));
             }
             if rates.windows(2).any(|pair| pair[0] > pair[1]) {
-                return Err(valid::invalid(
+                return Err(validate::invalid(
                     "rates",
                     "a higher priority must not earn less than a lower one",
                 ));
             }
             Ok(())
         }
-        Order::EarliestDeadline { targets_ms } => {
-            targets_ms.iter().try_for_each(|ms| valid::duration("targets_ms", *ms))
-        }
+        Order::EarliestDeadline { targets_ms } => targets_ms
+            .iter()
+            .try_for_each(|ms| validate::duration("targets_ms", *ms)),
     }
 }
 
 fn texts(s: &QueueSettings) -> Result<(), Rejection> {
     if let AtCap::Offline { text } = &s.at_cap {
-        valid::at_most("offline text", text.len(), limits::BODY_MAX_BYTES)?;
+        validate::at_most("offline text", text.len(), limits::BODY_MAX_BYTES)?;
     }
     if let WhenClosed::Offline { text } = &s.when_closed {
-        valid::at_most("text when closed", text.len(), limits::BODY_MAX_BYTES)?;
+        validate::at_most("text when closed", text.len(), limits::BODY_MAX_BYTES)?;
     }
-    valid::at_most("text at closing", s.at_closing.text.len(), limits::BODY_MAX_BYTES)?;
-    valid::at_most("greeting", s.greeting.len(), limits::BODY_MAX_BYTES)?;
+    validate::at_most("text at closing", s.at_closing.text.len(), limits::BODY_MAX_BYTES)?;
+    validate::at_most("greeting", s.greeting.len(), limits::BODY_MAX_BYTES)?;
     Ok(())
 }
 
 fn relaxations(d: &impl Known, s: &QueueSettings) -> Result<(), Rejection> {
-    valid::at_most("number of relaxations", s.relaxations.len(), limits::RELAXATIONS_MAX)?;
+    validate::at_most("number of relaxations", s.relaxations.len(), limits::RELAXATIONS_MAX)?;
     let mut earlier_ms = 0;
     for step in &s.relaxations {
-        valid::duration("after_ms", step.after_ms)?;
+        validate::duration("after_ms", step.after_ms)?;
         if step.after_ms < earlier_ms {
-            return Err(valid::invalid("relaxations", "the steps are not in order of time"));
+            return Err(validate::invalid("relaxations", "the steps are not in order of time"));
         }
         earlier_ms = step.after_ms;
         step.skill.as_ref().map(|skill| d.skill(skill)).transpose()?;
         if let SkillChange::LowerBy(levels) = step.change {
-            valid::level(levels)?;
+            validate::level(levels)?;
         }
     }
     Ok(())
@@ -170,12 +173,12 @@ fn relaxations(d: &impl Known, s: &QueueSettings) -> Result<(), Rejection> {
 
 fn ring(ring: &Ring) -> Result<(), Rejection> {
     match ring.opens {
-        RingOpens::AfterMs(ms) => valid::duration("after_ms", ms),
+        RingOpens::AfterMs(ms) => validate::duration("after_ms", ms),
         RingOpens::While(ShareRule::LongestWaitAboveMs(ms) | ShareRule::EstimatedWaitAboveMs(ms)) => {
-            valid::duration("above_ms", ms)
+            validate::duration("above_ms", ms)
         }
         RingOpens::While(ShareRule::ServiceLevelBelow(percent)) => {
-            valid::at_most("service level in percent", usize::from(percent), 100)
+            validate::at_most("service level in percent", usize::from(percent), 100)
         }
         RingOpens::While(ShareRule::LengthAbove(_)) => Ok(()),
     }
@@ -184,7 +187,7 @@ fn ring(ring: &Ring) -> Result<(), Rejection> {
 fn cross_queue(s: &QueueSettings) -> Result<(), Rejection> {
     for (what, is) in [("weight", s.cross_queue.weight), ("cost", s.cross_queue.cost)] {
         if is == 0 {
-            return Err(valid::invalid(what, "0: the least is 1"));
+            return Err(validate::invalid(what, "0: the least is 1"));
         }
     }
     Ok(())
@@ -192,31 +195,31 @@ fn cross_queue(s: &QueueSettings) -> Result<(), Rejection> {
 
 fn moves(d: &impl Known, id: QueueId, what: &str, to: QueueId) -> Result<(), Rejection> {
     if to == id {
-        return Err(valid::invalid(what, "moves to the queue that it leaves"));
+        return Err(validate::invalid(what, "moves to the queue that it leaves"));
     }
     d.queue(to)
 }
 
 fn escalations(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
-    valid::at_most("number of escalations", s.escalations.len(), limits::ESCALATIONS_MAX)?;
+    validate::at_most("number of escalations", s.escalations.len(), limits::ESCALATIONS_MAX)?;
     for step in &s.escalations {
         if let EscalateWhen::WaitedMs(ms) = step.when {
-            valid::duration("waited_ms", ms)?;
+            validate::duration("waited_ms", ms)?;
             if ms == 0 {
-                return Err(valid::invalid(
+                return Err(validate::invalid(
                     "waited_ms",
                     "0: name the other queue or priority to begin with",
                 ));
             }
         }
         match &step.action {
-            EscalateAction::RaisePriority(to) => valid::priority(*to)?,
+            EscalateAction::RaisePriority(to) => validate::priority(*to)?,
             EscalateAction::MoveQueue(to) => moves(d, id, "escalation", *to)?,
             EscalateAction::Close { text } => {
-                valid::at_most("escalation's text", text.len(), limits::BODY_MAX_BYTES)?;
+                validate::at_most("escalation's text", text.len(), limits::BODY_MAX_BYTES)?;
             }
             EscalateAction::Reclassify { required, preferred } => {
-                valid::asked(d, required, preferred)?;
+                validate::asked(d, required, preferred)?;
             }
         }
     }

@@ -4,7 +4,7 @@
 use super::arrive::{self, Newcomer};
 use super::conversation::Conversation;
 use super::draft::Draft;
-use super::{end, outbox, talk, valid};
+use super::{end, outbox, talk, validate};
 use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent, outsiders};
 use crate::command::{Author, Body, Reader, Value};
 use crate::event::{EntryKind, Receipt};
@@ -28,9 +28,9 @@ pub(crate) struct Received<'a> {
 
 pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
     d.asynchronous = true;
-    valid::name("account", &came.from.account)?;
-    valid::body(came.body)?;
-    valid::at_most("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::name("account", &came.from.account)?;
+    validate::body(came.body)?;
+    validate::at_most("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
     let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
     let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
     let has_it = |id: &ConversationId| {
@@ -184,7 +184,7 @@ fn is_theirs(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> 
 /// What became of a message that went out.
 pub(crate) fn fate(d: &mut Draft<'_>, sent: &Sent, fate: &Fate) -> Result<Receipt, Rejection> {
     if let Fate::Failed(why) | Fate::Missed(why) = fate {
-        valid::at_most("reason", why.len(), limits::REMARK_MAX_BYTES)?;
+        validate::at_most("reason", why.len(), limits::REMARK_MAX_BYTES)?;
     }
     match (find(d, sent), sent) {
         (Some((id, seq)), _) => came_to(d, id, seq, fate),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::conversation::{Alarm, Conversation};
 use super::draft::Draft;
 use super::queue::Queue;
-use super::{hours, valid};
+use super::{hours, validate};
 use crate::event::{Event, Receipt};
 use crate::ids::{ConversationId, QueueId};
 use crate::limits;
@@ -170,19 +170,19 @@ pub(crate) fn share_ring(
     shared: bool,
     why: &str,
 ) -> Result<Receipt, Rejection> {
-    valid::at_most("why", why.len(), limits::REMARK_MAX_BYTES)?;
+    validate::at_most("why", why.len(), limits::REMARK_MAX_BYTES)?;
     let row = d.queue(id)?;
     match rings(&row.settings).find(|(tier, _)| *tier == ring) {
         Some((_, RingOpens::While(_))) => {}
         Some((_, RingOpens::AfterMs(_))) => {
-            return Err(valid::invalid(
+            return Err(validate::invalid(
                 "ring",
                 format!("{ring} opens by time and is not shared"),
             ));
         }
         None => {
             let last = row.settings.rings.len();
-            return Err(valid::invalid("ring", format!("{ring} is not one of 1 to {last}")));
+            return Err(validate::invalid("ring", format!("{ring} is not one of 1 to {last}")));
         }
     }
     let bits = match shared {

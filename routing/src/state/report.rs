@@ -22,10 +22,10 @@ pub(crate) use repeats::Resolutions;
 pub(crate) use waits::KeptWaits;
 
 use super::agent::Agent;
+use super::chunked_map::Rows;
 use super::conversation::{Conversation, Stage};
 use super::draft::{Changes, Draft};
 use super::queue::Queue;
-use super::rows::Rows;
 use super::tenant::{CalendarRow, Kept};
 use crate::command::{Due, Timer};
 use crate::event::{CloseOutcome, Event, Receipt};

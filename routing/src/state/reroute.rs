@@ -12,7 +12,7 @@ use std::sync::Arc;
 use super::admission::{self, Place};
 use super::conversation::{Conversation, Needs};
 use super::draft::Draft;
-use super::valid;
+use super::validate;
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, QueueId};
 use crate::rejection::Rejection;
@@ -44,7 +44,7 @@ pub(crate) fn reroute(
 
 /// Replaces the conversation's priority and requirements, and returns the queue that would admit it.
 fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Result<QueueId, Rejection> {
-    valid::classification(d, given)?;
+    validate::classification(d, given)?;
     given.queues.iter().try_for_each(|queue| d.queue(*queue).map(drop))?;
     let queue = match admission::place(d, &given.queues) {
         Ok(Place::Queue(queue) | Place::Offline { queue, .. }) => queue,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::Draft;
-use super::{arrive, hours, offers, valid};
+use super::{arrive, hours, offers, validate};
 use crate::command::{Author, Schedule, ScheduleUntil};
 use crate::event::{EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
@@ -53,7 +53,7 @@ pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection>
     let (latest_ms, at_ms) = (schedule.latest_ms(), d.at_ms);
     if latest_ms <= at_ms {
         let why = format!("{latest_ms} has passed; it is {at_ms} now");
-        return Err(valid::invalid("schedule", why));
+        return Err(validate::invalid("schedule", why));
     }
     if latest_ms - at_ms > limits::SCHEDULE_MAX_MS {
         return Err(Rejection::TooLarge {
@@ -94,11 +94,11 @@ pub(crate) fn put_off(
         hours::must_be_open_at(d, queue, at_ms)?;
     }
     match by {
-        Author::Agent { agent, epoch } => _ = valid::owner(d, id, *agent, *epoch)?,
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
+        Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         Author::Customer if !owned => {}
         Author::System => {}
-        Author::Customer | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
+        Author::Customer | Author::Participant { .. } | Author::Outsider { .. } => return Err(validate::not_yours()),
     }
     match stage {
         Stage::Waiting | Stage::Scheduled => {}
@@ -111,7 +111,7 @@ pub(crate) fn put_off(
         )?,
         Stage::Assigned { .. } | Stage::Paused { .. } => arrive::unassign(d, id, UnassignReason::Scheduled)?,
         Stage::WrapUp { .. } | Stage::Closed { .. } => {
-            return Err(valid::wrong_state(d.conversation(id)?, "open"));
+            return Err(validate::wrong_state(d.conversation(id)?, "open"));
         }
     }
     let seq = enter(d, id, schedule)?;
@@ -140,23 +140,23 @@ pub(crate) fn enter(d: &mut Draft<'_>, id: ConversationId, schedule: &Schedule) 
 pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let Some(schedule) = row.schedule() else {
-        return Err(valid::wrong_state(row, "scheduled"));
+        return Err(validate::wrong_state(row, "scheduled"));
     };
     let mut wanted_by = None;
     match by {
         Author::System => {}
         Author::Customer => arrive::is_present(d, id)?,
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         // Whoever had it last, or is waited for, wants it themself.
         Author::Agent { agent, .. } | Author::Participant { agent } => {
             let waited_for =
                 matches!(schedule.until, ScheduleUntil::AgentReturns { agent: whom, .. } if whom == *agent);
             if row.offers.last_agent != Some(*agent) && !waited_for {
-                return Err(valid::not_yours());
+                return Err(validate::not_yours());
             }
             wanted_by = Some((*agent, limits::LAST_AGENT_WAIT_MS));
         }
-        Author::Outsider { .. } => return Err(valid::not_yours()),
+        Author::Outsider { .. } => return Err(validate::not_yours()),
     }
     begin(d, id, wanted_by)?;
     Ok(d.receipt_for(id))
@@ -255,12 +255,12 @@ pub(crate) fn note_callback(d: &mut Draft<'_>, id: ConversationId, contact: &str
 
 pub(crate) fn valid_contact(contact: &str) -> Result<(), Rejection> {
     if contact.is_empty() {
-        return Err(valid::invalid(
+        return Err(validate::invalid(
             "contact",
             "empty: a number or an address to call back at",
         ));
     }
-    valid::at_most("contact", contact.len(), limits::REMARK_MAX_BYTES)
+    validate::at_most("contact", contact.len(), limits::REMARK_MAX_BYTES)
 }
 
 pub(crate) fn request_callback(
@@ -272,13 +272,15 @@ pub(crate) fn request_callback(
     valid_contact(contact)?;
     let row = d.conversation(id)?;
     if !(row.in_queue() || row.stage == Stage::Scheduled) {
-        return Err(valid::wrong_state(row, "waiting"));
+        return Err(validate::wrong_state(row, "waiting"));
     }
     match by {
         Author::Customer => arrive::is_present(d, id)?,
         Author::System => {}
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
-        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => return Err(valid::not_yours()),
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => {
+            return Err(validate::not_yours());
+        }
     }
     let seq = note_callback(d, id, contact)?;
     Ok(Receipt {

@@ -7,7 +7,7 @@
 use super::commit::tell_timers;
 use super::conversation::{Alarm, Conversation, Stage};
 use super::tenant::Tenant;
-use super::valid;
+use super::validate;
 use crate::channels::outsiders;
 use crate::command::{Author, Command};
 use crate::event::{EntryKind, Event, Receipt};
@@ -24,7 +24,7 @@ impl Tenant {
         else {
             return None;
         };
-        valid::body(body).ok()?;
+        validate::body(body).ok()?;
         let row = self.kept.conversations.get_mut(conversation)?;
         if !is_usual(row, author) {
             return None;

@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::agent::Agent;
+use super::chunked_map::Rows;
+use super::idempotency::{Unpacked, Window, WindowKey};
 use super::queue::Queue;
 use super::report::{Report, Resolutions};
-use super::rows::Rows;
 use super::tenant::Kept;
-use super::window::{Unpacked, Window, WindowKey};
 use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::document;
@@ -471,5 +471,4 @@ impl In<'_> {
 }
 
 #[cfg(test)]
-#[path = "snapshot_tests.rs"]
 mod tests;

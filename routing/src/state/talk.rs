@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
-use super::{arrive, end, participants, returns, schedule, silence, valid};
+use super::{arrive, end, participants, returns, schedule, silence, validate};
 use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, outsiders};
 use crate::command::{Author, Body, Reader, Value, mentioned};
 use crate::event::{EntryKind, Event, Receipt};
@@ -19,7 +19,7 @@ pub(crate) fn message(
     author: &Author,
     body: &Body,
 ) -> Result<Receipt, Rejection> {
-    valid::body(body)?;
+    validate::body(body)?;
     let (author, body) = (author.clone(), body.clone());
     let is_back = author == Author::Customer && d.conversation(id)?.delivery().reach.is_some();
     let receipt = says(d, id, EntryKind::Message { author, body })?;
@@ -36,12 +36,12 @@ pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Res
     let row = d.conversation(id)?;
     match author {
         Author::Customer | Author::System => {}
-        _ if !row.open() => return Err(valid::wrong_state(row, "open")),
-        Author::Agent { agent, epoch } => _ = valid::owner(d, id, *agent, *epoch)?,
-        Author::Supervisor(principal) => valid::supervisor(d, principal)?,
+        _ if !row.open() => return Err(validate::wrong_state(row, "open")),
+        Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
         Author::Outsider { name } if outsiders(&row.attributes).any(|outsider| outsider.name == name) => {}
-        Author::Outsider { .. } => return Err(valid::not_yours()),
+        Author::Outsider { .. } => return Err(validate::not_yours()),
     }
     Ok(())
 }
@@ -57,7 +57,7 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     let is_recording = author == Author::System && row.is_call();
     if !row.open() && !is_recording {
         if author != Author::Customer {
-            return Err(valid::wrong_state(row, "open"));
+            return Err(validate::wrong_state(row, "open"));
         }
         // Who writes on wants to go on with it.
         end::reopen(d, id, &author)?;
@@ -138,7 +138,7 @@ fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
 }
 
 pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: &Body) -> Result<Receipt, Rejection> {
-    valid::body(body)?;
+    validate::body(body)?;
     let row = d.conversation(id)?;
     let who = d.agent(agent)?;
     let serves = row.queue.is_some_and(|queue| who.settings.queues.contains_key(&queue));
@@ -148,7 +148,7 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: 
         || row.role_of(agent).is_some()
         || row.attributes.contains_key(&mentioned(agent));
     if !(serves || had || who.settings.supervisor) {
-        return Err(valid::not_yours());
+        return Err(validate::not_yours());
     }
     let seq = d.entry(
         id,
@@ -187,7 +187,7 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
             });
         }
         Err(at) => {
-            valid::at_most("number of readers", row.notes.read.len() + 1, limits::READERS_MAX)?;
+            validate::at_most("number of readers", row.notes.read.len() + 1, limits::READERS_MAX)?;
             d.conversation_mut(id)?.notes.read.insert(at, (reader, seq));
             d.tell(Event::Read {
                 conversation: id,
@@ -211,7 +211,7 @@ pub(crate) fn attributes(
     // What it was about is often written down when it is over.
     let is_wrapped_up = matches!(row.stage, Stage::WrapUp { .. });
     if !row.open() && !is_wrapped_up {
-        return Err(valid::wrong_state(row, "open"));
+        return Err(validate::wrong_state(row, "open"));
     }
     let before = row.attributes.clone();
     learn(d, id, changes)?;
@@ -229,7 +229,7 @@ fn come_and_go(
     (before, after): (&BTreeMap<String, Value>, &BTreeMap<String, Value>),
 ) -> Result<(), Rejection> {
     let number = outsiders(after).count();
-    valid::at_most("number of outsiders", number, limits::OUTSIDERS_MAX)?;
+    validate::at_most("number of outsiders", number, limits::OUTSIDERS_MAX)?;
     let mut come_or_go = |outsider: &Outsider<'_>, joined| {
         let name = outsider.name.to_owned();
         d.entry(id, EntryKind::Outsider { name, joined })
@@ -262,7 +262,7 @@ pub(crate) fn learn(
             None => _ = attributes.remove(key),
         }
     }
-    valid::attributes(&attributes)?;
+    validate::attributes(&attributes)?;
     if attributes != *d.conversation(id)?.attributes {
         d.conversation_mut(id)?.attributes = Arc::new(attributes);
     }

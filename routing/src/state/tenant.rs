@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
+use super::chunked_map::Rows;
 use super::conversation::Conversation;
 use super::documents::Document;
+use super::idempotency::{Window, WindowKey};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use super::report::Report;
-use super::rows::Rows;
-use super::window::{Window, WindowKey};
 use crate::audit::AuditChain;
 use crate::command::Principal;
 use crate::documents::{Checkpoint, DocumentId};
@@ -180,7 +180,7 @@ impl Tenant {
         let kept = &self.kept;
         let mut timers: Vec<_> = kept.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
         timers.extend(kept.agents.iter().filter_map(|(id, agent)| agent.lease_timer(*id)));
-        timers.extend(super::window::forget_timer(kept.forget_at_ms));
+        timers.extend(super::idempotency::forget_timer(kept.forget_at_ms));
         timers.extend(kept.report.timer());
         timers.extend(self.let_in_timers());
         timers.extend(kept.calendars.iter().filter_map(|(id, row)| row.timer(*id)));

@@ -1,7 +1,7 @@
 //! Deadlines that have passed: the state checks that they have, and does what they call for.
 
 use super::draft::Draft;
-use super::window::WindowKey;
+use super::idempotency::WindowKey;
 use super::{
     arrive, calendar, end, escalate, hand_over, let_in, offers, outbox, participants, presence, relax, report,
     schedule, silence,

@@ -1,7 +1,7 @@
 //! A program's turn: see [`crate::turn`].
 
 use super::draft::Draft;
-use super::{admission, arrive, end, offers, talk, valid};
+use super::{admission, arrive, end, offers, talk, validate};
 use crate::command::Author;
 use crate::event::{Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId};
@@ -17,7 +17,7 @@ pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection>
     }
     talk::learn(d, id, &turn.attributes)?;
     if let Some(priority) = turn.priority {
-        valid::priority(priority)?;
+        validate::priority(priority)?;
         let row = d.conversation_mut(id)?;
         if row.open() && row.priority < priority {
             row.priority = priority;
@@ -36,8 +36,8 @@ fn make(
     (agent, epoch): (AgentId, Epoch),
     moves: &Moves,
 ) -> Result<(), Rejection> {
-    valid::owner(d, id, agent, epoch)?;
-    valid::at_most("number of messages", moves.messages.len(), MESSAGES_MAX)?;
+    validate::owner(d, id, agent, epoch)?;
+    validate::at_most("number of messages", moves.messages.len(), MESSAGES_MAX)?;
     let author = Author::Agent { agent, epoch };
     for body in &moves.messages {
         talk::message(d, id, &author, body)?;

@@ -303,5 +303,4 @@ pub(crate) fn forget_at_ms(last_used_ms: Millis) -> Millis {
 }
 
 #[cfg(test)]
-#[path = "window_tests.rs"]
 mod tests;

@@ -15,13 +15,10 @@
 //! - Escalation, abandonment and exclusions by time run while the conversation waits, not while it is offered.
 
 mod admission;
-mod agent;
 mod arrive;
 mod calendar;
-mod chunked_map;
 mod commit;
 mod consequences;
-mod conversation;
 mod customers;
 mod digest;
 mod documents;
@@ -35,7 +32,6 @@ mod goes_on_tests;
 mod hand_over;
 mod hours;
 mod idempotency;
-mod index;
 mod let_in;
 mod mentions;
 mod offers;
@@ -47,21 +43,18 @@ mod policy;
 mod presence;
 mod prospect;
 mod put;
-mod queue;
 mod queue_settings;
 mod receive;
 mod relax;
 mod report;
 mod reroute;
 mod returns;
+mod rows;
 mod schedule;
 mod short_way;
 mod silence;
 mod snapshot;
-mod sound;
-mod sparse_box;
 mod talk;
-mod tenant;
 mod timers;
 mod transfer_exclusion;
 mod turn;
@@ -71,14 +64,16 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-pub use agent::{AgentView, StreamGap};
-pub use index::PhaseCounts;
 pub use prospect::Prospect;
 pub use report::WaitingClass;
+pub use rows::agent::{AgentView, StreamGap};
+pub use rows::index::PhaseCounts;
+pub(crate) use rows::tenant::Rules;
+pub use rows::tenant::Tenant;
 pub use snapshot::Captured;
-pub(crate) use tenant::Rules;
-pub use tenant::Tenant;
 
+use self::rows::conversation::{Conversation, Stage};
+use self::rows::{index, tenant};
 use crate::audit;
 use crate::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal};
 use crate::event::{Event, Receipt, TenantEvent};
@@ -747,13 +742,13 @@ impl Tenant {
             let Some(row) = kept.conversations.get(&id) else {
                 continue;
             };
-            let mut row = conversation::Conversation::clone(row);
+            let mut row = Conversation::clone(row);
             row.channel = index.channels.share(row.channel);
             row.rule = row.rule.map(|rule| index.rules.share(rule));
             row.attributes = index.attributes(row.attributes);
             row.needs = index.needs.share(row.needs);
             // A known bug, for the tests of the tests.
-            if row.stage != conversation::Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
+            if row.stage != Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
                 index.conversation(None, Some(&row));
             }
             kept.conversations.put(id, Arc::new(row));

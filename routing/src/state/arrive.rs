@@ -6,10 +6,10 @@ use std::sync::Arc;
 use thin_vec::ThinVec;
 
 use super::admission::{self, Place};
-use super::agent::Agent;
-use super::conversation::{Alarm, Conversation, Needs, Stage};
 use super::draft::Draft;
-use super::sparse_box::Seldom;
+use super::rows::agent::Agent;
+use super::rows::conversation::{Alarm, Conversation, Needs, Stage};
+use super::rows::sparse_box::Seldom;
 use super::{end, escalate, hours, let_in, offers, participants, relax, returns, schedule, talk, validate};
 use crate::channels::Reach;
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::draft::Draft;
-use super::queue::Queue;
-use super::tenant::CalendarRow;
+use super::rows::queue::Queue;
+use super::rows::tenant::CalendarRow;
 use super::validate;
 use crate::command::{Due, Timer};
 use crate::event::{Event, Receipt};

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use super::agent::Agent;
-use super::conversation::Conversation;
 use super::draft::Changes;
-use super::queue::Queue;
-use super::tenant::Tenant;
+use super::rows::agent::Agent;
+use super::rows::conversation::Conversation;
+use super::rows::queue::Queue;
+use super::rows::tenant::Tenant;
 use super::{mentions, report};
 use crate::command::{Due, Timer};
 use crate::event::Event;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::agent::Agent;
 use super::draft::{Changes, Draft};
+use super::rows::agent::Agent;
 use super::{arrive, escalate, hours, outbox, policy, presence, returns, transfer_exclusion};
 use crate::ids::{AgentId, QueueId};
 use crate::rejection::Rejection;

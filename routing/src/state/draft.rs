@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::agent::{self, Agent};
-use super::conversation::{Alarm, Conversation, Stage};
 use super::documents::Document;
 use super::forget::KeyChange;
-use super::queue::Queue;
-use super::tenant::{CalendarRow, Kept, OfferTurn, Rules, Tenant};
+use super::rows::agent::{self, Agent};
+use super::rows::conversation::{Alarm, Conversation, Stage};
+use super::rows::queue::Queue;
+use super::rows::tenant::{CalendarRow, Kept, OfferTurn, Rules, Tenant};
 use crate::command::Principal;
 use crate::documents::{Checkpoint, DocumentId};
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::admission::Place;
-use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::{admission, arrive, calendar, let_in, offers, outbox, participants, reroute, talk, validate};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};

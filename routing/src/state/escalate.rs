@@ -9,9 +9,9 @@
 
 use std::sync::Arc;
 
-use super::conversation::Needs;
-use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
+use super::rows::conversation::Needs;
+use super::rows::conversation::{Alarm, Stage};
 use super::{admission, arrive, end, hours, relax, talk};
 use crate::event::{CloseOutcome, Receipt};
 use crate::ids::{ConversationId, Millis, QueueId};
@@ -137,7 +137,7 @@ fn reclassify(
 }
 
 /// The deadlines of the steps by time that have not been taken, of a conversation that waits.
-pub(crate) fn set_alarms(row: &mut super::conversation::Conversation, settings: &QueueSettings) {
+pub(crate) fn set_alarms(row: &mut super::rows::conversation::Conversation, settings: &QueueSettings) {
     row.alarms.retain(|(alarm, _)| !matches!(alarm, Alarm::Escalation(_)));
     let (since_ms, done) = (row.queue_since_ms, row.escalated);
     for (step, escalation) in settings.escalations.iter().enumerate() {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::conversation::Stage;
 use super::draft::Draft;
-use super::tenant::Kept;
+use super::rows::conversation::Stage;
+use super::rows::tenant::Kept;
 use super::{end, validate};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};

@@ -1,7 +1,7 @@
 //! From hand to hand: pause and resume, transfer, override, no reply.
 
-use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Alarm, Stage};
 use super::{admission, arrive, escalate, offers, participants, returns, transfer_exclusion, validate};
 use crate::command::{Author, Override, Principal, TransferTarget};
 use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};

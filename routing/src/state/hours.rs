@@ -8,9 +8,9 @@
 //! closed queue is served by nobody before it opens, even if somebody is there for another queue. Nobody who waits while it is closed
 //! needs to stay connected.
 
-use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::Draft;
-use super::queue::Queue;
+use super::rows::conversation::{Alarm, Conversation, Stage};
+use super::rows::queue::Queue;
 use super::{calendar, escalate, let_in, relax, talk};
 use crate::ids::{ConversationId, Millis, QueueId};
 use crate::rejection::Rejection;

@@ -4,16 +4,16 @@
 //! elsewhere and was to be moved when there was no room. A queue that is open, below its length and wanted has a timer that is due at once
 //! ([`crate::command::Timer::LetIn`]); what it calls for is all who fit, in the order of their age, at most [`LET_IN_MAX`] at a time.
 
-use super::conversation::{Conversation, Stage};
 use super::draft::Draft;
-use super::index::Place;
-use super::queue::Queue;
+use super::rows::conversation::{Conversation, Stage};
+use super::rows::index::Place;
+use super::rows::queue::Queue;
 use super::{arrive, schedule};
 use crate::command::{Due, Schedule, ScheduleUntil, Timer};
 use crate::event::Receipt;
 use crate::ids::{ConversationId, QueueId};
 use crate::rejection::Rejection;
-use crate::state::tenant::Tenant;
+use crate::state::rows::tenant::Tenant;
 
 /// How long a queue whose oldest has waited for too long is left alone.
 const AGAIN_MS: u64 = 1_000;
@@ -68,7 +68,7 @@ pub(crate) fn put_by(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> R
     row.queue = Some(queue);
     schedule::enter(d, id, &schedule)?;
     let row = d.conversation_mut(id)?;
-    row.clear_alarm(super::conversation::Alarm::Scheduled);
+    row.clear_alarm(super::rows::conversation::Alarm::Scheduled);
     row.update_queueing(|queueing| queueing.pending_queue = Some(queue));
     Ok(())
 }

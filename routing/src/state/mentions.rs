@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::draft::Draft;
-use super::tenant::Tenant;
+use super::rows::tenant::Tenant;
 use super::{talk, validate};
 use crate::command::{Body, Value, mentioned};
 use crate::event::{AgentItemKind, Receipt};

@@ -9,12 +9,12 @@
 
 use std::sync::Arc;
 
-use super::agent::{Agent, presence_word};
 use super::arrive;
-use super::conversation::{Alarm, Conversation, OfferTerms, Stage};
 use super::draft::{Draft, must_be_here};
-use super::queue::Queue;
-use super::tenant::OfferTurn;
+use super::rows::agent::{Agent, presence_word};
+use super::rows::conversation::{Alarm, Conversation, OfferTerms, Stage};
+use super::rows::queue::Queue;
+use super::rows::tenant::OfferTurn;
 use super::{participants, presence, silence, validate};
 use crate::command::{Explanation, Principal};
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt, UnassignReason};

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use super::arrive::{self, Newcomer};
-use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Alarm, Stage};
 use super::{outbox, talk, validate};
 use crate::channels::{OutboundStart, Reach};
 use crate::command::Body;

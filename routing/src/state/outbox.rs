@@ -6,9 +6,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::conversation::{Alarm, Conversation};
 use super::draft::Draft;
 use super::receive::keep_last;
+use super::rows::conversation::{Alarm, Conversation};
 use super::{Tenant, mentions};
 use crate::channels::{ACCOUNT_KIND, AUTOMATIC, Reach, Route, outsiders};
 use crate::command::{Author, Principal, Value};

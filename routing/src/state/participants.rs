@@ -14,9 +14,9 @@
 //! - A suspect's part is kept, like their conversations; the end of the lease ends it.
 //! - A conferring agent's message is an agent's answer (first reply); a supervisor's is not: the owner still owes one.
 
-use super::agent::presence_word;
-use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::{Draft, must_be_here};
+use super::rows::agent::presence_word;
+use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::{arrive, offers, validate};
 use crate::command::{Body, Principal, Role};
 use crate::event::{AgentItemKind, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use super::conversation::Stage;
 use super::draft::Draft;
+use super::rows::conversation::Stage;
 use super::{arrive, offers, validate};
 use crate::command::Value;
 use crate::event::{OfferOutcome, Receipt, UnassignReason};

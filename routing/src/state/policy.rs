@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::draft::{Changes, Draft};
-use super::tenant::{Kept, Rules, Tenant};
+use super::rows::tenant::{Kept, Rules, Tenant};
 use super::{calendar, put, queue_settings, validate};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};

@@ -1,8 +1,8 @@
 //! Agents come, go and are lost.
 
-use super::agent::presence_word;
-use super::conversation::Stage;
 use super::draft::Draft;
+use super::rows::agent::presence_word;
+use super::rows::conversation::Stage;
 use super::{arrive, end, offers, participants, returns, schedule, validate};
 use crate::command::PresenceChange;
 use crate::event::{AgentItemKind, OfferOutcome, Receipt, UnassignReason};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::agent::{self, Agent};
 use super::draft::Draft;
-use super::queue::Queue;
 use super::queue_settings;
-use super::tenant::Rules;
+use super::rows::agent::{self, Agent};
+use super::rows::queue::Queue;
+use super::rows::tenant::Rules;
 use super::{calendar, documents, participants, relax, validate};
 use crate::command::Principal;
 use crate::documents::Needed;

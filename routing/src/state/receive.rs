@@ -2,8 +2,8 @@
 //! arrive at the same moment on two nodes make one conversation, and a provider's repeat makes nothing.
 
 use super::arrive::{self, Newcomer};
-use super::conversation::Conversation;
 use super::draft::Draft;
+use super::rows::conversation::Conversation;
 use super::{end, outbox, talk, validate};
 use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent, outsiders};
 use crate::command::{Author, Body, Reader, Value};

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
-use super::conversation::{Alarm, Conversation};
 use super::draft::Draft;
-use super::queue::Queue;
+use super::rows::conversation::{Alarm, Conversation};
+use super::rows::queue::Queue;
 use super::{hours, validate};
 use crate::event::{Event, Receipt};
 use crate::ids::{ConversationId, QueueId};

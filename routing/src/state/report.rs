@@ -21,12 +21,12 @@ pub(crate) use meter::Meter;
 pub(crate) use repeats::Resolutions;
 pub(crate) use waits::KeptWaits;
 
-use super::agent::Agent;
-use super::chunked_map::Rows;
-use super::conversation::{Conversation, Stage};
 use super::draft::{Changes, Draft};
-use super::queue::Queue;
-use super::tenant::{CalendarRow, Kept};
+use super::rows::agent::Agent;
+use super::rows::chunked_map::Rows;
+use super::rows::conversation::{Conversation, Stage};
+use super::rows::queue::Queue;
+use super::rows::tenant::{CalendarRow, Kept};
 use crate::command::{Due, Timer};
 use crate::event::{CloseOutcome, Event, Receipt};
 use crate::ids::{AgentId, CalendarId, ConversationId, Millis, QueueId};

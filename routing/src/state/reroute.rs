@@ -10,8 +10,8 @@
 use std::sync::Arc;
 
 use super::admission::{self, Place};
-use super::conversation::{Conversation, Needs};
 use super::draft::Draft;
+use super::rows::conversation::{Conversation, Needs};
 use super::validate;
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, QueueId};

@@ -8,9 +8,9 @@
 //!   away, or serves its channel no more: nothing is given back to them, and nothing waits for their room.
 //! - A colleague in the conference takes over from such an owner instead.
 
-use super::agent::Agent;
-use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
+use super::rows::agent::Agent;
+use super::rows::conversation::{Alarm, Stage};
 use super::{arrive, offers, participants, schedule, silence};
 use crate::event::{AgentItemKind, EntryKind, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId};

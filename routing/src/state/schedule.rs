@@ -12,8 +12,8 @@
 
 use std::sync::Arc;
 
-use super::conversation::{Alarm, Conversation, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::{arrive, hours, offers, validate};
 use crate::command::{Author, Schedule, ScheduleUntil};
 use crate::event::{EntryKind, Event, OfferOutcome, Receipt, UnassignReason};

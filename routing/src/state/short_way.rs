@@ -5,8 +5,8 @@
 //! here hold both ways to the same answers, events and bytes.
 
 use super::commit::tell_timers;
-use super::conversation::{Alarm, Conversation, Stage};
-use super::tenant::Tenant;
+use super::rows::conversation::{Alarm, Conversation, Stage};
+use super::rows::tenant::Tenant;
 use super::validate;
 use crate::channels::outsiders;
 use crate::command::{Author, Command};

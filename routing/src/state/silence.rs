@@ -12,8 +12,8 @@
 //!
 //! Neither applies to telephone calls, and a chat is not paused during a call in it.
 
-use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Alarm, Stage};
 use super::{end, hand_over};
 use crate::channels::IN_CALL;
 use crate::command::Value;

@@ -15,12 +15,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::agent::Agent;
-use super::chunked_map::Rows;
 use super::idempotency::{Unpacked, Window, WindowKey};
-use super::queue::Queue;
 use super::report::{Report, Resolutions};
-use super::tenant::Kept;
+use super::rows::agent::Agent;
+use super::rows::chunked_map::Rows;
+use super::rows::queue::Queue;
+use super::rows::tenant::Kept;
 use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::document;

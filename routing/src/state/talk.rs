@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::conversation::{Alarm, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Alarm, Stage};
 use super::{arrive, end, participants, returns, schedule, silence, validate};
 use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, outsiders};
 use crate::command::{Author, Body, Reader, Value, mentioned};

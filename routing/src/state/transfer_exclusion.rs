@@ -11,10 +11,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::agent::Agent;
-use super::conversation::{Conversation, Stage};
 use super::draft::Draft;
 use super::offers;
+use super::rows::agent::Agent;
+use super::rows::conversation::{Conversation, Stage};
 use crate::ids::{AgentId, ConversationId};
 use crate::rejection::Rejection;
 use crate::view::Presence;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::conversation::{Conversation, Stage};
 use super::draft::Draft;
+use super::rows::conversation::{Conversation, Stage};
 use crate::command::{Body, Explanation, Principal, Value};
 use crate::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
 use crate::known_bugs;

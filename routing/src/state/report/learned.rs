@@ -4,7 +4,7 @@ use super::{Fold, Leg};
 use crate::ids::{AgentId, Channel, Millis, QueueId};
 use crate::report::{QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
-use crate::state::conversation::Conversation;
+use crate::state::rows::conversation::Conversation;
 use crate::view::{QueueRates, SPEED_LEVELS, Speeds};
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Fold;
 use crate::event::{Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
-use crate::state::conversation::{Conversation, Stage};
+use crate::state::rows::conversation::{Conversation, Stage};
 
 /// What has been measured of the current leg, kept with the conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Report;
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::report::{AgentTime, Figures, RowKey, Subject};
-use crate::state::tenant::Tenant;
+use crate::state::rows::tenant::Tenant;
 use crate::view::QueueRates;
 
 /// Who waits in a queue with one priority: how many, and since when the first of them.

@@ -7,8 +7,8 @@ use crate::ids::{AgentId, Millis};
 use crate::limits;
 use crate::report::{ATTENTION_ONE, AgentTime, QUARTER_HOUR_MS, Subject, quarter_hour_of};
 use crate::settings::Capacity;
-use crate::state::agent::Agent;
-use crate::state::conversation::Conversation;
+use crate::state::rows::agent::Agent;
+use crate::state::rows::conversation::Conversation;
 use crate::view::Presence;
 
 /// What an agent is, and has been since `at_ms`; and two clocks that run with their work.

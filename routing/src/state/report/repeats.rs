@@ -9,8 +9,8 @@ use super::{Fold, Report};
 use crate::ids::{AgentId, Channel, CustomerId, Millis, QueueId};
 use crate::limits;
 use crate::report::{Subject, quarter_hour_of};
-use crate::state::chunked_map::Rows;
-use crate::state::conversation::Conversation;
+use crate::state::rows::chunked_map::Rows;
+use crate::state::rows::conversation::Conversation;
 
 /// A customer's name, as a number: the state keeps no name for longer than its conversations.
 pub(crate) type CustomerKey = u128;

@@ -5,7 +5,7 @@ use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
 use crate::ids::{AgentId, ConversationId};
 use crate::limits::RATING_MAX;
 use crate::report::{Subject, quarter_hour_of};
-use crate::state::conversation::Conversation;
+use crate::state::rows::conversation::Conversation;
 
 /// Whether an event adds anything.
 pub(super) fn counts(event: &Event) -> bool {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Fold;
 use crate::event::CloseOutcome;
 use crate::report::{Subject, quarter_hour_of};
-use crate::state::conversation::{Conversation, Stage};
+use crate::state::rows::conversation::{Conversation, Stage};
 
 impl Fold<'_> {
     pub(super) fn visit(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {

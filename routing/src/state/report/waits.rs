@@ -15,7 +15,7 @@ use super::Fold;
 use crate::event::{CloseOutcome, Event};
 use crate::ids::{Millis, QueueId};
 use crate::report::{Figures, Subject, quarter_hour_of};
-use crate::state::conversation::{Conversation, Stage};
+use crate::state::rows::conversation::{Conversation, Stage};
 
 /// A moment in a conversation's life, and how long it had rested by then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use crate::command::Author;
 use crate::ids::{AgentId, Millis, QueueId, Seq};
 use crate::state::outbox::Outbox;
 use crate::state::report::KeptWaits;
-use crate::state::sparse_box::{Seldom, usually_default};
+use crate::state::rows::sparse_box::{Seldom, usually_default};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tracking {

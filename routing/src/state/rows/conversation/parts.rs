@@ -9,7 +9,7 @@ use crate::command::{Explanation, Reader};
 use crate::event::CloseOutcome;
 use crate::ids::{AgentId, Millis, Seq};
 use crate::settings::{Requirement, Selector};
-use crate::state::sparse_box::usually_default;
+use crate::state::rows::sparse_box::usually_default;
 
 /// What it needs of an agent; each list is sorted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

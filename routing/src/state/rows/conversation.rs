@@ -13,11 +13,11 @@ pub(crate) use self::parts::{Needs, OfferTerms};
 use self::parts::{Notes, Offers, Service};
 use self::tracking::Tracking;
 use super::index::Interned;
-use super::report::Leg;
 use super::sparse_box::Seldom;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::event::{ConversationView, Entry, EntryKind, Phase};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
+use crate::state::report::Leg;
 use crate::view::Demand;
 
 /// Where in its life, with what only this part of it needs.
@@ -251,7 +251,7 @@ impl Conversation {
             at_ms,
             kind,
         };
-        self.entries_digest = super::digest::chain(self.entries_digest, &entry);
+        self.entries_digest = crate::state::digest::chain(self.entries_digest, &entry);
         entry
     }
 

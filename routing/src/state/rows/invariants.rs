@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::agent::Agent;
 use super::conversation::{Alarm, Conversation, Rare, Stage};
 use super::index::Index;
-use super::report::WaitingClass;
 use super::tenant::Tenant;
 use crate::command::Reader;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
 use crate::invariants::{Violation, bounded, follows, holds};
 use crate::limits;
+use crate::state::report::WaitingClass;
 use crate::view::Presence;
 
 impl Tenant {
@@ -180,7 +180,7 @@ impl Tenant {
         let report = &self.kept.report;
         let mut held: BTreeMap<AgentId, u32> = BTreeMap::new();
         for (_, row) in self.kept.conversations.iter() {
-            for agent in super::report::working(Some(row)) {
+            for agent in crate::state::report::working(Some(row)) {
                 *held.entry(agent).or_default() += 1;
             }
         }
@@ -301,7 +301,7 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
         }
         Stage::Assigned { .. } | Stage::Paused { .. } => {}
     }
-    needs(Alarm::DeliveryDeadline, super::outbox::next_deadline_ms(row))?;
+    needs(Alarm::DeliveryDeadline, crate::state::outbox::next_deadline_ms(row))?;
     let waited_for = row.alarm(Alarm::PreferenceEnd).is_some();
     holds('I', waited_for == row.offers.only.is_some(), || {
         format!("{id} waits for {:?} without end", row.offers.only)

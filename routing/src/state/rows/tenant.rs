@@ -6,11 +6,8 @@ use std::sync::Arc;
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
 use super::chunked_map::Rows;
 use super::conversation::Conversation;
-use super::documents::Document;
-use super::idempotency::{Window, WindowKey};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
-use super::report::Report;
 use crate::audit::AuditChain;
 use crate::command::Principal;
 use crate::documents::{Checkpoint, DocumentId};
@@ -21,6 +18,9 @@ use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
+use crate::state::documents::Document;
+use crate::state::idempotency::{Window, WindowKey};
+use crate::state::report::Report;
 use crate::view::{Mention, Presence, QueueRates, QueueView, Turns, Views, stride};
 
 /// Rules and fallback, replaced together.
@@ -180,7 +180,7 @@ impl Tenant {
         let kept = &self.kept;
         let mut timers: Vec<_> = kept.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
         timers.extend(kept.agents.iter().filter_map(|(id, agent)| agent.lease_timer(*id)));
-        timers.extend(super::idempotency::forget_timer(kept.forget_at_ms));
+        timers.extend(crate::state::idempotency::forget_timer(kept.forget_at_ms));
         timers.extend(kept.report.timer());
         timers.extend(self.let_in_timers());
         timers.extend(kept.calendars.iter().filter_map(|(id, row)| row.timer(*id)));

@@ -1,0 +1,10 @@
+//! The data that the state holds: rows, their indexes, and the containers that store them.
+
+pub(super) mod agent;
+pub(super) mod chunked_map;
+pub(super) mod conversation;
+pub(super) mod index;
+pub(super) mod invariants;
+pub(super) mod queue;
+pub(super) mod sparse_box;
+pub(super) mod tenant;

@@ -14,57 +14,26 @@
 //!   resume is refused when there is no room.
 //! - Escalation, abandonment and exclusions by time run while the conversation waits, not while it is offered.
 
-mod admission;
-mod arrive;
-mod calendar;
 mod commit;
+mod config;
 mod consequences;
-mod customers;
+mod conversation;
 mod digest;
-mod documents;
 mod draft;
-mod end;
-mod escalate;
-mod files;
-mod forget;
-#[cfg(test)]
-mod goes_on_tests;
-mod hand_over;
-mod hours;
 mod idempotency;
-mod let_in;
-mod mentions;
-mod offers;
-mod outbound;
-mod outbox;
-mod participants;
-mod person;
-mod policy;
+mod platform;
 mod presence;
-mod prospect;
-mod put;
-mod queue_settings;
-mod receive;
-mod relax;
 mod report;
-mod reroute;
-mod returns;
 mod rows;
-mod schedule;
-mod short_way;
-mod silence;
 mod snapshot;
-mod talk;
 mod timers;
-mod transfer_exclusion;
-mod turn;
 mod validate;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-pub use prospect::Prospect;
+pub use conversation::prospect::Prospect;
 pub use report::WaitingClass;
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
@@ -72,6 +41,9 @@ pub(crate) use rows::tenant::Rules;
 pub use rows::tenant::Tenant;
 pub use snapshot::Captured;
 
+use self::config::{calendar, policy, put};
+use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
+use self::platform::{bot_turn, contacts, erasure, files, handoff, inbound, mentions, outbound, resources};
 use self::rows::conversation::{Conversation, Stage};
 use self::rows::{index, tenant};
 use crate::audit;
@@ -401,7 +373,7 @@ fn decide(
             schedule,
             callback,
         } => {
-            let newcomer = arrive::Newcomer {
+            let newcomer = start::Newcomer {
                 id: *conversation,
                 channel,
                 customer,
@@ -411,63 +383,63 @@ fn decide(
                 callback: callback.as_deref(),
                 recipient: None,
             };
-            arrive::start(d, newcomer, message.as_ref())
+            start::start(d, newcomer, message.as_ref())
         }
         Command::PostMessage {
             conversation,
             author,
             body,
-        } => talk::message(d, *conversation, author, body),
+        } => message::message(d, *conversation, author, body),
         Command::PostNote {
             conversation,
             agent,
             body,
-        } => talk::note(d, *conversation, *agent, body),
+        } => message::note(d, *conversation, *agent, body),
         Command::MarkRead {
             conversation,
             reader,
             seq,
-        } => talk::read(d, *conversation, *reader, *seq),
+        } => message::read(d, *conversation, *reader, *seq),
         Command::SetAttributes {
             conversation,
             attributes,
-        } => talk::attributes(d, *conversation, attributes),
+        } => message::attributes(d, *conversation, attributes),
         Command::Pause {
             conversation,
             agent,
             epoch,
-        } => hand_over::pause(d, *conversation, *agent, *epoch),
-        Command::Resume { conversation, by } => hand_over::resume(d, *conversation, by),
+        } => transfer::pause(d, *conversation, *agent, *epoch),
+        Command::Resume { conversation, by } => transfer::resume(d, *conversation, by),
         Command::Close {
             conversation,
             by,
             disposition,
             resolved,
-        } => end::close(d, *conversation, by, disposition.as_deref(), *resolved),
-        Command::Reopen { conversation, by } => end::reopen(d, *conversation, by),
+        } => close::close(d, *conversation, by, disposition.as_deref(), *resolved),
+        Command::Reopen { conversation, by } => close::reopen(d, *conversation, by),
         Command::Reroute {
             conversation,
             classification,
         } => reroute::reroute(d, *conversation, classification.as_ref()),
-        Command::CustomerLeft { conversation } => arrive::customer_left(d, *conversation),
-        Command::CustomerReturned { conversation } => arrive::customer_returned(d, *conversation),
+        Command::CustomerLeft { conversation } => start::customer_left(d, *conversation),
+        Command::CustomerReturned { conversation } => start::customer_returned(d, *conversation),
         Command::OverrideConversation {
             conversation,
             by,
             change,
-        } => hand_over::change(d, *conversation, by, change),
+        } => transfer::change(d, *conversation, by, change),
         Command::Transfer {
             conversation,
             by,
             epoch,
             target,
-        } => hand_over::transfer(d, *conversation, *by, *epoch, target),
-        Command::Pull { conversation, agent } => offers::pull(d, *conversation, *agent),
+        } => transfer::transfer(d, *conversation, *by, *epoch, target),
+        Command::Pull { conversation, agent } => offer::pull(d, *conversation, *agent),
         Command::AssignByHand {
             conversation,
             agent,
             by,
-        } => offers::assign_by_hand(d, *conversation, *agent, by),
+        } => offer::assign_by_hand(d, *conversation, *agent, by),
 
         Command::SignIn { agent, presence } => presence::sign_in(d, *agent, presence),
         Command::SignOut { agent } => presence::sign_out(d, *agent),
@@ -478,37 +450,37 @@ fn decide(
             conversation,
             agent,
             epoch,
-        } => offers::accept(d, *conversation, *agent, *epoch),
+        } => offer::accept(d, *conversation, *agent, *epoch),
         Command::DeclineOffer {
             conversation,
             agent,
             epoch,
             reason,
-        } => offers::decline(d, *conversation, *agent, *epoch, reason),
+        } => offer::decline(d, *conversation, *agent, *epoch, reason),
         Command::FinishWrapUp {
             conversation,
             agent,
             epoch,
             disposition,
-        } => end::finish_wrap_up(d, *conversation, *agent, *epoch, disposition.as_deref()),
+        } => close::finish_wrap_up(d, *conversation, *agent, *epoch, disposition.as_deref()),
         Command::ExtendWrapUp {
             conversation,
             agent,
             epoch,
             by_ms,
-        } => end::extend_wrap_up(d, *conversation, *agent, *epoch, *by_ms),
+        } => close::extend_wrap_up(d, *conversation, *agent, *epoch, *by_ms),
 
         Command::Offer {
             conversation,
             agent,
             explanation,
-        } => offers::offer(d, *conversation, *agent, explanation),
+        } => offer::offer(d, *conversation, *agent, explanation),
         Command::Fire { timer } => timers::fire(d, *timer),
         Command::OfferToMany {
             conversation,
             agents,
             explanation,
-        } => offers::offer_to_many(d, *conversation, agents, explanation),
+        } => offer::offer_to_many(d, *conversation, agents, explanation),
         Command::ShareRing {
             queue,
             ring,
@@ -573,26 +545,26 @@ fn decide(
             conversation,
             by,
             schedule,
-        } => schedule::put_off(d, *conversation, by, schedule),
-        Command::CancelSchedule { conversation, by } => schedule::cancel(d, *conversation, by),
+        } => snooze::put_off(d, *conversation, by, schedule),
+        Command::CancelSchedule { conversation, by } => snooze::cancel(d, *conversation, by),
         Command::RequestCallback {
             conversation,
             by,
             contact,
-        } => schedule::request_callback(d, *conversation, by, contact),
+        } => snooze::request_callback(d, *conversation, by, contact),
         Command::Rate {
             conversation,
             rating,
             comment,
-        } => end::rate(d, *conversation, *rating, comment.as_deref()),
-        Command::ChangeDocuments { changes, by, note } => documents::change(d, changes, by, note),
+        } => close::rate(d, *conversation, *rating, comment.as_deref()),
+        Command::ChangeDocuments { changes, by, note } => resources::change(d, changes, by, note),
         Command::Checkpoint {
             document,
             expected,
             content,
-        } => documents::checkpoint(d, document, *expected, content),
-        Command::LearnOfCustomers { news, by } => customers::learn(d, news, by),
-        Command::Identify { visitor, customer } => customers::identify(d, visitor, customer),
+        } => resources::checkpoint(d, document, *expected, content),
+        Command::LearnOfCustomers { news, by } => contacts::learn(d, news, by),
+        Command::Identify { visitor, customer } => contacts::identify(d, visitor, customer),
         Command::BeginFile {
             file,
             conversation,
@@ -608,13 +580,13 @@ fn decide(
             elsewhere,
         } => files::finish(d, *file, media_type, (*sha256, *elsewhere)),
         Command::RemoveFile { file, bytes } => files::remove(d, *file, *bytes),
-        Command::BeginKeys { seed } => forget::begin_keys(d, *seed),
+        Command::BeginKeys { seed } => erasure::begin_keys(d, *seed),
         Command::Forget {
             conversations,
             customers,
             by,
-        } => forget::these(d, conversations, customers, by),
-        Command::ForgetBefore { rule, before_ms } => forget::before(d, *rule, *before_ms),
+        } => erasure::these(d, conversations, customers, by),
+        Command::ForgetBefore { rule, before_ms } => erasure::before(d, *rule, *before_ms),
         Command::Look { conversation, by } => participants::look(d, *conversation, by),
         Command::NoteChange { did, to, by } => put::note_change(d, did, to, by),
         Command::Mention {
@@ -624,7 +596,7 @@ fn decide(
             whom,
         } => mentions::mention(d, *conversation, *agent, (body, whom)),
         Command::SeeMentions { agent, until } => mentions::seen(d, *agent, *until),
-        Command::WantPerson { conversation } => person::want(d, *conversation),
+        Command::WantPerson { conversation } => handoff::want(d, *conversation),
         Command::Receive {
             from,
             provider,
@@ -638,7 +610,7 @@ fn decide(
             classification,
             body,
         } => {
-            let newcomer = arrive::Newcomer {
+            let newcomer = start::Newcomer {
                 id: *conversation,
                 channel,
                 customer,
@@ -649,7 +621,7 @@ fn decide(
                 recipient: None,
             };
             let (provider, thread, goes_on) = (*provider, *thread, *goes_on);
-            let came = receive::Received {
+            let came = inbound::Received {
                 from,
                 provider,
                 thread,
@@ -657,11 +629,11 @@ fn decide(
                 stops: *stops,
                 body,
             };
-            receive::receive(d, newcomer, &came)
+            inbound::receive(d, newcomer, &came)
         }
-        Command::Turn(turn) => turn::take(d, turn),
+        Command::Turn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
-        Command::Fate { sent, fate } => receive::fate(d, sent, fate),
+        Command::Fate { sent, fate } => inbound::fate(d, sent, fate),
         Command::BeginOutbound {
             to,
             conversation,
@@ -673,7 +645,7 @@ fn decide(
             answers_ms,
             pace_ms,
         } => {
-            let newcomer = arrive::Newcomer {
+            let newcomer = start::Newcomer {
                 id: *conversation,
                 channel,
                 customer,

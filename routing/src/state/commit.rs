@@ -6,11 +6,12 @@
 use std::sync::Arc;
 
 use super::draft::Changes;
+use super::platform::mentions;
+use super::report;
 use super::rows::agent::Agent;
 use super::rows::conversation::Conversation;
 use super::rows::queue::Queue;
 use super::rows::tenant::Tenant;
-use super::{mentions, report};
 use crate::command::{Due, Timer};
 use crate::event::Event;
 use crate::ids::{AgentId, ConversationId, QueueId};

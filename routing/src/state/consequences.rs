@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use super::config::{business_hours, policy};
+use super::conversation::{escalate, resume, start, transfer_exclusion};
 use super::draft::{Changes, Draft};
+use super::platform::outbox;
+use super::presence;
 use super::rows::agent::Agent;
-use super::{arrive, escalate, hours, outbox, policy, presence, returns, transfer_exclusion};
 use crate::ids::{AgentId, QueueId};
 use crate::rejection::Rejection;
 use crate::view::Presence;
@@ -15,13 +18,13 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     queues(d)?;
     let changed: Vec<AgentId> = d.changes.agents.keys().copied().collect();
     for id in changed {
-        arrive::wait_in_vain(d, id)?;
+        start::wait_in_vain(d, id)?;
     }
     // With those who were guests of what has just lost its owner.
     let touched: Vec<AgentId> = d.changes.agents.keys().copied().collect();
     for id in &touched {
         if d.agent(*id).is_ok_and(Agent::here) {
-            returns::to_whom_there_is_room(d, *id)?;
+            resume::to_whom_there_is_room(d, *id)?;
         }
     }
     for id in touched {
@@ -38,7 +41,7 @@ fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let changed: Vec<QueueId> = d.changes.queues.keys().copied().collect();
     for id in changed {
         if let (Some(before), true) = (d.kept().queues.get(&id), d.queue(id).is_ok()) {
-            hours::follow(d, id, before)?;
+            business_hours::follow(d, id, before)?;
             escalate::rearm(d, id, &before.settings)?;
         }
     }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::documents::Document;
-use super::forget::KeyChange;
+use super::platform::erasure::KeyChange;
+use super::platform::resources::Document;
 use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::rows::queue::Queue;
@@ -65,11 +65,11 @@ pub(crate) struct Changes {
     /// What all files have together, in bytes, where that changes.
     pub(super) files_bytes: Option<u64>,
     pub(super) keys: Vec<KeyChange>,
-    pub(super) mentions: Vec<super::mentions::Change>,
+    pub(super) mentions: Vec<super::platform::mentions::Change>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
     pub(super) turn: Option<OfferTurn>,
-    pub(super) outbound: Option<super::outbound::Pace>,
+    pub(super) outbound: Option<super::platform::outbound::Pace>,
     pub(super) forget: Option<Vec<super::idempotency::WindowKey>>,
     pub(super) events: Vec<Event>,
 }

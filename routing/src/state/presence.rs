@@ -1,9 +1,10 @@
 //! Agents come, go and are lost.
 
+use super::conversation::{close, offer, participants, resume, snooze, start};
 use super::draft::Draft;
 use super::rows::agent::presence_word;
 use super::rows::conversation::Stage;
-use super::{arrive, end, offers, participants, returns, schedule, validate};
+use super::validate;
 use crate::command::PresenceChange;
 use crate::event::{AgentItemKind, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
@@ -32,11 +33,11 @@ pub(crate) fn set(d: &mut Draft<'_>, agent: AgentId, presence: Presence) -> Resu
         for id in held(d, agent) {
             if d.conversation(id)?.is_offered_to(agent) {
                 let why = format!("agent is {}", presence_word(&presence));
-                offers::end_for(d, id, agent, OfferOutcome::Withdrawn { why })?;
+                offer::end_for(d, id, agent, OfferOutcome::Withdrawn { why })?;
             }
         }
     }
-    schedule::presence_changed(d, agent, &before, &presence)
+    snooze::presence_changed(d, agent, &before, &presence)
 }
 
 fn held(d: &Draft<'_>, agent: AgentId) -> Vec<ConversationId> {
@@ -156,21 +157,21 @@ fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Resul
     if participants::succeed(d, id, reason)? {
         return Ok(());
     }
-    arrive::unassign(d, id, reason.clone())?;
+    start::unassign(d, id, reason.clone())?;
     d.conversation_mut(id)?.expedited = true;
-    arrive::wait_anew(d, id)
+    start::wait_anew(d, id)
 }
 
 /// What is assigned goes back with its age, before everything else, or to who confers there; wrap-ups end, and parts in
 /// others' conversations; paused conversations keep their owner.
 fn go_offline(d: &mut Draft<'_>, agent: AgentId, reason: UnassignReason) -> Result<(), Rejection> {
     set(d, agent, Presence::Offline)?;
-    returns::without_owner(d, agent, &reason)?;
+    resume::without_owner(d, agent, &reason)?;
     for id in held(d, agent) {
         participants::is_offline(d, id, agent)?;
         match d.conversation(id)?.stage {
             Stage::Assigned { agent: owner, .. } if owner == agent => lose(d, id, &reason)?,
-            Stage::WrapUp { agent: owner, .. } if owner == agent => end::end_wrap_up(d, id)?,
+            Stage::WrapUp { agent: owner, .. } if owner == agent => close::end_wrap_up(d, id)?,
             _ => {}
         }
     }

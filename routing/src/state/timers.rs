@@ -1,36 +1,38 @@
 //! Deadlines that have passed: the state checks that they have, and does what they call for.
 
+use super::config::calendar;
+use super::conversation::{
+    close, deferred_admission, escalate, idle, offer, participants, relax, snooze, start, transfer,
+};
 use super::draft::Draft;
 use super::idempotency::WindowKey;
-use super::{
-    arrive, calendar, end, escalate, hand_over, let_in, offers, outbox, participants, presence, relax, report,
-    schedule, silence,
-};
+use super::platform::outbox;
+use super::{presence, report};
 use crate::command::Timer;
 use crate::event::Receipt;
 use crate::rejection::Rejection;
 
 pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection> {
     match timer {
-        Timer::OfferDeadline { conversation, epoch } => offers::expire(d, conversation, epoch),
-        Timer::WrapUpEnd { conversation, epoch } => end::wrap_up_end(d, conversation, epoch),
+        Timer::OfferDeadline { conversation, epoch } => offer::expire(d, conversation, epoch),
+        Timer::WrapUpEnd { conversation, epoch } => close::wrap_up_end(d, conversation, epoch),
         Timer::Escalation { conversation, step } => escalate::by_time(d, conversation, step),
-        Timer::NoReply { conversation, epoch } => hand_over::no_reply(d, conversation, epoch),
-        Timer::AbandonHold { conversation } => arrive::abandon(d, conversation),
-        Timer::PreferenceEnd { conversation } => arrive::preference_end(d, conversation),
-        Timer::ExclusionEnd { conversation } => arrive::exclusion_end(d, conversation),
-        Timer::Archive { conversation } => end::archive(d, conversation),
+        Timer::NoReply { conversation, epoch } => transfer::no_reply(d, conversation, epoch),
+        Timer::AbandonHold { conversation } => start::abandon(d, conversation),
+        Timer::PreferenceEnd { conversation } => start::preference_end(d, conversation),
+        Timer::ExclusionEnd { conversation } => start::exclusion_end(d, conversation),
+        Timer::Archive { conversation } => close::archive(d, conversation),
         Timer::LeaseEnd { agent } => presence::lease_end(d, agent),
         Timer::ForgetWindows => forget_windows(d),
         Timer::Relaxation { conversation, step } => relax::relax(d, conversation, step),
         Timer::RingOpens { conversation, ring } => relax::ring_opens(d, conversation, ring),
-        Timer::IdlePause { conversation, epoch } => silence::idle(d, conversation, epoch),
-        Timer::SilentAbandon { conversation, epoch } => silence::abandoned(d, conversation, epoch),
+        Timer::IdlePause { conversation, epoch } => idle::idle(d, conversation, epoch),
+        Timer::SilentAbandon { conversation, epoch } => idle::abandoned(d, conversation, epoch),
         Timer::QuarterHour => report::quarter_hour(d),
-        Timer::Scheduled { conversation } => schedule::due(d, conversation),
+        Timer::Scheduled { conversation } => snooze::due(d, conversation),
         Timer::InvitationEnd { conversation, agent } => participants::invitation_end(d, conversation, agent),
         Timer::CalendarEdge { calendar } => calendar::edge(d, calendar),
-        Timer::LetIn { queue } => let_in::let_in(d, queue),
+        Timer::LetIn { queue } => deferred_admission::let_in(d, queue),
         Timer::DeliveryDeadline { conversation } => outbox::expire(d, conversation),
     }
 }

@@ -301,7 +301,10 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
         }
         Stage::Assigned { .. } | Stage::Paused { .. } => {}
     }
-    needs(Alarm::DeliveryDeadline, crate::state::outbox::next_deadline_ms(row))?;
+    needs(
+        Alarm::DeliveryDeadline,
+        crate::state::platform::outbox::next_deadline_ms(row),
+    )?;
     let waited_for = row.alarm(Alarm::PreferenceEnd).is_some();
     holds('I', waited_for == row.offers.only.is_some(), || {
         format!("{id} waits for {:?} without end", row.offers.only)

@@ -18,8 +18,8 @@ use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
-use crate::state::documents::Document;
 use crate::state::idempotency::{Window, WindowKey};
+use crate::state::platform::resources::Document;
 use crate::state::report::Report;
 use crate::view::{Mention, Presence, QueueRates, QueueView, Turns, Views, stride};
 

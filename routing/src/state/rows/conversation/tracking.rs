@@ -9,7 +9,7 @@ use super::Conversation;
 use crate::channels::{Fate, ProviderId, Reach};
 use crate::command::Author;
 use crate::ids::{AgentId, Millis, QueueId, Seq};
-use crate::state::outbox::Outbox;
+use crate::state::platform::outbox::Outbox;
 use crate::state::report::KeptWaits;
 use crate::state::rows::sparse_box::{Seldom, usually_default};
 

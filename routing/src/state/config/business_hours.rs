@@ -1,0 +1,132 @@
+//! What opening and closing mean to those who wait.
+//!
+//! Time outside business hours is no waiting. When a queue opens, whoever waits there is as old as they were when it closed, and who
+//! came meanwhile has come just now, in the order of coming. So age, steps by time, caps, estimates and reports mean one thing, and none
+//! of them has to ask a calendar. Steps by time rest while the queue is closed ([`must_be_open`]).
+//!
+//! Who waits at closing time is served on, told, put off or moved, as the queue says ([`crate::settings::AtClosing`]). Who comes to a
+//! closed queue is served by nobody before it opens, even if somebody is there for another queue. Nobody who waits while it is closed
+//! needs to stay connected.
+
+use super::calendar;
+use crate::ids::{ConversationId, Millis, QueueId};
+use crate::rejection::Rejection;
+use crate::settings::ClosingAction;
+use crate::state::conversation::{deferred_admission, escalate, message, relax};
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Alarm, Conversation, Stage};
+use crate::state::rows::queue::Queue;
+
+/// A queue has changed: by its calendar, by another calendar, or otherwise.
+pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(), Rejection> {
+    let open = d.queue(id)?.open;
+    if before.open == open {
+        return Ok(());
+    }
+    let there: Vec<ConversationId> = (d.base().index.queues.get(&id))
+        .map(|now| now.oldest_of_all(usize::MAX).into_iter().map(|(_, _, id)| id).collect())
+        .unwrap_or_default();
+    let calendar = before.settings.calendar.and_then(|id| d.kept().calendars.get(&id));
+    let closed_since_ms = calendar.and_then(|row| row.closed_since_ms).unwrap_or(d.at_ms);
+    for conversation in there {
+        let row = d.conversation(conversation)?;
+        if row.queue != Some(id) || !row.in_queue() {
+            continue;
+        }
+        match open {
+            true => begins_to_count(d, conversation, id, closed_since_ms)?,
+            false => closes(d, conversation, id)?,
+        }
+    }
+    Ok(())
+}
+
+/// As old as at closing time.
+fn begins_to_count(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    queue: QueueId,
+    closed_since_ms: Millis,
+) -> Result<(), Rejection> {
+    let (at_ms, settings) = (d.at_ms, d.queue(queue)?.settings.clone());
+    let closed_ms = at_ms.saturating_sub(closed_since_ms);
+    let later = |since_ms: Millis| since_ms.saturating_add(closed_ms).min(at_ms);
+    let row = d.conversation_mut(id)?;
+    let rested_ms = at_ms.saturating_sub(row.queue_since_ms.max(closed_since_ms));
+    if let (true, Some(until_ms)) = (row.for_opening(), row.alarm(Alarm::PreferenceEnd)) {
+        row.set_alarm(Alarm::PreferenceEnd, until_ms.saturating_add(rested_ms));
+    }
+    row.since_ms = later(row.since_ms);
+    row.waiting_since_ms = later(row.waiting_since_ms);
+    row.queue_since_ms = later(row.queue_since_ms);
+    row.update_queueing(|queueing| {
+        queueing.for_opening = false;
+        queueing.excluded_ms = queueing.excluded_ms.saturating_add(rested_ms);
+    });
+    if row.stage == Stage::Waiting {
+        escalate::set_alarms(row, &settings);
+        relax::set_alarms(row, &settings);
+    }
+    Ok(())
+}
+
+fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
+    if d.conversation(id)?.stage != Stage::Waiting {
+        return Ok(());
+    }
+    let at_closing = d.queue(queue)?.settings.at_closing.clone();
+    if !at_closing.text.is_empty() {
+        message::system_says(d, id, at_closing.text)?;
+    }
+    match at_closing.then {
+        ClosingAction::Serve => Ok(()),
+        ClosingAction::Later => deferred_admission::put_by(d, id, queue),
+        // The other queue lets in whom it has room for: all at once would be counted as none.
+        ClosingAction::MoveQueue(to) => {
+            d.conversation_mut(id)?
+                .update_queueing(|queueing| queueing.pending_queue = Some(to));
+            Ok(())
+        }
+    }
+}
+
+impl Conversation {
+    /// Nobody is offered it before its queue opens.
+    pub(crate) fn for_opening(&self) -> bool {
+        self.queueing().for_opening
+    }
+}
+
+/// Who waits in a queue that is closed, or is offered there, is served whether they are here or not.
+pub(crate) fn need_not_stay(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    if let (true, Some(queue)) = (row.in_queue(), row.queue)
+        && !d.queue(queue)?.open
+    {
+        d.conversation_mut(id)?.rare_mut().promised = true;
+    }
+    Ok(())
+}
+
+/// Steps by time stand still while nobody is meant to serve.
+pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejection> {
+    let row = d.queue(queue)?;
+    if row.open {
+        return Ok(());
+    }
+    let soon_ms = d.at_ms.saturating_add(1_000);
+    let due_ms = calendar::opens_ms(d, row.settings.calendar).map_or(soon_ms, |opens_ms| opens_ms.max(soon_ms));
+    Err(Rejection::NotDue { due_ms, at_ms: d.at_ms })
+}
+
+/// Nothing is put off to a moment at which nobody is meant to be there.
+pub(crate) fn must_be_open_at(d: &Draft<'_>, queue: QueueId, at_ms: Millis) -> Result<(), Rejection> {
+    let calendar = d.queue(queue)?.settings.calendar;
+    match calendar.and_then(|id| d.calendar(id).ok()) {
+        Some(row) if !calendar::open_at(&row.given, at_ms) => Err(Rejection::QueueClosed {
+            queue,
+            opens_ms: calendar::next_edge(&row.given, at_ms),
+        }),
+        _ => Ok(()),
+    }
+}

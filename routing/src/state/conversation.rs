@@ -1,0 +1,21 @@
+//! Commands that move a conversation through its lifecycle, from its start to its archival.
+
+pub(super) mod admission;
+pub(super) mod close;
+#[cfg(test)]
+mod continuation_tests;
+pub(super) mod deferred_admission;
+pub(super) mod escalate;
+pub(super) mod fast_path;
+pub(super) mod idle;
+pub(super) mod message;
+pub(super) mod offer;
+pub(super) mod participants;
+pub(super) mod prospect;
+pub(super) mod relax;
+pub(super) mod reroute;
+pub(super) mod resume;
+pub(super) mod snooze;
+pub(super) mod start;
+pub(super) mod transfer;
+pub(super) mod transfer_exclusion;

@@ -1,0 +1,112 @@
+//! Who is admitted where: caps, business hours. Exact, because the state counts and the log orders.
+//!
+//! A queue that is closed, or at its cap, admits no newcomer. The first of a command's queues that is neither takes it; when
+//! there is none, the first that has an answer other than a refusal gives it: `when_closed` of a closed one, `at_cap` of a full
+//! one. Who is moved because a queue is closed meets the other queue's hours and caps in the same way, at most
+//! [`limits::ADMISSION_QUEUES_MAX`] times.
+//!
+//! A message from an asynchronous channel is never refused, because its sender is not there to be told. If no queue admits it, it
+//! waits in the first one, beyond that queue's hours and caps.
+
+use crate::ids::QueueId;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::settings::{AtCap, WhenClosed};
+use crate::state::config::calendar;
+use crate::state::draft::Draft;
+
+/// What becomes of who comes.
+pub(crate) enum Place {
+    /// Waits there.
+    Queue(QueueId),
+    /// Is told this, and kept for so long. It is served by this queue once that opens or has room, unless its
+    /// settings say otherwise.
+    Offline { queue: QueueId, text: String, kept_ms: u64 },
+}
+
+/// Whether the queue takes one more newcomer now.
+pub(crate) fn admits(d: &Draft<'_>, queue: QueueId) -> bool {
+    d.queue(queue).is_ok_and(|row| row.open) && has_room(d, queue)
+}
+
+fn has_room(d: &Draft<'_>, queue: QueueId) -> bool {
+    let Ok(row) = d.queue(queue) else { return false };
+    // While it is closed nobody gets older there.
+    let closed_ms = match row.open {
+        true => None,
+        false => calendar::closed_since_ms(d, row.settings.calendar),
+    };
+    row.admits(d.base().index.queues.get(&queue), closed_ms.unwrap_or(d.at_ms))
+}
+
+/// For a newcomer with these queues to go to.
+pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Place, Rejection> {
+    if let Some(queue) = queues.iter().find(|queue| admits(d, **queue)) {
+        return Ok(Place::Queue(*queue));
+    }
+    for queue in queues {
+        if let Some(place) = at(d, *queue, limits::ADMISSION_QUEUES_MAX)? {
+            return Ok(place);
+        }
+    }
+    match queues.first() {
+        Some(first) => not_admitted(d, *first),
+        None => Err(crate::state::validate::invalid("queues", "none is named")),
+    }
+}
+
+/// For who has been somewhere, and is to go there: the queue itself, or the one that stands in while it is closed.
+pub(crate) fn instead(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {
+    match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
+        Some(Place::Queue(queue)) => Ok(queue),
+        Some(Place::Offline { .. }) | None => Err(refusal(d, queue)),
+    }
+}
+
+/// The same for a customer who comes back to it: they are taken offline like others.
+pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
+    match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
+        Some(Place::Offline { queue: of, .. }) if d.queue(of)?.settings.offline_ends => not_admitted(d, queue),
+        Some(place) => Ok(place),
+        None => not_admitted(d, queue),
+    }
+}
+
+/// Refuses a live conversation. An asynchronous one waits in `queue` anyway.
+fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
+    match d.asynchronous {
+        true => Ok(Place::Queue(queue)),
+        false => Err(refusal(d, queue)),
+    }
+}
+
+/// What one queue has to say; nothing when it refuses, or when queues send each other in circles.
+fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Place>, Rejection> {
+    let row = d.queue(queue)?;
+    let offline = |text: &str| {
+        Some(Place::Offline {
+            queue,
+            text: text.to_owned(),
+            kept_ms: row.settings.reopen_window_ms,
+        })
+    };
+    let may_wait = row.open || row.settings.when_closed == WhenClosed::Wait;
+    Ok(match (&row.settings.when_closed, &row.settings.at_cap) {
+        _ if may_wait && has_room(d, queue) => Some(Place::Queue(queue)),
+        (_, AtCap::Offline { text }) if may_wait => offline(text),
+        _ if may_wait => None,
+        (WhenClosed::Offline { text }, _) => offline(text),
+        (WhenClosed::MoveQueue(to), _) if hops > 0 => at(d, *to, hops - 1)?,
+        _ => None,
+    })
+}
+
+fn refusal(d: &Draft<'_>, queue: QueueId) -> Rejection {
+    match d.queue(queue) {
+        Ok(row) if !row.open && row.settings.when_closed != WhenClosed::Wait => Rejection::QueueClosed {
+            queue,
+            opens_ms: calendar::opens_ms(d, row.settings.calendar),
+        },
+        _ => Rejection::QueueFull(queue),
+    }
+}

@@ -1,0 +1,158 @@
+//! A customer who starts twice goes on with what is open.
+
+use std::collections::BTreeMap;
+
+use crate::command::{
+    Author, Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Schedule, ScheduleUntil,
+};
+use crate::event::{EntryKind, Event, Phase, Receipt, TenantEvent};
+use crate::ids::{Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
+use crate::settings::{Classification, QueueSettings, RoutingSettings};
+use crate::state::State;
+
+struct World {
+    state: State,
+    number: u64,
+    said: Vec<(ConversationId, String)>,
+}
+
+impl World {
+    fn new() -> Self {
+        let mut world = Self {
+            state: State::new(),
+            number: 0,
+            said: Vec::new(),
+        };
+        world.apply(None, Command::PutTenant { name: "t".to_owned() });
+        let settings = QueueSettings::named("q");
+        world.apply(
+            None,
+            Command::PutQueue {
+                queue: QueueId(1),
+                settings,
+            },
+        );
+        world
+    }
+
+    fn apply(&mut self, by: Option<Principal>, command: Command) -> Receipt {
+        self.number += 1;
+        let key = by.map(|principal| IdempotencyKey {
+            principal,
+            instance: self.number, // a tab of its own
+            number: 1,
+        });
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant: TenantId(1),
+            key,
+            command,
+        };
+        let mut events = Vec::new();
+        let receipt = self
+            .state
+            .apply(self.number, self.number, &envelope, &mut events)
+            .expect("done");
+        for TenantEvent { event, .. } in events {
+            if let Event::Entry(entry) = event
+                && let EntryKind::Message { body, .. } = entry.kind
+            {
+                self.said.push((entry.conversation, body.text));
+            }
+        }
+        receipt
+    }
+
+    /// The conversation that a start ends up in.
+    fn start(&mut self, by: Principal, channel: &str, text: &str) -> ConversationId {
+        self.start_at(by, channel, text, None)
+    }
+
+    fn start_at(&mut self, by: Principal, channel: &str, text: &str, at_ms: Option<Millis>) -> ConversationId {
+        let command = Command::StartConversation {
+            conversation: ConversationId(u128::from(self.number) + 100),
+            channel: Channel(channel.to_owned()),
+            customer: CustomerId("ann".to_owned()),
+            attributes: BTreeMap::new(),
+            classification: Classification {
+                queues: vec![QueueId(1)],
+                ..Classification::default()
+            },
+            message: Some(Body {
+                media_type: "text/plain".to_owned(),
+                text: text.to_owned(),
+            }),
+            schedule: at_ms.map(|at_ms| Schedule {
+                until: ScheduleUntil::At { at_ms },
+                keep_age: false,
+            }),
+            callback: None,
+        };
+        let receipt = self.apply(Some(by), command);
+        let conversation = receipt.conversation.expect("which");
+        assert_eq!(
+            self.said.last(),
+            Some(&(conversation, text.to_owned())),
+            "its words are in it"
+        );
+        conversation
+    }
+}
+
+fn ann() -> Principal {
+    Principal::Customer(CustomerId("ann".to_owned()))
+}
+
+#[test]
+fn a_second_start_goes_on_with_the_open_conversation() {
+    let mut world = World::new();
+    let first = world.start(ann(), "web_chat", "hello");
+    assert_eq!(world.start(ann(), "web_chat", "hello?"), first);
+    assert_ne!(world.start(ann(), "email", "hello by mail"), first, "another channel");
+    let staff = Principal::Admin("shop".to_owned());
+    assert_ne!(
+        world.start(staff, "web_chat", "for ann"),
+        first,
+        "staff begins what they like"
+    );
+    let close = |conversation| Command::Close {
+        conversation,
+        by: Author::Customer,
+        disposition: None,
+        resolved: None,
+    };
+    let second = world.start(ann(), "web_chat", "and now?");
+    assert_ne!(second, first, "the newest of those that are open");
+    for conversation in [first, second] {
+        world.apply(Some(ann()), close(conversation));
+    }
+    let third = world.start(ann(), "web_chat", "me again");
+    assert!(![first, second].contains(&third), "what has ended is over");
+}
+
+/// An appointment for tomorrow stays for tomorrow.
+#[test]
+fn what_is_put_off_keeps_its_time() {
+    let mut world = World::new();
+    let later = world.start_at(ann(), "web_chat", "tomorrow", Some(1_000_000));
+    let now = world.start(ann(), "web_chat", "something else");
+    assert_ne!(now, later);
+    assert_eq!(world.start(ann(), "web_chat", "hello?"), now);
+    let tenant = world.state.tenant(TenantId(1)).expect("the tenant");
+    assert_eq!(
+        tenant.conversation(later).expect("the later one").phase,
+        Phase::Scheduled
+    );
+}
+
+#[test]
+fn a_tenant_may_want_more_than_one() {
+    let mut world = World::new();
+    let settings = RoutingSettings {
+        open_per_channel: 2,
+        ..RoutingSettings::default()
+    };
+    world.apply(None, Command::PutRouting { settings });
+    let [first, second, third] = ["a", "b", "c"].map(|text| world.start(ann(), "web_chat", text));
+    assert!(first != second && second == third);
+}

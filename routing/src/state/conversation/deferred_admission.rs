@@ -1,0 +1,102 @@
+//! Who could not come into a queue goes there as soon as it admits them.
+//!
+//! Two kinds want in: who wrote while the queue was closed or full and was told so (put off until then, and the customer need not stay), and who waits
+//! elsewhere and was to be moved when there was no room. A queue that is open, below its length and wanted has a timer that is due at once
+//! ([`crate::command::Timer::LetIn`]); what it calls for is all who fit, in the order of their age, at most [`LET_IN_MAX`] at a time.
+
+use super::{snooze, start};
+use crate::command::{Due, Schedule, ScheduleUntil, Timer};
+use crate::event::Receipt;
+use crate::ids::{ConversationId, QueueId};
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Conversation, Stage};
+use crate::state::rows::index::Place;
+use crate::state::rows::queue::Queue;
+use crate::state::rows::tenant::Tenant;
+
+/// How long a queue whose oldest has waited for too long is left alone.
+const AGAIN_MS: u64 = 1_000;
+
+/// The others come with the next command: it is due at once, too.
+const LET_IN_MAX: usize = 1_000;
+
+impl Conversation {
+    /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
+    pub(crate) fn wanting(&self) -> Option<(QueueId, Place)> {
+        let queue = self.queueing().pending_queue?;
+        if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
+            return None;
+        }
+        Some((queue, (self.since_ms, self.arrival, self.id)))
+    }
+}
+
+impl Tenant {
+    /// Somebody wants into the queue, and it is open and has room.
+    fn lets_in(&self, id: QueueId, row: &Queue) -> bool {
+        let length_max = row.settings.length_max;
+        self.index.wanting.contains_key(&id)
+            && row.open
+            && (length_max == 0 || self.queue_counts(id).in_queue() < length_max)
+    }
+
+    /// Deadlines of all queues that somebody may come into.
+    pub(crate) fn let_in_timers(&self) -> Vec<Due> {
+        let wanted = self.index.wanting.keys();
+        let rows = wanted.filter_map(|id| Some((*id, self.kept.queues.get(id)?)));
+        rows.filter(|(id, row)| self.lets_in(*id, row))
+            .map(|(queue, _)| Due {
+                at_ms: 0,
+                timer: Timer::LetIn { queue },
+            })
+            .collect()
+    }
+}
+
+/// Put off until the queue takes it.
+pub(crate) fn put_by(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
+    let row = d.queue(queue)?;
+    let opens_ms = crate::state::config::calendar::opens_ms(d, row.settings.calendar);
+    let schedule = Schedule {
+        until: ScheduleUntil::At {
+            at_ms: opens_ms.unwrap_or(d.at_ms),
+        },
+        keep_age: false,
+    };
+    let row = d.conversation_mut(id)?;
+    row.queue = Some(queue);
+    snooze::enter(d, id, &schedule)?;
+    let row = d.conversation_mut(id)?;
+    row.clear_alarm(crate::state::rows::conversation::Alarm::Scheduled);
+    row.update_queueing(|queueing| queueing.pending_queue = Some(queue));
+    Ok(())
+}
+
+/// The queue has room: whoever wants in comes, as many as fit.
+pub(crate) fn let_in(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
+    let row = d.queue(queue).map_err(|_| Rejection::NothingOutstanding)?;
+    if !d.base().lets_in(queue, &row) {
+        return Err(Rejection::NothingOutstanding);
+    }
+    if !row.admits(d.base().index.queues.get(&queue), d.at_ms) {
+        let due_ms = d.at_ms.saturating_add(AGAIN_MS);
+        return Err(Rejection::NotDue { due_ms, at_ms: d.at_ms });
+    }
+    let room = match row.settings.length_max {
+        0 => LET_IN_MAX,
+        most => most.saturating_sub(d.base().queue_counts(queue).in_queue()) as usize,
+    };
+    let wanting = d.base().index.wanting.get(&queue).into_iter().flatten();
+    let next: Vec<ConversationId> = wanting.take(room.min(LET_IN_MAX)).map(|(_, _, id)| *id).collect();
+    for id in next {
+        d.conversation_mut(id)?
+            .update_queueing(|queueing| queueing.pending_queue = None);
+        match d.conversation(id)?.stage {
+            Stage::Scheduled => snooze::begin(d, id, None)?,
+            _ => start::move_to(d, id, queue)?,
+        }
+    }
+    d.has_let_in();
+    Ok(d.receipt())
+}

@@ -1,0 +1,75 @@
+//! The usual command: a message in a chat that is under way. It changes sequence and clocks of one conversation and nothing else, so it
+//! needs no draft, no copy of the row, and no comparison afterwards.
+//!
+//! [`super::message`] says what a message means. Whatever is not plainly the usual case goes that way, and so does every refusal; the tests
+//! here hold both ways to the same answers, events and bytes.
+
+use crate::channels::outsiders;
+use crate::command::{Author, Command};
+use crate::event::{EntryKind, Event, Receipt};
+use crate::ids::Millis;
+use crate::state::commit::tell_timers;
+use crate::state::rows::conversation::{Alarm, Conversation, Stage};
+use crate::state::rows::tenant::Tenant;
+use crate::state::validate;
+
+impl Tenant {
+    /// Applies the command if it is the usual one. `None`: it is not, and nothing has changed.
+    pub(crate) fn short_way(&mut self, command: &Command, at_ms: Millis, told: &mut Vec<Event>) -> Option<Receipt> {
+        let Command::PostMessage {
+            conversation,
+            author,
+            body,
+        } = command
+        else {
+            return None;
+        };
+        validate::body(body).ok()?;
+        let row = self.kept.conversations.get_mut(conversation)?;
+        if !is_usual(row, author) {
+            return None;
+        }
+        let settings = &self.kept.queues.get(&row.queue?)?.settings;
+        if settings.idle_pause_ms > 0 && row.is_call() {
+            return None;
+        }
+        let timers: Vec<_> = row.timers().collect();
+
+        row.awaiting_reply = *author == Author::Customer;
+        if !row.awaiting_reply {
+            row.clear_alarm(Alarm::NoReply);
+        } else if let (Some(no_reply), None) = (&settings.no_reply, row.alarm(Alarm::NoReply)) {
+            row.set_alarm(Alarm::NoReply, at_ms.saturating_add(no_reply.after_ms));
+        }
+        match settings.idle_pause_ms {
+            0 => row.clear_alarm(Alarm::IdlePause),
+            idle_ms => row.set_alarm(Alarm::IdlePause, at_ms.saturating_add(idle_ms)),
+        }
+        let (author, body) = (author.clone(), body.clone());
+        told.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
+        tell_timers(&timers, &row.timers().collect::<Vec<_>>(), told);
+        Some(Receipt {
+            at_ms,
+            conversation: Some(*conversation),
+            seq: Some(row.last_seq),
+            ..Receipt::default()
+        })
+    }
+}
+
+/// Customer and owner have both spoken before, one of them speaks, and nobody takes part by a channel.
+fn is_usual(row: &Conversation, author: &Author) -> bool {
+    let Stage::Assigned { agent: owner, .. } = row.stage else {
+        return false;
+    };
+    let speaks = match author {
+        Author::Customer => row.customer_present(),
+        Author::Agent { agent, epoch } => (*agent, *epoch) == (owner, row.epoch),
+        _ => false,
+    };
+    let has_begun = row.customer_spoke && row.replied && !row.waits_for_a_word();
+    speaks && has_begun && row.delivery().reach.is_none() && outsiders(&row.attributes).next().is_none()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,225 @@
+//! Random lives of one chat, on two tenants: one takes the short way wherever it can, the other never.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, TestRunner};
+
+use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, Reach};
+use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, TransferTarget};
+use crate::event::{Event, Receipt};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
+use crate::rejection::Rejection;
+use crate::settings::{AgentSettings, ChannelCapacity, Classification, Membership, NoReply, QueueSettings};
+use crate::state::{State, decide};
+
+const TENANT: TenantId = TenantId(1);
+const CHAT: ConversationId = ConversationId(1);
+
+fn envelope(command: Command) -> Envelope {
+    Envelope {
+        schema: COMMAND_SCHEMA,
+        tenant: TENANT,
+        key: None,
+        command,
+    }
+}
+
+fn channel() -> Channel {
+    Channel("chat".to_owned())
+}
+
+fn customer() -> CustomerId {
+    CustomerId("hana".to_owned())
+}
+
+fn classification() -> Classification {
+    Classification {
+        queues: vec![QueueId(0)],
+        ..Classification::default()
+    }
+}
+
+/// The lowest bit says which, the others what it has.
+fn queue(bits: u8) -> Command {
+    let if_set = |bit: u8, ms| u64::from(bits >> bit & 1) * ms;
+    let settings = QueueSettings {
+        no_reply: (bits & 2 > 0).then_some(NoReply {
+            after_ms: 9_000,
+            exclude_ms: 0,
+        }),
+        idle_pause_ms: if_set(2, 20_000),
+        silent_abandon_ms: if_set(3, 15_000),
+        ..QueueSettings::named(&format!("q{}", bits & 1))
+    };
+    let queue = QueueId((bits & 1).into());
+    Command::PutQueue { queue, settings }
+}
+
+fn begun() -> State {
+    let mut log = vec![Command::PutTenant { name: "t".into() }, queue(14), queue(1)];
+    for agent in [AgentId(0), AgentId(1)] {
+        let mut settings = AgentSettings {
+            name: agent.to_string(),
+            queues: Membership::plain([QueueId(0), QueueId(1)]),
+            ..AgentSettings::default()
+        };
+        let one = ChannelCapacity {
+            concurrent_max: 1,
+            cost: 1,
+            exclusive: false,
+            interruptible: false,
+        };
+        (settings.capacity.total, settings.capacity.channels) = (1, [(channel(), one)].into());
+        let presence = PresenceChange::Available;
+        log.extend([
+            Command::PutAgent { agent, settings },
+            Command::SignIn { agent, presence },
+        ]);
+    }
+    log.push(Command::StartConversation {
+        conversation: CHAT,
+        channel: channel(),
+        customer: customer(),
+        attributes: BTreeMap::new(),
+        classification: classification(),
+        message: None,
+        schedule: None,
+        callback: None,
+    });
+    let mut state = State::new();
+    for command in log {
+        state.apply(1, 1, &envelope(command), &mut Vec::new()).expect("allowed");
+    }
+    state
+}
+
+/// Mostly messages, and whatever makes one unusual.
+fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
+    let row = state.tenant(TENANT)?.kept.conversations.get(&CHAT)?;
+    let (conversation, epoch, any) = (CHAT, row.epoch, AgentId((bits & 1).into()));
+    let agent = row.stage.agent().unwrap_or(any);
+    let body = |media_type: &str| Body {
+        media_type: media_type.to_owned(),
+        text: bits.to_string(),
+    };
+    let says = |author| Command::PostMessage {
+        conversation,
+        author,
+        body: body(if bits == 0 { "" } else { "text/plain" }),
+    };
+    let reach = |address: &str| Reach {
+        account: "mail".into(),
+        address: address.into(),
+    };
+    Some(match kind {
+        0 => queue(bits),
+        1 => Command::CustomerLeft { conversation },
+        2 => Command::Pause {
+            conversation,
+            agent,
+            epoch,
+        },
+        3 => Command::Transfer {
+            conversation,
+            by: agent,
+            epoch,
+            target: TransferTarget::Queue(QueueId(any.0)),
+        },
+        4 => Command::Close {
+            conversation,
+            by: Author::Customer,
+            disposition: None,
+            resolved: None,
+        },
+        5 => Command::Reopen {
+            conversation,
+            by: Author::Customer,
+        },
+        6 => Command::Fire {
+            timer: row.timers().next()?.timer,
+        },
+        7 => {
+            let courier = Outsider {
+                name: "courier",
+                reach: reach("taro"),
+                customer: CustomerId("taro".into()),
+                since: 0,
+            };
+            let attributes = [(
+                format!("{OUTSIDER_ATTRIBUTES}courier"),
+                (bits < 64).then(|| courier.value()),
+            )]
+            .into();
+            Command::SetAttributes {
+                conversation,
+                attributes,
+            }
+        }
+        8 => Command::Receive {
+            from: reach("hana"),
+            provider: bits.into(),
+            thread: Some(conversation),
+            goes_on: true,
+            stops: false,
+            conversation: ConversationId(2),
+            channel: channel(),
+            customer: customer(),
+            attributes: BTreeMap::new(),
+            classification: classification(),
+            body: body("text/plain"),
+        },
+        9 => says(Author::System),
+        10 => says(Author::Agent {
+            agent: any,
+            epoch: Epoch(epoch.0 ^ u64::from(bits >> 7)),
+        }),
+        11..16 => Command::AssignByHand {
+            conversation,
+            agent,
+            by: crate::command::Principal::Admin("key".into()),
+        },
+        16..30 => says(Author::Customer),
+        _ => says(Author::Agent { agent, epoch }),
+    })
+}
+
+fn long_way(state: &mut State, command: &Command, at_ms: Millis) -> Result<(Receipt, Vec<Event>), Rejection> {
+    state.at_ms = at_ms;
+    let moment = state.moment();
+    let tenant = state.tenant_mut(TENANT).expect("it was made");
+    let (receipt, changes) = decide(tenant, moment, &envelope(command.clone()), Vec::new())?;
+    Ok((receipt, tenant.commit(changes)))
+}
+
+#[test]
+fn both_ways_give_the_same_answers_events_and_bytes() {
+    let steps = prop::collection::vec((0..44u8, any::<u8>(), 0..4u64), 100);
+    let taken = Cell::new(0);
+    let tried = TestRunner::new(Config::with_cases(300)).run(&steps, |steps| {
+        let (mut short, mut long, mut at_ms) = (begun(), begun(), 1);
+        for (kind, bits, seconds) in steps {
+            at_ms += seconds * 1_000;
+            let Some(command) = command(&long, kind, bits) else {
+                continue;
+            };
+            let mut told = Vec::new();
+            let came = match short.tenant_mut(TENANT).unwrap().short_way(&command, at_ms, &mut told) {
+                Some(receipt) => {
+                    taken.update(|taken| taken + 1);
+                    Ok((receipt, told))
+                }
+                None => long_way(&mut short, &command, at_ms),
+            };
+            prop_assert_eq!(came, long_way(&mut long, &command, at_ms), "{:?}", command);
+            let [a, b] = [&short, &long].map(|state| state.tenant(TENANT).unwrap());
+            prop_assert_eq!(a.kept.conversations.get(&CHAT), b.kept.conversations.get(&CHAT));
+            prop_assert_eq!(&a.index, &b.index);
+        }
+        prop_assert_eq!(short.rows_hash(), long.rows_hash());
+        Ok(())
+    });
+    tried.unwrap();
+    assert!(taken.get() > 3_000, "the short way was taken {} times", taken.get());
+}

@@ -1,0 +1,282 @@
+//! What is said and read: messages, notes, cursors, attributes. Invariant E: one `seq` for all entries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{close, idle, participants, resume, snooze, start};
+use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, outsiders};
+use crate::command::{Author, Body, Reader, Value, mentioned};
+use crate::event::{EntryKind, Event, Receipt};
+use crate::ids::{AgentId, ConversationId, Seq};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Alarm, Stage};
+use crate::state::validate;
+
+pub(crate) fn message(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    author: &Author,
+    body: &Body,
+) -> Result<Receipt, Rejection> {
+    validate::body(body)?;
+    let (author, body) = (author.clone(), body.clone());
+    let is_back = author == Author::Customer && d.conversation(id)?.delivery().reach.is_some();
+    let receipt = says(d, id, EntryKind::Message { author, body })?;
+    if is_back {
+        // On a page again, after some mails: answers go there.
+        d.conversation_mut(id)?
+            .update_delivery(|delivery| (delivery.reach, delivery.outbox.tracked_from) = (None, None));
+    }
+    Ok(receipt)
+}
+
+/// Whether somebody could say something now.
+pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    match author {
+        Author::Customer | Author::System => {}
+        _ if !row.open() => return Err(validate::wrong_state(row, "open")),
+        Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
+        Author::Outsider { name } if outsiders(&row.attributes).any(|outsider| outsider.name == name) => {}
+        Author::Outsider { .. } => return Err(validate::not_yours()),
+    }
+    Ok(())
+}
+
+/// Somebody says something, in words or with a file.
+pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Receipt, Rejection> {
+    let author = match &said {
+        EntryKind::Message { author, .. } | EntryKind::File { author, .. } => author.clone(),
+        _ => Author::System,
+    };
+    may_say(d, id, &author)?;
+    let row = d.conversation(id)?;
+    let is_recording = author == Author::System && row.is_call();
+    if !row.open() && !is_recording {
+        if author != Author::Customer {
+            return Err(validate::wrong_state(row, "open"));
+        }
+        // Who writes on wants to go on with it.
+        close::reopen(d, id, &author)?;
+    }
+    let answers = match &author {
+        Author::Agent { .. } => true,
+        Author::Participant { agent } => participants::may_speak(d, id, *agent)?,
+        Author::Customer | Author::Supervisor(_) | Author::System | Author::Outsider { .. } => false,
+    };
+    let seq = match &author {
+        Author::Customer => customer_says(d, id, said)?,
+        _ => d.entry(id, said)?,
+    };
+    if answers {
+        agent_has_replied(d, id)?;
+    }
+    if author != Author::System {
+        idle::broken(d, id)?;
+    }
+    let (at_ms, row) = (d.at_ms, d.conversation(id)?);
+    if row.delivery().reach.is_some() || outsiders(&row.attributes).next().is_some() {
+        d.conversation_mut(id)?
+            .update_delivery(|delivery| delivery.last_message_ms = at_ms);
+    }
+    Ok(Receipt {
+        seq: Some(seq),
+        ..d.receipt_for(id)
+    })
+}
+
+/// The customer writes: they are here, they want an answer, and what was paused or put off goes on.
+fn customer_says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
+    let seq = heard(d, id, said)?;
+    match d.conversation(id)?.stage {
+        Stage::Paused { .. } => resume::go_on(d, id)?,
+        Stage::Scheduled => snooze::wanted_now(d, id)?,
+        _ => {}
+    }
+    Ok(seq)
+}
+
+/// The customer's words, also their first ones.
+pub(crate) fn heard(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
+    start::is_present(d, id)?;
+    let seq = d.entry(id, said)?;
+    idle::answered(d, id)?;
+    let at_ms = d.at_ms;
+    let row = d.conversation_mut(id)?;
+    row.awaiting_reply = true;
+    let (stage, queue, running) = (row.stage, row.queue, row.alarm(Alarm::NoReply).is_some());
+    if let (Stage::Assigned { .. }, Some(queue), false) = (stage, queue, running)
+        && let Some(no_reply) = &d.queue(queue)?.settings.no_reply
+    {
+        let due_ms = at_ms.saturating_add(no_reply.after_ms);
+        d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
+    }
+    Ok(seq)
+}
+
+fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let at_ms = d.at_ms;
+    let row = d.conversation_mut(id)?;
+    row.awaiting_reply = false;
+    row.clear_alarm(Alarm::NoReply);
+    if row.waits_for_a_word() {
+        row.update_waits(|waits| waits.end());
+    }
+    if let (false, Some(queue)) = (row.replied, row.queue) {
+        row.replied = true;
+        let after_ms = row.unanswered_ms(at_ms);
+        d.tell(Event::FirstReply {
+            conversation: id,
+            queue,
+            after_ms,
+        });
+    }
+    idle::asked(d, id)
+}
+
+pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: &Body) -> Result<Receipt, Rejection> {
+    validate::body(body)?;
+    let row = d.conversation(id)?;
+    let who = d.agent(agent)?;
+    let serves = row.queue.is_some_and(|queue| who.settings.queues.contains_key(&queue));
+    let had = row.stage.agent() == Some(agent)
+        || row.is_offered_to(agent)
+        || row.offers.last_agent == Some(agent)
+        || row.role_of(agent).is_some()
+        || row.attributes.contains_key(&mentioned(agent));
+    if !(serves || had || who.settings.supervisor) {
+        return Err(validate::not_yours());
+    }
+    let seq = d.entry(
+        id,
+        EntryKind::Note {
+            agent,
+            body: body.clone(),
+        },
+    )?;
+    Ok(Receipt {
+        seq: Some(seq),
+        ..d.receipt_for(id)
+    })
+}
+
+pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: Seq) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    let last = match reader {
+        Reader::Customer | Reader::Provider | Reader::Device => row.last_seq_for_customer,
+        Reader::Agent(agent) => d.agent(agent).map(|_| row.last_seq)?,
+    };
+    if seq > last {
+        return Err(Rejection::Invalid {
+            what: "seq".to_owned(),
+            why: format!("the last entry is {last}"),
+        });
+    }
+    let place = row.notes.read.binary_search_by_key(&reader, |(who, _)| *who);
+    match place {
+        Ok(at) if row.notes.read[at].1 >= seq => {}
+        Ok(at) => {
+            d.conversation_mut(id)?.notes.read[at].1 = seq;
+            d.tell(Event::Read {
+                conversation: id,
+                reader,
+                seq,
+            });
+        }
+        Err(at) => {
+            validate::at_most("number of readers", row.notes.read.len() + 1, limits::READERS_MAX)?;
+            d.conversation_mut(id)?.notes.read.insert(at, (reader, seq));
+            d.tell(Event::Read {
+                conversation: id,
+                reader,
+                seq,
+            });
+        }
+    }
+    Ok(Receipt {
+        seq: Some(seq),
+        ..d.receipt_for(id)
+    })
+}
+
+pub(crate) fn attributes(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    changes: &BTreeMap<String, Option<Value>>,
+) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    // What it was about is often written down when it is over.
+    let is_wrapped_up = matches!(row.stage, Stage::WrapUp { .. });
+    if !row.open() && !is_wrapped_up {
+        return Err(validate::wrong_state(row, "open"));
+    }
+    let before = row.attributes.clone();
+    learn(d, id, changes)?;
+    let after = d.conversation(id)?.attributes.clone();
+    if !Arc::ptr_eq(&before, &after) {
+        come_and_go(d, id, (&before, &after))?;
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// Who takes part by a channel is told to all who read.
+fn come_and_go(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    (before, after): (&BTreeMap<String, Value>, &BTreeMap<String, Value>),
+) -> Result<(), Rejection> {
+    let number = outsiders(after).count();
+    validate::at_most("number of outsiders", number, limits::OUTSIDERS_MAX)?;
+    let mut come_or_go = |outsider: &Outsider<'_>, joined| {
+        let name = outsider.name.to_owned();
+        d.entry(id, EntryKind::Outsider { name, joined })
+    };
+    for gone in outsiders(before).filter(|one| !outsiders(after).any(|other| other.is(one))) {
+        come_or_go(&gone, false)?;
+    }
+    let mut told = BTreeMap::new();
+    for outsider in outsiders(after) {
+        let since = match outsiders(before).find(|known| known.is(&outsider)) {
+            Some(known) => known.since,
+            None => come_or_go(&outsider, true)?,
+        };
+        let name = format!("{OUTSIDER_ATTRIBUTES}{}", outsider.name);
+        told.insert(name, Some(Outsider { since, ..outsider }.value()));
+    }
+    learn(d, id, &told)
+}
+
+/// Changes attributes, whatever the conversation's state.
+pub(crate) fn learn(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    changes: &BTreeMap<String, Option<Value>>,
+) -> Result<(), Rejection> {
+    let mut attributes = (*d.conversation(id)?.attributes).clone();
+    for (key, value) in changes {
+        match value {
+            Some(value) => _ = attributes.insert(key.clone(), value.clone()),
+            None => _ = attributes.remove(key),
+        }
+    }
+    validate::attributes(&attributes)?;
+    if attributes != *d.conversation(id)?.attributes {
+        d.conversation_mut(id)?.attributes = Arc::new(attributes);
+    }
+    Ok(())
+}
+
+/// Words of the settings, in plain text.
+pub(crate) fn system_says(d: &mut Draft<'_>, id: ConversationId, text: String) -> Result<(), Rejection> {
+    let media_type = "text/plain".to_owned();
+    system_says_this(d, id, Body { media_type, text })
+}
+
+pub(crate) fn system_says_this(d: &mut Draft<'_>, id: ConversationId, body: Body) -> Result<(), Rejection> {
+    let author = Author::System;
+    d.entry(id, EntryKind::Message { author, body }).map(drop)
+}

@@ -1,0 +1,600 @@
+//! Offers and assignments: the state checks what was chosen, and fences it with an epoch.
+//!
+//! - To several at once: all under one epoch and one deadline. The first to accept has it, the others' offers end as
+//!   `taken_by_another`, and a late accept is refused `offer_taken`. A decline, or an agent who goes, ends that one's offer alone;
+//!   the deadline ends all of them, and counts against each. What takes the conversation away ends all.
+//! - An offer finishes under the terms it was made with ([`OfferTerms`]): its deadline, for how long who declines it or lets it
+//!   pass is passed over, and after how many timeouts the agent goes away. Settings that change meanwhile hold from the
+//!   next offer on.
+
+use std::sync::Arc;
+
+use super::start;
+use super::{idle, participants};
+use crate::command::{Explanation, Principal};
+use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
+use crate::known_bugs;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::settings::{AgentChoice, CrossQueue};
+use crate::state::draft::{Draft, must_be_here};
+use crate::state::rows::agent::{Agent, presence_word};
+use crate::state::rows::conversation::{Alarm, Conversation, OfferTerms, Stage};
+use crate::state::rows::queue::Queue;
+use crate::state::rows::tenant::OfferTurn;
+use crate::state::{presence, validate};
+use crate::view::{NoRoom, Presence};
+
+pub(crate) fn offer(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    explanation: &Explanation,
+) -> Result<Receipt, Rejection> {
+    validate::explanation(explanation)?;
+    let (row, serving) = waiting(d, id)?;
+    may_have(d.agent(agent)?, agent, row, &serving, d.at_ms)?;
+    make(d, id, &[agent], explanation)
+}
+
+/// To those of them who may have it still; refused, for the cause of the first, when that is nobody. Under one epoch and
+/// one deadline: each takes capacity until the offer to them ends, the first to accept has it.
+pub(crate) fn offer_to_many(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agents: &[AgentId],
+    explanation: &Explanation,
+) -> Result<Receipt, Rejection> {
+    validate::explanation(explanation)?;
+    validate::at_most("number of agents", agents.len(), limits::OFFERS_AT_ONCE_MAX)?;
+    let twice = |(at, agent): (usize, &AgentId)| agents[..at].contains(agent);
+    if agents.is_empty() || agents.iter().enumerate().any(twice) {
+        return Err(validate::invalid("agents", "name at least one, and each once"));
+    }
+    let (row, serving) = waiting(d, id)?;
+    let (mut able, mut refusal) = (Vec::with_capacity(agents.len()), None);
+    for agent in agents {
+        match d
+            .agent(*agent)
+            .and_then(|who| may_have(who, *agent, row, &serving, d.at_ms))
+        {
+            Ok(()) => able.push(*agent),
+            Err(why) => _ = refusal.get_or_insert(why),
+        }
+    }
+    match refusal {
+        Some(why) if able.is_empty() => Err(why),
+        _ => make(d, id, &able, explanation),
+    }
+}
+
+fn waiting<'d>(d: &'d Draft<'_>, id: ConversationId) -> Result<(&'d Conversation, Arc<Queue>), Rejection> {
+    let row = d.conversation(id)?;
+    match (row.stage, row.queue) {
+        (Stage::Waiting, Some(queue)) => Ok((row, d.queue(queue)?)),
+        (Stage::Waiting, None) => Err(validate::wrong_state(row, "in a queue")),
+        _ => Err(validate::wrong_state(row, "waiting")),
+    }
+}
+
+/// The offer to one or several who may have it, the best first; where the queue does not ask, it is the best one's.
+fn make(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agents: &[AgentId],
+    explanation: &Explanation,
+) -> Result<Receipt, Rejection> {
+    let (Some(&first), Some(queue)) = (agents.first(), d.conversation(id)?.queue) else {
+        return Err(Rejection::NothingOutstanding);
+    };
+    let of = d.queue(queue)?;
+    let epoch = d.next_epoch(id)?;
+    let (asked, counted) = (
+        if of.settings.auto_accept { &agents[..1] } else { agents },
+        d.conversation(id)?.offers.only.is_none(),
+    );
+    for agent in asked.iter().filter(|_| counted) {
+        let at_ms = d.at_ms;
+        d.agent_mut(*agent)?.paced(at_ms);
+    }
+    had_turn(d, id, queue, &of, asked.last().copied().filter(|_| counted))?;
+    let policy_version = d.base().policy_version();
+    let row = d.conversation_mut(id)?;
+    row.notes.explanation = Some(Arc::new(explanation.clone()));
+    row.offers.terms = OfferTerms {
+        policy_version,
+        exclude_ms: of.settings.decline_exclude_ms,
+        timeouts_until_away: of.settings.timeouts_until_away,
+    };
+    let receipt = Receipt {
+        epoch: Some(epoch),
+        ..d.receipt_for(id)
+    };
+    if of.settings.auto_accept {
+        assign(d, id, first)?;
+        return Ok(receipt);
+    }
+    let deadline_ms = d.at_ms.saturating_add(of.settings.offer_timeout_ms);
+    let stage = Stage::Offered {
+        agent: first,
+        offered_at_ms: d.at_ms,
+        deadline_ms,
+    };
+    d.enter(id, stage)?.set_alarm(Alarm::OfferDeadline, deadline_ms);
+    d.occupying(id, |row| {
+        row.offers.also_offered = agents[1..].into();
+        row.offers.also_offered.sort_unstable();
+    })?;
+    let row = d.conversation(id)?;
+    let (channel, customer) = (Channel::clone(&row.channel), (*row.customer).clone());
+    for agent in agents {
+        d.agent_item(
+            *agent,
+            AgentItemKind::Offered {
+                conversation: id,
+                epoch,
+                deadline_ms,
+                queue,
+                channel: channel.clone(),
+                customer: customer.clone(),
+            },
+        )?;
+    }
+    Ok(receipt)
+}
+
+/// What the next choice will ask of this one, so that a new leader's goes on from here; the turn has gone round to `last`.
+fn had_turn(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    queue: QueueId,
+    of: &Queue,
+    last: Option<AgentId>,
+) -> Result<(), Rejection> {
+    let weighted = d.kept().routing.cross_queue == CrossQueue::Weighted;
+    let turn = OfferTurn {
+        queue,
+        agent: last.filter(|_| of.settings.choice == AgentChoice::RoundRobin),
+        weight: weighted.then_some(of.settings.cross_queue.weight),
+        expedited: d.conversation(id)?.expedited,
+    };
+    if turn.agent.is_some() || turn.weight.is_some() {
+        d.had_turn(turn);
+    }
+    Ok(())
+}
+
+/// Whether this agent may be offered this conversation now; the same question that the queue manager asked, asked again where
+/// the answer binds.
+fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_ms: Millis) -> Result<(), Rejection> {
+    let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
+    if who.presence != Presence::Available {
+        let is = presence_word(&who.presence).to_owned();
+        return Err(Rejection::WrongPresence {
+            is,
+            needs: "available".to_owned(),
+        });
+    }
+    if row.held() {
+        return Err(Rejection::WrongState {
+            is: "held".to_owned(),
+            needs: "waiting".to_owned(),
+        });
+    }
+    if row.for_opening() {
+        return no("the queue is closed, and it came after that");
+    }
+    if row.excludes(agent) {
+        return no("excluded");
+    }
+    match row.offers.only {
+        Some(only) if only != agent => return no("another agent is waited for"),
+        // Named in person: neither queue nor skills are asked of them.
+        Some(_) => {}
+        None => must_qualify(who, row, queue)?,
+    }
+    // The rate is for what comes of itself.
+    match row.offers.only {
+        Some(_) => must_have_room(who, agent, &row.channel),
+        None => no_capacity(who.supply(agent).no_room_at(&row.channel, at_ms)),
+    }
+}
+
+/// Checks the agent's queue membership, ring, attributes and skills against the conversation.
+pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
+    let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
+    let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
+        return no("does not serve the queue");
+    };
+    if !queue.rings_serving(row.rings).serve(membership.tier) {
+        return no(&format!("ring {} is not open", membership.tier));
+    }
+    let able = |asked: &crate::settings::Requirement| {
+        who.settings
+            .skills
+            .get(&asked.skill)
+            .is_some_and(|level| *level >= asked.level)
+    };
+    let attributes = &who.settings.attributes;
+    if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
+        return no(&format!("fails the selector on attribute {}", failed.attribute));
+    }
+    if let Some(lacking) = row.needs.required.iter().find(|asked| !able(asked)) {
+        return no(&format!("lacks skill {} at level {}", lacking.skill.0, lacking.level));
+    }
+    Ok(())
+}
+
+/// No command raises a load above its capacity.
+pub(crate) fn must_have_room(who: &Agent, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
+    no_capacity(who.supply(agent).no_room(channel))
+}
+
+fn no_capacity(why: Option<NoRoom>) -> Result<(), Rejection> {
+    let why = match why {
+        None => return Ok(()),
+        // A known bug, for the tests of the tests.
+        Some(_) if known_bugs::put_in("routing::capacity_unchecked") => return Ok(()),
+        Some(NoRoom::InterruptibleFull) => "capacity for interruptible work is used up",
+        Some(NoRoom::RateReached) => "has been offered as much as the rate allows",
+        Some(NoRoom::WarmingUp) => "has signed in a short while ago and is warming up",
+        Some(NoRoom::ChannelNotServed) => "does not serve the channel",
+        Some(NoRoom::ChannelFull) => "has as many of this channel as allowed",
+        Some(NoRoom::TotalFull) => "capacity is used up",
+        Some(NoRoom::ExclusiveNeedsAll) => "it is exclusive and the agent has other work",
+        Some(NoRoom::ExclusiveHeld) => "has exclusive work",
+    };
+    Err(Rejection::NoCapacity { why: why.to_owned() })
+}
+
+/// Records how the conversation came to an agent whom the queue manager did not choose.
+pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: String) -> Result<(), Rejection> {
+    let policy_version = d.base().policy_version();
+    let row = d.conversation_mut(id)?;
+    let estimate = row.notes.explanation.as_ref().and_then(|before| before.estimate);
+    row.notes.explanation = Some(Arc::new(Explanation {
+        policy_version,
+        best: vec![(agent, 0)],
+        tie_break: how,
+        estimate,
+        ..Explanation::default()
+    }));
+    Ok(())
+}
+
+/// The same, of an offer to several that one of them took: the choice stands, and who was quickest decided.
+fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usize) -> Result<(), Rejection> {
+    if of < 2 {
+        return Ok(());
+    }
+    let row = d.conversation_mut(id)?;
+    let mut why = row.notes.explanation.as_deref().cloned().unwrap_or_default();
+    if !why.best.iter().any(|(one, _)| *one == agent) {
+        why.best = vec![(agent, 0)];
+    }
+    let before = if why.tie_break.is_empty() { "" } else { "; " };
+    why.tie_break.push_str(&format!("{before}the first of {of} to accept"));
+    row.notes.explanation = Some(Arc::new(why));
+    Ok(())
+}
+
+/// What an agent is called, in explanations.
+pub(crate) fn name_of(d: &Draft<'_>, agent: AgentId) -> String {
+    d.agent(agent)
+        .map_or_else(|_| agent.to_string(), |row| row.settings.name.clone())
+}
+
+/// It is the agent's, under the current epoch.
+pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
+    let announcement = participants::becomes_owner(d, id, agent)?;
+    let at_ms = d.at_ms;
+    let row = d.enter(
+        id,
+        Stage::Assigned {
+            agent,
+            assigned_at_ms: at_ms,
+        },
+    )?;
+    let first = !row.answered;
+    // Who was put off did not wait meanwhile, whatever their age.
+    let since_the_start = first && !row.promised();
+    let waited_ms = at_ms.saturating_sub(if since_the_start {
+        row.since_ms
+    } else {
+        row.waiting_since_ms
+    });
+    if first {
+        // Of the life before, if it was reopened: this one has a first reply and a rating of its own.
+        row.replied = false;
+        row.rare_mut().rating = None;
+        row.tidy();
+    }
+    row.replied |= row.by_telephone();
+    row.answered = true;
+    row.service.answered_at_ms = row.service.answered_at_ms.or(Some(at_ms));
+    row.offers.last_agent = Some(agent);
+    let (epoch, channel, customer) = (row.epoch, Channel::clone(&row.channel), (*row.customer).clone());
+    let (awaiting, queue) = (row.awaiting_reply, row.queue);
+    let queue = queue.ok_or(Rejection::NothingOutstanding)?;
+    if awaiting && let Some(no_reply) = &d.queue(queue)?.settings.no_reply {
+        let due_ms = at_ms.saturating_add(no_reply.after_ms);
+        d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
+    }
+    if awaiting && d.agent(agent)?.settings.is_bot() {
+        // The bot's reply clears `awaiting_reply`. If it then hands off, a person must still see the message.
+        d.conversation_mut(id)?.rare_mut().promised = true;
+    }
+    idle::broken(d, id)?;
+    d.agent_mut(agent)?.idle_since_ms = at_ms;
+    d.entry(id, announcement)?;
+    d.tell(Event::Assigned {
+        conversation: id,
+        queue,
+        agent,
+        epoch,
+        waited_ms,
+        first,
+    });
+    d.agent_item(
+        agent,
+        AgentItemKind::Assigned {
+            conversation: id,
+            epoch,
+            queue,
+            channel,
+            customer,
+        },
+    )
+}
+
+/// An offer is over for everybody, and the conversation waits again in its old place. Exclusion and counting are the
+/// caller's.
+pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: OfferOutcome) -> Result<(), Rejection> {
+    for agent in d.conversation(id)?.offered_to() {
+        announce_end(d, id, agent, outcome.clone())?;
+    }
+    start::wait(d, id)
+}
+
+/// An offer is over for one agent. The others' stand; when it was the last, the conversation waits again in its old place.
+pub(crate) fn end_for(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    outcome: OfferOutcome,
+) -> Result<(), Rejection> {
+    announce_end(d, id, agent, outcome)?;
+    if d.conversation(id)?.offers.also_offered.is_empty() {
+        return start::wait(d, id);
+    }
+    d.occupying(id, |row| {
+        let Stage::Offered { agent: first, .. } = &mut row.stage else {
+            return;
+        };
+        match row.offers.also_offered.binary_search(&agent) {
+            Ok(at) => _ = row.offers.also_offered.remove(at),
+            Err(_) => *first = row.offers.also_offered.remove(0),
+        }
+    })
+}
+
+fn announce_end(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, outcome: OfferOutcome) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let (Stage::Offered { offered_at_ms, .. }, Some(queue), epoch) = (row.stage, row.queue, row.epoch) else {
+        return Err(Rejection::NothingOutstanding);
+    };
+    d.agent_item(
+        agent,
+        AgentItemKind::OfferEnded {
+            conversation: id,
+            epoch,
+            outcome: outcome.clone(),
+        },
+    )?;
+    d.tell(Event::OfferEnded {
+        conversation: id,
+        queue,
+        agent,
+        epoch,
+        outcome,
+        offered_at_ms,
+    });
+    Ok(())
+}
+
+/// The offer that (agent, epoch) names is outstanding; or why not.
+fn outstanding(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<(), Rejection> {
+    d.agent(agent)?;
+    let row = d.conversation(id)?;
+    let over = |why: &str| Err(Rejection::OfferOver { why: why.to_owned() });
+    match row.stage {
+        Stage::Offered { .. } if epoch == row.epoch && row.is_offered_to(agent) => Ok(()),
+        // A known bug, for the tests of the tests.
+        Stage::Offered { .. } if known_bugs::put_in("routing::offer_unchecked") => Ok(()),
+        _ if epoch > row.epoch => Err(Rejection::NothingOutstanding),
+        Stage::Offered { .. } if epoch == row.epoch => over("it is offered to others"),
+        Stage::Offered { .. } => over("another one has taken its place"),
+        Stage::Waiting => over("it was declined, expired or withdrawn"),
+        Stage::Assigned { agent: whose, .. }
+        | Stage::Paused { agent: whose, .. }
+        | Stage::WrapUp { agent: whose, .. } => {
+            if whose == agent {
+                over("the conversation is yours already")
+            } else {
+                Err(Rejection::OfferTaken)
+            }
+        }
+        Stage::Closed { .. } => over("the conversation is closed"),
+        Stage::Scheduled => over("the conversation was put off"),
+    }
+}
+
+pub(crate) fn accept(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    epoch: Epoch,
+) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    let yours_already =
+        row.epoch == epoch && matches!(row.stage, Stage::Assigned { agent: whose, .. } if whose == agent);
+    if !yours_already {
+        outstanding(d, id, agent, epoch)?;
+        let offered_to = d.conversation(id)?.offered_to().len();
+        explain_first(d, id, agent, offered_to)?;
+        announce_end(d, id, agent, OfferOutcome::Accepted)?;
+        for other in d
+            .conversation(id)?
+            .offered_to()
+            .into_iter()
+            .filter(|other| *other != agent)
+        {
+            announce_end(d, id, other, OfferOutcome::TakenByAnother)?;
+        }
+        d.agent_mut(agent)?.timeouts_in_a_row = 0;
+        assign(d, id, agent)?;
+    }
+    Ok(Receipt {
+        epoch: Some(epoch),
+        ..d.receipt_for(id)
+    })
+}
+
+pub(crate) fn decline(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    epoch: Epoch,
+    reason: &str,
+) -> Result<Receipt, Rejection> {
+    validate::text("reason", reason)?;
+    outstanding(d, id, agent, epoch)?;
+    d.agent_mut(agent)?.timeouts_in_a_row = 0;
+    let outcome = OfferOutcome::Declined {
+        reason: reason.to_owned(),
+    };
+    end_for(d, id, agent, outcome)?;
+    let for_ms = d.conversation(id)?.offers.terms.exclude_ms;
+    keep_from(d, id, agent, for_ms)?;
+    Ok(Receipt {
+        epoch: Some(epoch),
+        ..d.receipt_for(id)
+    })
+}
+
+/// Not offered to them again for so long.
+pub(crate) fn keep_from(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, for_ms: u64) -> Result<(), Rejection> {
+    let until_ms = d.at_ms.saturating_add(for_ms);
+    let row = d.conversation_mut(id)?;
+    if for_ms > 0 {
+        row.exclude(agent, until_ms);
+    }
+    // Who was waited for alone has said no: waiting on for them would wait for nobody.
+    if row.offers.only == Some(agent) {
+        row.offers.only = None;
+        row.clear_alarm(Alarm::PreferenceEnd);
+    }
+    Ok(())
+}
+
+/// No answer in time.
+pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
+    d.must_ring(id, Some(epoch), Alarm::OfferDeadline)?;
+    let row = d.conversation(id)?;
+    let (agents, terms) = (row.offered_to(), row.offers.terms);
+    end(d, id, OfferOutcome::Expired)?;
+    for agent in agents {
+        keep_from(d, id, agent, terms.exclude_ms)?;
+        let who = d.agent_mut(agent)?;
+        who.timeouts_in_a_row = who.timeouts_in_a_row.saturating_add(1);
+        let often = terms.timeouts_until_away > 0 && who.timeouts_in_a_row >= terms.timeouts_until_away;
+        if often && who.presence == Presence::Available {
+            who.timeouts_in_a_row = 0;
+            presence::set(d, agent, Presence::Away(presence::OFFER_TIMEOUTS.to_owned()))?;
+        }
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// The agent takes it.
+pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    let who = d.agent(agent)?;
+    must_be_here(who)?;
+    if !(who.settings.may_pull || who.settings.supervisor) {
+        return Err(Rejection::NotPermitted {
+            why: "the agent may not pull".to_owned(),
+        });
+    }
+    let put_by = row.stage == Stage::Scheduled;
+    if row.stage != Stage::Waiting && !put_by {
+        return Err(validate::wrong_state(row, "waiting"));
+    }
+    if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !who.settings.supervisor {
+        return Err(Rejection::NotEligible {
+            why: "does not serve the queue".to_owned(),
+        });
+    }
+    must_have_room(who, agent, &row.channel)?;
+    explain(d, id, agent, "taken from the queue by themself".to_owned())?;
+    let epoch = d.next_epoch(id)?;
+    assign(d, id, agent)?;
+    Ok(Receipt {
+        epoch: Some(epoch),
+        ..d.receipt_for(id)
+    })
+}
+
+/// Given by hand, also when somebody else has it or is offered it.
+pub(crate) fn assign_by_hand(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
+    validate::supervisor(d, by)?;
+    let row = d.conversation(id)?;
+    if !row.open() || row.queue.is_none() {
+        return Err(validate::wrong_state(row, "open"));
+    }
+    let stage = row.stage;
+    if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {
+        return Err(validate::wrong_state(row, "with another agent"));
+    }
+    must_be_here(d.agent(agent)?)?;
+    let stays = participants::is_in_conference(d, id, agent)?;
+    match stage {
+        Stage::Offered { .. } => end(
+            d,
+            id,
+            OfferOutcome::Withdrawn {
+                why: "assigned by hand".to_owned(),
+            },
+        )?,
+        Stage::Assigned { .. } | Stage::Paused { .. } => {
+            participants::guests_leave(d, id, &UnassignReason::Reassigned, stays.then_some(agent))?;
+            start::lose_owner(d, id, UnassignReason::Reassigned)?;
+            let at_ms = d.at_ms;
+            d.conversation_mut(id)?.waiting_since_ms = at_ms;
+        }
+        _ => {}
+    }
+    // Asked after the offer's end: it may have been to them. An agent in the conference already holds a slot for it.
+    if !stays {
+        let channel = d.conversation(id)?.channel.clone();
+        must_have_room(d.agent(agent)?, agent, &channel)?;
+    }
+    let by = match by {
+        Principal::Agent(by) => name_of(d, *by),
+        Principal::Admin(name) => name.clone(),
+        Principal::Customer(customer) => customer.0.clone(),
+    };
+    explain(d, id, agent, format!("given by hand by {by}"))?;
+    let epoch = d.next_epoch(id)?;
+    assign(d, id, agent)?;
+    Ok(Receipt {
+        epoch: Some(epoch),
+        ..d.receipt_for(id)
+    })
+}

@@ -1,0 +1,79 @@
+//! Routing a closed conversation again after its queue was deleted.
+//!
+//! A queue can be deleted while its closed conversations are still within their reopening window. The state cannot evaluate routing
+//! rules, so reopening such a conversation takes three steps:
+//!
+//! 1. The state rejects the command with [`Rejection::QueueDeleted`].
+//! 2. The node evaluates the rules and proposes [`crate::command::Command::Reroute`].
+//! 3. The node proposes the original command again.
+
+use std::sync::Arc;
+
+use super::admission::{self, Place};
+use crate::event::{EntryKind, Receipt};
+use crate::ids::{ConversationId, QueueId};
+use crate::rejection::Rejection;
+use crate::settings::{Classification, Selector};
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Conversation, Needs};
+use crate::state::validate;
+
+/// Returns whether the conversation refers to a queue that no longer exists. Only a closed conversation can.
+pub(crate) fn is_needed(d: &Draft<'_>, row: &Conversation) -> bool {
+    row.queue.is_some_and(|queue| d.queue(queue).is_err())
+}
+
+pub(crate) fn reroute(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    classification: Option<&Classification>,
+) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    // Two nodes can reroute the same conversation at once. The first one wins.
+    if !is_needed(d, row) {
+        return Ok(d.receipt_for(id));
+    }
+    let queue = match classification {
+        Some(classification) => classify(d, id, classification)?,
+        None => last_resort(d, row).ok_or(Rejection::QueueDeleted(id))?,
+    };
+    d.conversation_mut(id)?.queue = Some(queue);
+    d.entry(id, EntryKind::Moved { queue })?;
+    Ok(d.receipt_for(id))
+}
+
+/// Replaces the conversation's priority and requirements, and returns the queue that would admit it.
+fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Result<QueueId, Rejection> {
+    validate::classification(d, given)?;
+    given.queues.iter().try_for_each(|queue| d.queue(*queue).map(drop))?;
+    let queue = match admission::place(d, &given.queues) {
+        Ok(Place::Queue(queue) | Place::Offline { queue, .. }) => queue,
+        // Reopening decides what a full or closed queue means for the conversation.
+        Err(rejection) => *given.queues.first().ok_or(rejection)?,
+    };
+    let rule = given
+        .rule
+        .clone()
+        .map(|rule| d.base().index.rules.share(Arc::new(rule)));
+    let row = d.conversation_mut(id)?;
+    let mut selectors = given.selectors.clone();
+    // A customer who asked for a person does not go back to a bot.
+    selectors.extend(Some(Selector::not_a_bot()).filter(|selector| row.needs.selectors.contains(selector)));
+    selectors.sort_unstable();
+    selectors.dedup();
+    row.needs = Arc::new(Needs::asked(&given.required, &given.preferred, selectors.into()));
+    row.relaxed = 0;
+    row.rule = rule;
+    row.priority = given.priority;
+    row.update_queueing(|queueing| queueing.requested_priority = None);
+    Ok(queue)
+}
+
+/// Picks a queue when the rules name none: one of the last agent's, else one that has a member, else the first.
+fn last_resort(d: &Draft<'_>, row: &Conversation) -> Option<QueueId> {
+    let kept = d.kept();
+    let last = row.offers.last_agent.and_then(|agent| kept.agents.get(&agent));
+    let agents = last.into_iter().chain(kept.agents.iter().map(|(_, agent)| agent));
+    let staffed = agents.flat_map(|agent| agent.settings.queues.keys());
+    staffed.chain(kept.queues.keys()).next().copied()
+}

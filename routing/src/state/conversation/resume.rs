@@ -1,0 +1,154 @@
+//! A paused conversation goes on, by its customer's message, or because somebody says so.
+//!
+//! - Its owner is here and has room: it is theirs again, under the same epoch.
+//! - Otherwise the queue's `return_when_full` decides: it waits in its old place, for the owner alone for a while or for anybody;
+//!   or it stays paused, and goes on by itself as soon as its owner is here and has room again: with the very command that
+//!   makes the room, before anything else can take it, the oldest first.
+//! - An owner who is offline is not waited for: it waits in its old place, for anybody. This goes for every owner who is
+//!   away, or serves its channel no more: nothing is given back to them, and nothing waits for their room.
+//! - A colleague in the conference takes over from such an owner instead.
+
+use super::{idle, offer, participants, snooze, start};
+use crate::event::{AgentItemKind, EntryKind, UnassignReason};
+use crate::ids::{AgentId, Channel, ConversationId};
+use crate::rejection::Rejection;
+use crate::settings::ReturnWhenFull;
+use crate::state::draft::Draft;
+use crate::state::rows::agent::Agent;
+use crate::state::rows::conversation::{Alarm, Stage};
+use crate::view::Presence;
+
+pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let (Stage::Paused { agent, .. }, Some(queue)) = (row.stage, row.queue) else {
+        return Ok(());
+    };
+    if fits(d, id, agent)? {
+        return to_the_owner(d, id);
+    }
+    let owner = d.agent(agent)?;
+    let (gone, here) = (!will_have_room(owner, &row.channel), at_work(owner));
+    let wait_ms = match d.queue(queue)?.settings.return_when_full {
+        ReturnWhenFull::StayPaused if !gone => {
+            d.conversation_mut(id)?.returns = true;
+            return Ok(());
+        }
+        ReturnWhenFull::WaitForOwnerMs(wait_ms) if !gone => wait_ms,
+        _ => 0,
+    };
+    d.entry(id, EntryKind::Resumed)?;
+    let reason = match here {
+        true => UnassignReason::OwnerFull,
+        false => UnassignReason::Reassigned,
+    };
+    if gone && participants::succeed(d, id, &reason)? {
+        return Ok(());
+    }
+    start::unassign(d, id, reason)?;
+    start::prefer(d, id, Some((agent, wait_ms)))?;
+    start::wait_anew(d, id)
+}
+
+/// Available or finishing what is theirs; a suspect as before.
+fn at_work(owner: &Agent) -> bool {
+    matches!(
+        snooze::behind(&owner.presence),
+        Presence::Available | Presence::Draining
+    )
+}
+
+fn will_have_room(owner: &Agent, channel: &Channel) -> bool {
+    at_work(owner) && owner.serves(channel)
+}
+
+/// Nothing goes on waiting for the room of an owner who will never have any for it.
+pub(crate) fn in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+    for id in returning(d, agent) {
+        let row = d.conversation(id)?;
+        if row.returns && !d.agent(agent).is_ok_and(|owner| will_have_room(owner, &row.channel)) {
+            lose_owner(d, id, &UnassignReason::Reassigned)?;
+        }
+    }
+    Ok(())
+}
+
+fn fits(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
+    let owner = d.agent(agent)?;
+    let here = owner.here() && at_work(owner);
+    Ok(here && offer::must_have_room(owner, agent, &d.conversation(id)?.channel).is_ok())
+}
+
+fn to_the_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let Stage::Paused { agent, assigned_at_ms } = row.stage else {
+        return Ok(());
+    };
+    let (epoch, awaiting, queue) = (row.epoch, row.awaiting_reply, row.queue);
+    let (channel, customer) = (Channel::clone(&row.channel), (*row.customer).clone());
+    let queue = queue.ok_or(Rejection::NothingOutstanding)?;
+    d.entry(id, EntryKind::Resumed)?;
+    offer::explain(
+        d,
+        id,
+        agent,
+        "it was theirs already, and goes on after a pause".to_owned(),
+    )?;
+    let at_ms = d.at_ms;
+    let row = d.enter(id, Stage::Assigned { agent, assigned_at_ms })?;
+    row.offers.last_agent = Some(agent);
+    if awaiting && let Some(no_reply) = &d.queue(queue)?.settings.no_reply {
+        let due_ms = at_ms.saturating_add(no_reply.after_ms);
+        d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
+    }
+    idle::broken(d, id)?;
+    d.agent_item(
+        agent,
+        AgentItemKind::Assigned {
+            conversation: id,
+            epoch,
+            queue,
+            channel,
+            customer,
+        },
+    )
+}
+
+/// Something of the agent has changed: those that wait for their room, the oldest first.
+pub(crate) fn to_whom_there_is_room(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+    for id in returning(d, agent) {
+        let row = d.conversation(id)?;
+        let theirs = matches!(row.stage, Stage::Paused { agent: owner, .. } if owner == agent);
+        if theirs && row.returns && fits(d, id, agent)? {
+            to_the_owner(d, id)?;
+        }
+    }
+    Ok(())
+}
+
+/// The owner has gone: those that wait for their room wait in their queue, before everything else.
+pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &UnassignReason) -> Result<(), Rejection> {
+    for id in returning(d, agent) {
+        if !d.conversation(id)?.returns {
+            continue; // done already, by this command
+        }
+        lose_owner(d, id, reason)?;
+    }
+    Ok(())
+}
+
+fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
+    d.entry(id, EntryKind::Resumed)?;
+    if participants::succeed(d, id, reason)? {
+        return Ok(());
+    }
+    start::unassign(d, id, reason.clone())?;
+    d.conversation_mut(id)?.expedited = true;
+    start::wait_anew(d, id)
+}
+
+fn returning(d: &Draft<'_>, agent: AgentId) -> Vec<ConversationId> {
+    let first = (agent, 0, 0, ConversationId(0));
+    let last = (agent, u64::MAX, u64::MAX, ConversationId(u128::MAX));
+    let all = d.base().index.returning.range(first..=last);
+    all.map(|(_, _, _, id)| *id).collect()
+}

@@ -1,0 +1,603 @@
+//! Coming, waiting, leaving: admission, places in queues, customers who go and return.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use thin_vec::ThinVec;
+
+use super::admission::{self, Place};
+use super::{close, deferred_admission, escalate, message, offer, participants, relax, resume, snooze};
+use crate::channels::Reach;
+use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
+use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
+use crate::known_bugs;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::settings::Classification;
+use crate::state::config::business_hours;
+use crate::state::draft::Draft;
+use crate::state::rows::agent::Agent;
+use crate::state::rows::conversation::{Alarm, Conversation, Needs, Stage};
+use crate::state::rows::sparse_box::Seldom;
+use crate::state::validate;
+use crate::view::Presence;
+
+/// Who comes.
+pub(crate) struct Newcomer<'a> {
+    pub id: ConversationId,
+    pub channel: &'a Channel,
+    pub customer: &'a CustomerId,
+    pub attributes: &'a BTreeMap<String, Value>,
+    pub classification: &'a Classification,
+    pub schedule: Option<&'a Schedule>,
+    pub callback: Option<&'a str>,
+    /// The customer's address, if staff write first through a channel account.
+    pub recipient: Option<&'a Reach>,
+}
+
+pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+    if d.conversation(who.id).is_ok() {
+        return Err(Rejection::AlreadyExists {
+            what: format!("conversation {}", who.id),
+        });
+    }
+    validate::channel(who.channel)?;
+    validate::customer(who.customer)?;
+    validate::attributes(who.attributes)?;
+    who.schedule.map(|given| snooze::valid(d, given)).transpose()?;
+    who.callback.map(snooze::valid_contact).transpose()?;
+    validate::classification(d, who.classification)
+}
+
+pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
+    valid_newcomer(d, &who)?;
+    message.map(validate::body).transpose()?;
+    if let Some(open) = goes_on_with(d, &who) {
+        let called = (who.callback)
+            .map(|contact| snooze::note_callback(d, open, contact))
+            .transpose()?;
+        return match message {
+            Some(body) => message::message(d, open, &Author::Customer, body),
+            None => Ok(Receipt {
+                seq: called,
+                ..d.receipt_for(open)
+            }),
+        };
+    }
+    begin(d, who, message)
+}
+
+/// A conversation of its own, whatever else the customer has. Newcomer and message are valid.
+pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
+    // `receive` adds an asynchronous message to an open conversation of a customer who is at the limit.
+    if !d.asynchronous {
+        own_measure(d, &who)?;
+    }
+    let open = d.base().counts().open() as usize;
+    if open >= limits::CONVERSATIONS_MAX {
+        // Channels drop a message that is too large, but retry one that met a full queue.
+        if let (true, Some(queue)) = (d.asynchronous, who.classification.queues.first()) {
+            return Err(Rejection::QueueFull(*queue));
+        }
+        let (is, max) = (open as u64 + 1, limits::CONVERSATIONS_MAX as u64);
+        return Err(Rejection::TooLarge {
+            what: "number of open conversations".to_owned(),
+            is,
+            max,
+        });
+    }
+    let queues = &who.classification.queues;
+    for queue in queues {
+        d.queue(*queue)?;
+    }
+    let id = who.id;
+    let mut row = newcomer_row(d, &who);
+    if let Some(to) = who.recipient {
+        row.update_delivery(|delivery| (delivery.reach, delivery.last_message_ms) = (Some(to.clone()), d.at_ms));
+    }
+    d.put_conversation(row);
+    let here = who.schedule.and_then(|given| snooze::here_already(d, given));
+    if let (Some(given), None) = (who.schedule, here) {
+        return start_later(d, &who, given, message);
+    }
+    let place = admission::place(d, queues)?;
+    let (customer, channel) = (who.customer.clone(), who.channel.clone());
+    let (called, said);
+    match place {
+        Place::Queue(queue) => {
+            d.tell(Event::Started {
+                conversation: id,
+                customer,
+                channel,
+                queue: Some(queue),
+            });
+            called = (who.callback)
+                .map(|contact| snooze::note_callback(d, id, contact))
+                .transpose()?;
+            said = take_message(d, id, message)?;
+            let greeting = d.queue(queue)?.settings.greeting.clone();
+            if !greeting.is_empty() && who.recipient.is_none() {
+                message::system_says(d, id, greeting)?;
+            }
+            let preferred = who.classification.preferred_agent.as_ref();
+            let preference = here.or(preferred.map(|p| (p.agent, p.wait_ms)));
+            prefer(d, id, preference)?;
+            join(d, id, queue)?;
+            wait(d, id)?;
+        }
+        Place::Offline { queue, text, kept_ms } => {
+            let served_later = !d.queue(queue)?.settings.offline_ends;
+            d.tell(Event::Started {
+                conversation: id,
+                customer,
+                channel,
+                queue: served_later.then_some(queue),
+            });
+            if who.recipient.is_none() {
+                message::system_says(d, id, text)?;
+            }
+            if let Some(contact) = who.callback {
+                snooze::note_callback(d, id, contact)?;
+            }
+            take_message(d, id, message)?;
+            match served_later {
+                true => deferred_admission::put_by(d, id, queue)?,
+                false => close::shut(d, id, CloseOutcome::Offline, kept_ms)?,
+            }
+            return Ok(Receipt {
+                seq: Some(d.conversation(id)?.last_seq),
+                ..d.receipt_for(id)
+            });
+        }
+    }
+    Ok(Receipt {
+        seq: said.or(called),
+        ..d.receipt_for(id)
+    })
+}
+
+/// A customer who has a conversation open on the channel goes on with that, unless the tenant lets them have more; two tabs that
+/// start at once get the same. What staff begins for a customer, and what is put off, is a conversation of its own.
+fn goes_on_with(d: &Draft<'_>, who: &Newcomer<'_>) -> Option<ConversationId> {
+    if !by_themselves(d, who) || who.schedule.is_some() {
+        return None;
+    }
+    // Put off on purpose, and not until the queue has room for it.
+    let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.queueing().pending_queue.is_none();
+    let is_open = |row: &Conversation| row.open() && !has_its_time(row) && *row.channel == *who.channel;
+    let theirs = d.base().conversations_of_customer(who.customer);
+    let open: Vec<_> = theirs.filter(|id| d.conversation(*id).is_ok_and(is_open)).collect();
+    let most = usize::from(d.routing().open_per_channel.max(1));
+    open.last().copied().filter(|_| open.len() >= most)
+}
+
+/// Returns whether the customer started it.
+fn by_themselves(d: &Draft<'_>, who: &Newcomer<'_>) -> bool {
+    matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
+}
+
+/// What belongs to all is not for one customer to fill: queues, reports by channel, the memory of every node.
+pub(crate) fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+    if !by_themselves(d, who) {
+        return Ok(());
+    }
+    if !d.asynchronous && !may_choose(d, who.channel) {
+        let served = &d.base().index.served;
+        let known: Vec<&str> = served.keys().take(16).map(|channel| channel.0.as_str()).collect();
+        let why = format!("nobody serves `{}`; there are {}", who.channel.0, known.join(", "));
+        return Err(validate::invalid("channel", why));
+    }
+    let theirs = d.base().conversations_of_customer(who.customer);
+    let open = theirs
+        .filter(|id| d.conversation(*id).is_ok_and(|row| row.open()))
+        .count();
+    let most = limits::OPEN_PER_CUSTOMER_MAX.max(d.routing().open_per_channel.into());
+    validate::at_most("number of the customer's open conversations", open + 1, most)
+}
+
+/// Returns whether a customer may start a conversation on `channel`. Customers choose the name, and reports keep a row for each
+/// name, so agents that take any channel make only a bounded number of new names acceptable.
+fn may_choose(d: &Draft<'_>, channel: &Channel) -> bool {
+    let index = &d.base().index;
+    if index.served.is_empty() || index.served.contains_key(channel) {
+        return true;
+    }
+    let in_use = || index.channels.values();
+    index.serving_other_channels > 0
+        && !channel.is_spoken()
+        && (in_use().count() < limits::CHANNELS_MAX || in_use().any(|known| **known == *channel))
+}
+
+/// It belongs to the first of its queues from now on, and joins it when its time comes.
+fn start_later(
+    d: &mut Draft<'_>,
+    who: &Newcomer<'_>,
+    schedule: &Schedule,
+    message: Option<&Body>,
+) -> Result<Receipt, Rejection> {
+    let (id, queue) = (who.id, who.classification.queues.first().copied());
+    if let (Some(queue), ScheduleUntil::At { at_ms }) = (queue, schedule.until) {
+        business_hours::must_be_open_at(d, queue, at_ms)?;
+    }
+    d.conversation_mut(id)?.queue = queue;
+    d.tell(Event::Started {
+        conversation: id,
+        customer: who.customer.clone(),
+        channel: who.channel.clone(),
+        queue,
+    });
+    let put_off = snooze::enter(d, id, schedule)?;
+    if let Some(contact) = who.callback {
+        snooze::note_callback(d, id, contact)?;
+    }
+    let seq = take_message(d, id, message)?.or(Some(put_off));
+    Ok(Receipt {
+        seq,
+        ..d.receipt_for(id)
+    })
+}
+
+/// The author of the first message is whoever starts the conversation: the customer or staff.
+fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -> Result<Option<u64>, Rejection> {
+    let Some(body) = message else { return Ok(None) };
+    let author = match d.by() {
+        None | Some(Principal::Customer(_)) => {
+            let (author, body) = (Author::Customer, body.clone());
+            return message::heard(d, id, EntryKind::Message { author, body }).map(Some);
+        }
+        Some(by @ Principal::Agent(agent)) => match validate::supervisor(d, by) {
+            Ok(()) => Author::Supervisor(by.clone()),
+            Err(_) => Author::Agent {
+                agent: *agent,
+                epoch: d.conversation(id)?.epoch,
+            },
+        },
+        Some(by @ Principal::Admin(_)) => Author::Supervisor(by.clone()),
+    };
+    let body = body.clone();
+    d.entry(id, EntryKind::Message { author, body }).map(Some)
+}
+
+pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversation {
+    let index = &d.base().index;
+    let now = d.at_ms;
+    let asked = who.classification;
+    let mut selectors = asked.selectors.clone();
+    selectors.sort_unstable();
+    selectors.dedup();
+    let needs = Needs::asked(&asked.required, &asked.preferred, selectors.into());
+    Conversation {
+        id: who.id,
+        customer: Arc::new(who.customer.clone()),
+        channel: index.channels.share(Arc::new(who.channel.clone())),
+        queue: None,
+        stage: Stage::Waiting,
+        epoch: Epoch(0),
+        priority: who.classification.priority,
+        expedited: false,
+        left_at_ms: None,
+        awaiting_reply: false,
+        answered: false,
+        replied: false,
+        escalated: 0,
+        started_at_ms: now,
+        since_ms: now,
+        arrival: d.next_arrival(),
+        waiting_since_ms: now,
+        queue_since_ms: now,
+        needs: Arc::new(needs),
+        relaxed: 0,
+        rings: 0,
+        offers: Seldom::USUAL,
+        alarms: ThinVec::new(),
+        last_seq: 0,
+        last_seq_for_customer: 0,
+        entries_digest: 0,
+        attributes: d.base().index.attributes(Arc::new(who.attributes.clone())),
+        notes: Seldom::USUAL,
+        rule: who
+            .classification
+            .rule
+            .clone()
+            .map(|rule| d.base().index.rules.share(Arc::new(rule))),
+        resolved: false,
+        customer_spoke: false,
+        entered: None,
+        service: Seldom::USUAL,
+        rare: None,
+        returns: false,
+        leg: None,
+        tracking: None,
+    }
+}
+
+/// Reserves the conversation for one agent for the given time, as long as that agent could take it ([`can_come`]).
+pub(crate) fn prefer(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    preference: Option<(AgentId, u64)>,
+) -> Result<(), Rejection> {
+    let until_ms = d.at_ms.saturating_add(preference.map_or(0, |(_, wait_ms)| wait_ms));
+    let asked = preference.filter(|(agent, wait_ms)| *wait_ms > 0 && d.agent(*agent).is_ok());
+    let channel = d.conversation(id)?.channel.clone();
+    let known = asked.filter(|(agent, _)| can_come(d, *agent, &channel));
+    let in_vain = asked.filter(|_| known.is_none()).map(|(agent, _)| agent);
+    let row = d.conversation_mut(id)?;
+    row.update_queueing(|queueing| queueing.not_awaited = in_vain);
+    row.offers.only = known.map(|(agent, _)| agent);
+    match known {
+        Some(_) => row.set_alarm(Alarm::PreferenceEnd, until_ms),
+        None => row.clear_alarm(Alarm::PreferenceEnd),
+    }
+    Ok(())
+}
+
+/// Whether somebody could be offered something of the channel once they are idle: they are available, or were when their connections went.
+fn can_come(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> bool {
+    let who = d.agent(agent);
+    who.is_ok_and(|who| snooze::behind(&who.presence) == &Presence::Available && who.serves(channel))
+}
+
+/// An agent has changed: who waits for them alone, and in vain, waits for anybody from now on.
+pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+    // Whether they can come is a matter of presence and settings: offers and assignments, the usual changes, need no look at all who wait.
+    let before = d.kept().agents.get(&agent);
+    let as_before = |now: &Agent| {
+        before.is_some_and(|before| before.presence == now.presence && Arc::ptr_eq(&before.settings, &now.settings))
+    };
+    if d.agent(agent).is_ok_and(as_before) {
+        return Ok(());
+    }
+    let waiting = (agent, ConversationId(0))..=(agent, ConversationId(u128::MAX));
+    let waiting: Vec<ConversationId> = d.base().index.awaited.range(waiting).map(|(_, id)| *id).collect();
+    for id in waiting {
+        let row = d.conversation(id)?;
+        if row.offers.only == Some(agent) && !can_come(d, agent, &row.channel) {
+            let row = d.conversation_mut(id)?;
+            row.offers.only = None;
+            row.clear_alarm(Alarm::PreferenceEnd);
+            row.update_queueing(|queueing| queueing.not_awaited = Some(agent));
+        }
+    }
+    resume::in_vain(d, agent)
+}
+
+/// Goes to another queue. Whom the first one preferred is not waited for there. Who is in it already begins a new stay, and has not come
+/// after closing time.
+pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
+    d.entry(id, EntryKind::Moved { queue })?;
+    prefer(d, id, None)?;
+    let row = d.conversation_mut(id)?;
+    if row.queue == Some(queue) {
+        row.update_queueing(|queueing| queueing.pending_queue = None);
+        stay_anew(d, id)?;
+        return wait(d, id);
+    }
+    join(d, id, queue)?;
+    wait(d, id)
+}
+
+/// The same, now or as soon as that queue admits it.
+pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
+    if admission::admits(d, queue) {
+        return move_to(d, id, queue);
+    }
+    d.conversation_mut(id)?
+        .update_queueing(|queueing| queueing.pending_queue = Some(queue));
+    Ok(())
+}
+
+/// A new wait: the priority that an earlier one had raised it to is over.
+pub(crate) fn ask_as_before(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation_mut(id)?;
+    if let Some(asked) = row.queueing().requested_priority {
+        row.priority = asked;
+        row.update_queueing(|queueing| queueing.requested_priority = None);
+    }
+    Ok(())
+}
+
+/// Takes a place in a queue: a new stay there, the age kept. Steps on the queue's length are taken here.
+pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
+    let at_ms = d.at_ms;
+    let mut next = Some(queue);
+    // Each hop is one move by length; a ring of full queues ends where it has gone around.
+    for hops in 0..=limits::ESCALATIONS_MAX {
+        let Some(queue) = next.take() else { break };
+        let for_opening = !d.queue(queue)?.open;
+        if d.conversation(id)?.queue.is_some_and(|before| before != queue) && hops > 0 {
+            prefer(d, id, None)?;
+        }
+        let row = d.conversation_mut(id)?;
+        row.update_queueing(|queueing| (queueing.pending_queue, queueing.for_opening) = (None, for_opening));
+        row.queue = Some(queue);
+        row.entered = row.entered.or(Some(queue));
+        row.queue_since_ms = at_ms;
+        row.escalated = 0;
+        relax::start_over(row);
+        next = escalate::by_length(d, id, queue)?;
+    }
+    Ok(())
+}
+
+/// Waits, where it is: for the first time, or again after an offer that came to nothing. Unless joining the queue has closed it.
+pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let at_ms = d.at_ms;
+    if matches!(d.conversation(id)?.stage, Stage::Closed { .. }) {
+        return Ok(());
+    }
+    let Some(queue) = d.enter(id, Stage::Waiting)?.queue else {
+        return Ok(());
+    };
+    business_hours::need_not_stay(d, id)?;
+    keep_if_unanswered(d, id)?;
+    let settings = d.queue(queue)?.settings.clone();
+    let row = d.conversation_mut(id)?;
+    let held = row.held();
+    if known_bugs::put_in("routing::age_lost") {
+        row.since_ms = at_ms; // a known bug, for the tests of the tests
+    }
+    escalate::set_alarms(row, &settings);
+    relax::set_alarms(row, &settings);
+    match held {
+        false => row.clear_alarm(Alarm::AbandonHold),
+        true => row.set_alarm(Alarm::AbandonHold, at_ms.saturating_add(settings.abandon_hold_ms)),
+    }
+    Ok(())
+}
+
+/// Waits again in its queue after it had an agent: the age is kept, the stay in the queue and the wait for an agent are new.
+pub(crate) fn wait_anew(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    ask_as_before(d, id)?;
+    d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
+    stay_anew(d, id)?;
+    wait(d, id)
+}
+
+/// A new stay in its queue: steps by time begin anew.
+fn stay_anew(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let at_ms = d.at_ms;
+    let row = d.conversation_mut(id)?;
+    row.queue_since_ms = at_ms;
+    row.escalated = 0;
+    relax::start_over(row);
+    Ok(())
+}
+
+/// An owner loses it (assigned or paused), and their guests leave; where it goes next is the caller's.
+pub(crate) fn unassign(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
+    participants::guests_leave(d, id, &reason, None)?;
+    lose_owner(d, id, reason)
+}
+
+/// The same, when one of the guests gets it.
+pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let (Some(agent), Some(queue), epoch) = (row.stage.agent(), row.queue, row.epoch) else {
+        return Ok(());
+    };
+    d.entry(
+        id,
+        EntryKind::Left {
+            agent,
+            reason: reason.clone(),
+        },
+    )?;
+    d.tell(Event::Unassigned {
+        conversation: id,
+        queue,
+        agent,
+        epoch,
+        reason: reason.clone(),
+    });
+    d.agent_item(
+        agent,
+        AgentItemKind::Unassigned {
+            conversation: id,
+            epoch,
+            reason,
+        },
+    )?;
+    // From here on the old epoch is stale, whatever comes next.
+    d.next_epoch(id)?;
+    d.enter(id, Stage::Waiting)?;
+    Ok(())
+}
+
+/// The preferred agent's time is over.
+pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    d.must_ring(id, None, Alarm::PreferenceEnd)?;
+    let row = d.conversation(id)?;
+    if let (Some(queue), true) = (row.queue, row.for_opening()) {
+        business_hours::must_be_open(d, queue)?; // nobody could have had it yet
+    }
+    let row = d.conversation_mut(id)?;
+    row.offers.only = None;
+    row.clear_alarm(Alarm::PreferenceEnd);
+    Ok(d.receipt_for(id))
+}
+
+/// Exclusions that have ended are forgotten.
+pub(crate) fn exclusion_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    d.must_ring(id, None, Alarm::ExclusionEnd)?;
+    let at_ms = d.at_ms;
+    d.conversation_mut(id)?.end_exclusions(at_ms);
+    Ok(d.receipt_for(id))
+}
+
+pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    let at_ms = d.at_ms;
+    let row = d.conversation_mut(id)?;
+    if !row.customer_present() || !row.open() {
+        return Ok(d.receipt_for(id));
+    }
+    row.left_at_ms = Some(at_ms);
+    business_hours::need_not_stay(d, id)?;
+    keep_if_unanswered(d, id)?;
+    let row = d.conversation(id)?;
+    match row.stage {
+        // They need not stay.
+        _ if !row.held() => {}
+        Stage::Offered { .. } => offer::end(
+            d,
+            id,
+            OfferOutcome::Withdrawn {
+                why: "customer left".to_owned(),
+            },
+        )?,
+        Stage::Waiting => wait(d, id)?,
+        _ => {}
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// Exempts a queued conversation from the abandon hold if its customer left a message that no person has answered.
+///
+/// The state cannot know what reached an agent's screen: an assignment may have gone to a dead connection. So only a reply counts as
+/// having seen a message. A bot's reply does not count once the bot has given the conversation up.
+fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    if !row.in_queue() || !row.held() || known_bugs::put_in("routing::unanswered_abandoned") {
+        return Ok(());
+    }
+    let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
+    if row.awaiting_reply || (row.customer_spoke && row.offers.last_agent.is_some_and(is_bot)) {
+        d.conversation_mut(id)?.rare_mut().promised = true;
+    }
+    Ok(())
+}
+
+pub(crate) fn customer_returned(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    is_present(d, id)?;
+    Ok(d.receipt_for(id))
+}
+
+/// The customer is here: by connection, or because they act.
+pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation_mut(id)?;
+    if !row.customer_present() && row.open() {
+        row.left_at_ms = None;
+        row.clear_alarm(Alarm::AbandonHold);
+    }
+    Ok(())
+}
+
+/// Who left has not come back.
+pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    d.must_ring(id, None, Alarm::AbandonHold)?;
+    // The customer or the last agent may have changed since the hold started.
+    keep_if_unanswered(d, id)?;
+    if d.conversation(id)?.held() {
+        let outcome = close::outcome_without_answer(d, id)?;
+        close::end(d, id, outcome)?;
+    } else {
+        d.conversation_mut(id)?.clear_alarm(Alarm::AbandonHold);
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// Whether an agent may be waited for alone: they exist and are not gone.
+pub(crate) fn may_come(d: &Draft<'_>, agent: AgentId) -> bool {
+    d.agent(agent).is_ok_and(|row| row.presence != Presence::Offline)
+}

@@ -1,0 +1,191 @@
+//! From hand to hand: pause and resume, transfer, override, no reply.
+
+use super::{admission, escalate, offer, participants, resume, start, transfer_exclusion};
+use crate::command::{Author, Override, Principal, TransferTarget};
+use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};
+use crate::ids::{AgentId, ConversationId, Epoch};
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Alarm, Stage};
+use crate::state::validate;
+
+pub(crate) fn pause(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<Receipt, Rejection> {
+    let Stage::Assigned { .. } = validate::owner(d, id, agent, epoch)? else {
+        return Err(validate::wrong_state(d.conversation(id)?, "assigned"));
+    };
+    rests(d, id)?;
+    Ok(Receipt {
+        seq: Some(d.conversation(id)?.last_seq),
+        epoch: Some(epoch),
+        ..d.receipt_for(id)
+    })
+}
+
+/// It keeps its owner and frees their capacity.
+pub(crate) fn rests(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let Stage::Assigned { agent, assigned_at_ms } = d.conversation(id)?.stage else {
+        return Err(Rejection::NothingOutstanding);
+    };
+    d.entry(id, EntryKind::Paused)?;
+    d.enter(id, Stage::Paused { agent, assigned_at_ms })?;
+    Ok(())
+}
+
+pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    let Stage::Paused { agent: owner, .. } = row.stage else {
+        return Err(validate::wrong_state(row, "paused"));
+    };
+    match by {
+        Author::Customer => start::is_present(d, id)?,
+        Author::System => {}
+        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Participant { .. } | Author::Outsider { .. } => return Err(validate::not_yours()),
+        Author::Agent { agent, epoch } => {
+            validate::owner(d, id, *agent, *epoch)?;
+            crate::state::draft::must_be_here(d.agent(owner)?)?;
+            offer::must_have_room(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
+        }
+    }
+    resume::go_on(d, id)?;
+    let row = d.conversation(id)?;
+    Ok(Receipt {
+        seq: Some(row.last_seq),
+        epoch: Some(row.epoch),
+        ..d.receipt_for(id)
+    })
+}
+
+pub(crate) fn transfer(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    by: AgentId,
+    epoch: Epoch,
+    target: &TransferTarget,
+) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    let supervised = d.agent(by)?.settings.supervisor;
+    let stage = row.stage;
+    match stage {
+        Stage::Assigned { .. } | Stage::Paused { .. } if supervised => validate::current(row, epoch)?,
+        _ => _ = validate::owner(d, id, by, epoch)?,
+    }
+    let (Some(from), Some(old_queue)) = (stage.agent(), d.conversation(id)?.queue) else {
+        return Err(validate::wrong_state(d.conversation(id)?, "assigned"));
+    };
+    let exclude_ms = d.queue(old_queue)?.settings.decline_exclude_ms;
+    match *target {
+        // The customer is already talking to this agent, so there is nothing to offer or wait for.
+        TransferTarget::Agent { agent, .. } if participants::is_in_conference(d, id, agent)? => {
+            let how = format!("transferred by {} during a conference", offer::name_of(d, by));
+            offer::explain(d, id, agent, how)?;
+            participants::hand_to(d, id, agent, UnassignReason::Transferred)?;
+        }
+        TransferTarget::Agent { agent, wait_ms } => {
+            d.agent(agent)?;
+            validate::duration("wait_ms", wait_ms)?;
+            if agent == from {
+                return Err(Rejection::NotEligible {
+                    why: "it is theirs already".to_owned(),
+                });
+            }
+            start::unassign(d, id, UnassignReason::Transferred)?;
+            transfer_exclusion::begin(d, id, from, exclude_ms)?;
+            start::prefer(d, id, Some((agent, wait_ms)))?;
+            // A decline of long ago does not stand against being asked for by name.
+            let row = d.conversation_mut(id)?;
+            row.readmit(agent);
+            start::wait_anew(d, id)?;
+        }
+        TransferTarget::Queue(queue) => {
+            d.queue(queue)?;
+            let queue = match queue == old_queue {
+                true => queue,
+                false => admission::instead(d, queue)?,
+            };
+            start::unassign(d, id, UnassignReason::Transferred)?;
+            transfer_exclusion::begin(d, id, from, exclude_ms)?;
+            let at_ms = d.at_ms;
+            d.conversation_mut(id)?.waiting_since_ms = at_ms;
+            start::ask_as_before(d, id)?;
+            start::move_to(d, id, queue)?;
+        }
+    }
+    let row = d.conversation(id)?;
+    Ok(Receipt {
+        seq: Some(row.last_seq),
+        epoch: Some(row.epoch),
+        ..d.receipt_for(id)
+    })
+}
+
+/// A supervisor corrects what a conversation asks for, or where it is.
+pub(crate) fn change(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    by: &Principal,
+    change: &Override,
+) -> Result<Receipt, Rejection> {
+    validate::supervisor(d, by)?;
+    let row = d.conversation(id)?;
+    if !row.open() {
+        return Err(validate::wrong_state(row, "open"));
+    }
+    let (waits, offered) = (row.in_queue(), matches!(row.stage, Stage::Offered { .. }));
+    match *change {
+        Override::Priority(priority) => {
+            validate::priority(priority)?;
+            let row = d.conversation_mut(id)?;
+            row.priority = priority;
+            row.update_queueing(|queueing| queueing.requested_priority = None);
+        }
+        Override::Skills {
+            ref required,
+            ref preferred,
+        } => {
+            if !waits {
+                return Err(validate::wrong_state(row, "waiting"));
+            }
+            validate::asked(d, required, preferred)?;
+            escalate::ask_anew(d, id, required, preferred)?;
+        }
+        _ if !waits => return Err(validate::wrong_state(row, "waiting")),
+        Override::Expedite => d.conversation_mut(id)?.expedited = true,
+        Override::Move(queue) => {
+            d.queue(queue)?;
+            if offered {
+                offer::end(
+                    d,
+                    id,
+                    OfferOutcome::Withdrawn {
+                        why: "moved".to_owned(),
+                    },
+                )?;
+            }
+            start::move_to(d, id, queue)?;
+        }
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// The agent has not answered: back to the queue, in the old place.
+pub(crate) fn no_reply(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
+    d.must_ring(id, Some(epoch), Alarm::NoReply)?;
+    let row = d.conversation(id)?;
+    let (Stage::Assigned { agent, .. }, Some(queue)) = (row.stage, row.queue) else {
+        return Err(Rejection::NothingOutstanding);
+    };
+    let exclude_ms = d
+        .queue(queue)?
+        .settings
+        .no_reply
+        .as_ref()
+        .map_or(0, |no_reply| no_reply.exclude_ms);
+    start::unassign(d, id, UnassignReason::NoReply)?;
+    if exclude_ms > 0 {
+        let until_ms = d.at_ms.saturating_add(exclude_ms);
+        d.conversation_mut(id)?.exclude(agent, until_ms);
+    }
+    start::wait_anew(d, id)?;
+    Ok(d.receipt_for(id))
+}

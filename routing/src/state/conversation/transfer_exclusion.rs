@@ -1,0 +1,95 @@
+//! When the agent who transferred a conversation can be offered it again.
+//!
+//! A transfer excludes its sender for `decline_exclude_ms`, so that colleagues get the conversation first. The exclusion ends early as
+//! soon as no other agent is eligible, whether that is so at the transfer or becomes so later.
+//!
+//! An agent is eligible here if they are available and meet the conversation's queue, ring, channel, skill and attribute requirements.
+//! Their current load does not matter. Otherwise every transfer into a busy queue would return to its sender, who has just freed a slot.
+//!
+//! The exclusion of a bot never ends early, because the bot would transfer the conversation again in a loop.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::offer;
+use crate::ids::{AgentId, ConversationId};
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::rows::agent::Agent;
+use crate::state::rows::conversation::{Conversation, Stage};
+use crate::view::Presence;
+
+impl Conversation {
+    /// Returns the agents who are excluded because they transferred the conversation, earliest first.
+    pub(crate) fn transferred_by(&self) -> &[AgentId] {
+        &self.queueing().transferred_by
+    }
+}
+
+/// Excludes the sender of a transfer for at most `for_ms` milliseconds.
+pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, sender: AgentId, for_ms: u64) -> Result<(), Rejection> {
+    offer::keep_from(d, id, sender, for_ms)?;
+    if !d.agent(sender)?.settings.is_bot() {
+        d.conversation_mut(id)?
+            .update_queueing(|queueing| queueing.transferred_by.push(sender));
+    }
+    Ok(())
+}
+
+/// Reviews every transfer exclusion that the command may have affected.
+pub(crate) fn review(d: &mut Draft<'_>) -> Result<(), Rejection> {
+    let changed = d.changes.conversations.values().flatten();
+    let mut affected: BTreeSet<ConversationId> = changed
+        .filter(|row| !row.transferred_by().is_empty())
+        .map(|row| row.id)
+        .collect();
+    let all = &d.base().index.transferred;
+    if !all.is_empty() && eligibility_changed(d) {
+        affected.extend(all);
+    }
+    for id in affected {
+        if let Some(sender) = sender_to_readmit(d, d.conversation(id)?) {
+            d.conversation_mut(id)?.readmit(sender);
+        }
+        // A later exclusion of the same agent has another cause, such as a decline, and must run its full length.
+        let row = d.conversation(id)?;
+        let mut senders = row.transferred_by().to_vec();
+        senders.retain(|sender| row.excludes(*sender) && row.owner() != Some(*sender));
+        if senders != row.transferred_by() {
+            d.conversation_mut(id)?
+                .update_queueing(|queueing| queueing.transferred_by = senders);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the command changed a queue, or the presence or settings of an agent.
+fn eligibility_changed(d: &Draft<'_>) -> bool {
+    let agent_changed = |(id, after): (&AgentId, &Option<Arc<Agent>>)| match (d.kept().agents.get(id), after) {
+        (Some(before), Some(after)) => {
+            before.presence != after.presence || !Arc::ptr_eq(&before.settings, &after.settings)
+        }
+        // Agents are offline when they are added or removed.
+        _ => false,
+    };
+    !d.changes.queues.is_empty() || d.changes.agents.iter().any(agent_changed)
+}
+
+/// Returns the earliest eligible sender, provided that the conversation is waiting and no other agent is eligible.
+fn sender_to_readmit(d: &Draft<'_>, row: &Conversation) -> Option<AgentId> {
+    if row.stage != Stage::Waiting || row.offers.only.is_some() {
+        return None;
+    }
+    let queue = d.queue(row.queue?).ok()?;
+    let is_eligible = |id: &AgentId| {
+        d.agent(*id).is_ok_and(|agent| {
+            agent.presence == Presence::Available
+                && agent.serves(&row.channel)
+                && offer::must_qualify(agent, row, &queue).is_ok()
+        })
+    };
+    let mut senders = row.transferred_by().iter().copied();
+    let sender = senders.find(|sender| row.excludes(*sender) && is_eligible(sender))?;
+    let mut others = d.kept().agents.iter().filter(|(id, _)| !row.excludes(**id));
+    (!others.any(|(id, _)| is_eligible(id))).then_some(sender)
+}

@@ -1,0 +1,14 @@
+//! Commands of the features around routing, such as channels, files and bots.
+//!
+//! They are part of this state machine because they must be applied atomically with conversations.
+
+pub(super) mod bot_turn;
+pub(super) mod contacts;
+pub(super) mod erasure;
+pub(super) mod files;
+pub(super) mod handoff;
+pub(super) mod inbound;
+pub(super) mod mentions;
+pub(super) mod outbound;
+pub(super) mod outbox;
+pub(super) mod resources;

@@ -1,0 +1,83 @@
+//! A program's turn: see [`crate::turn`].
+
+use crate::command::Author;
+use crate::event::{Receipt, UnassignReason};
+use crate::ids::{AgentId, ConversationId, Epoch, QueueId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::conversation::{admission, close, message, offer, start};
+use crate::state::draft::Draft;
+use crate::state::validate;
+use crate::turn::{MESSAGES_MAX, Moves, Then, Turn};
+
+pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection> {
+    let id = turn.conversation;
+    let current = d.conversation(id)?.last_seq;
+    if let Some(expected) = turn.after.filter(|after| *after != current) {
+        return Err(Rejection::StaleVersion { expected, current });
+    }
+    message::learn(d, id, &turn.attributes)?;
+    if let Some(priority) = turn.priority {
+        validate::priority(priority)?;
+        let row = d.conversation_mut(id)?;
+        if row.open() && row.priority < priority {
+            row.priority = priority;
+            row.update_queueing(|queueing| queueing.requested_priority = None);
+        }
+    }
+    if let Some((agent, epoch, moves)) = &turn.owner {
+        make(d, id, (*agent, *epoch), moves)?;
+    }
+    Ok(d.receipt_for(id))
+}
+
+fn make(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    (agent, epoch): (AgentId, Epoch),
+    moves: &Moves,
+) -> Result<(), Rejection> {
+    validate::owner(d, id, agent, epoch)?;
+    validate::at_most("number of messages", moves.messages.len(), MESSAGES_MAX)?;
+    let author = Author::Agent { agent, epoch };
+    for body in &moves.messages {
+        message::message(d, id, &author, body)?;
+    }
+    if let Some(note) = &moves.note {
+        message::note(d, id, agent, note)?;
+    }
+    if let Some(rating) = moves.rating {
+        close::rate(d, id, rating, None)?;
+    }
+    match moves.then {
+        Then::Wait => Ok(()),
+        Then::HandOver { queue, agent: to } => hand_over(d, id, agent, (queue, to)),
+        Then::Close { resolved } => close::close(d, id, &author, None, Some(resolved)).map(drop),
+    }
+}
+
+fn hand_over(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    bot: AgentId,
+    (queue, to): (QueueId, Option<AgentId>),
+) -> Result<(), Rejection> {
+    d.queue(queue)?;
+    let own = d.agent(bot)?.settings.clone();
+    // What stands in for a closed queue is often the bot's own.
+    let instead = admission::instead(d, queue).ok();
+    let queue = instead.filter(|other| !own.queues.contains_key(other)).unwrap_or(queue);
+    start::unassign(d, id, UnassignReason::Transferred)?;
+    if own.queues.contains_key(&queue) {
+        // It would get it again at once. Whoever asks it back by name lifts this.
+        offer::keep_from(d, id, bot, limits::DURATION_MAX_MS)?;
+    }
+    let at_ms = d.at_ms;
+    d.conversation_mut(id)?.waiting_since_ms = at_ms;
+    start::ask_as_before(d, id)?;
+    start::move_to(d, id, queue)?;
+    match to.filter(|to| *to != bot) {
+        Some(to) if d.conversation(id)?.in_queue() => start::prefer(d, id, Some((to, limits::LAST_AGENT_WAIT_MS))),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,87 @@
+//! What is told of customers becomes events, and no part of the state.
+
+use std::sync::Arc;
+
+use crate::command::Principal;
+use crate::customers::{CustomerFact, Known, Verdict};
+use crate::event::{EntryKind, Event, Receipt};
+use crate::ids::CustomerId;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::validate;
+
+pub(crate) fn learn(d: &mut Draft<'_>, news: &[(CustomerId, Known)], by: &Principal) -> Result<Receipt, Rejection> {
+    validate::at_most("number of customers", news.len(), limits::CUSTOMERS_AT_ONCE_MAX)?;
+    for (customer, known) in news {
+        validate::customer(customer)?;
+        match known {
+            Known::Fields(fields) => {
+                validate::at_most("number of fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
+                for (name, value) in fields {
+                    validate::attribute(name, value.as_ref())?;
+                }
+            }
+            Known::Address { channel, address, .. } => {
+                validate::channel(channel)?;
+                if address.is_empty() {
+                    return Err(validate::invalid("address", "empty"));
+                }
+                validate::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
+            }
+            Known::Other { other, .. } => others(customer, other)?,
+            Known::Feedback(feedback) => valid_verdict(&feedback.verdict)?,
+        }
+        tell(d, customer, by, known.clone());
+    }
+    Ok(d.receipt())
+}
+
+/// What the visitor has begun goes on as the customer's, and so does what was told of them.
+pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &CustomerId) -> Result<Receipt, Rejection> {
+    validate::customer(customer)?;
+    others(customer, visitor)?;
+    let begun: Vec<_> = d.base().conversations_of_customer(visitor).collect();
+    let known = Arc::new(customer.clone());
+    for id in begun {
+        d.conversation_mut(id)?.customer = known.clone();
+        let was = visitor.clone();
+        d.entry(id, EntryKind::Identified { was })?;
+    }
+    let other = visitor.clone();
+    let by = Principal::Customer(customer.clone());
+    tell(d, customer, &by, Known::Other { other, merged: true });
+    Ok(d.receipt())
+}
+
+fn valid_verdict(verdict: &Verdict) -> Result<(), Rejection> {
+    match verdict {
+        Verdict::Opinion { survey, words, .. } => {
+            validate::name("survey", survey.as_deref().unwrap_or_default())?;
+            validate::at_most("number of answers", words.len(), limits::SURVEY_WORDS_MAX)?;
+            words.iter().try_for_each(|(question, answer)| {
+                validate::name("question", question)?;
+                validate::at_most("length of an answer", answer.len(), limits::SURVEY_WORDS_MAX_BYTES)
+            })
+        }
+        Verdict::Order { id, currency, .. } => validate::name("order", id).and(validate::name("currency", currency)),
+    }
+}
+
+fn others(customer: &CustomerId, other: &CustomerId) -> Result<(), Rejection> {
+    validate::customer(other)?;
+    match customer == other {
+        true => Err(validate::invalid("customer", "nobody is merged with themselves")),
+        false => Ok(()),
+    }
+}
+
+fn tell(d: &mut Draft<'_>, customer: &CustomerId, by: &Principal, known: Known) {
+    let fact = CustomerFact {
+        customer: customer.clone(),
+        at_ms: d.at_ms,
+        by: by.clone(),
+        known,
+    };
+    d.tell(Event::Customer(Arc::new(fact)));
+}

@@ -1,0 +1,122 @@
+//! Forgetting for good: what is kept is sealed, and its keys are given up.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::command::Principal;
+use crate::event::{Event, Receipt};
+use crate::ids::{ConversationId, CustomerId, Millis};
+use crate::keys::{Keys, RuleNumber, Seed};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::conversation::close;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::Stage;
+use crate::state::rows::tenant::Kept;
+use crate::state::validate;
+
+/// What becomes of the keys once a command is certain.
+pub(crate) enum KeyChange {
+    Begin(Seed),
+    Conversation(ConversationId),
+    Customers(Vec<CustomerId>),
+    Before(RuleNumber, Millis, Vec<ConversationId>),
+}
+
+pub(crate) fn begin_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, Rejection> {
+    if d.kept().keys.any() {
+        let what = "the tenant's keys".to_owned();
+        return Err(Rejection::AlreadyExists { what });
+    }
+    change(d, KeyChange::Begin(seed));
+    Ok(d.receipt())
+}
+
+/// What the state has of these customers goes with them.
+pub(crate) fn these(
+    d: &mut Draft<'_>,
+    conversations: &[ConversationId],
+    customers: &[CustomerId],
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
+    validate::supervisor(d, by)?;
+    has_keys(d)?;
+    let most = limits::FORGOTTEN_AT_ONCE_MAX;
+    validate::at_most("number of conversations", conversations.len(), most)?;
+    validate::at_most("number of customers", customers.len(), most)?;
+    let mut all: BTreeSet<_> = conversations.iter().copied().collect();
+    for customer in customers {
+        validate::customer(customer)?;
+        all.extend(d.base().conversations_of_customer(customer));
+    }
+    for id in all {
+        if let Ok(row) = d.conversation(id) {
+            if !matches!(row.stage, Stage::Closed { .. }) {
+                return Err(validate::wrong_state(row, "closed"));
+            }
+            close::leave(d, id)?;
+        }
+        change(d, KeyChange::Conversation(id));
+        d.tell(Event::Forgotten { conversation: id });
+    }
+    let mut windows = Vec::new();
+    for principal in customers.iter().cloned().map(Principal::Customer) {
+        windows.extend(d.kept().windows_of(&principal).map(|(key, _)| key.clone()));
+    }
+    if !windows.is_empty() {
+        d.forget_windows(windows);
+    }
+    if !customers.is_empty() {
+        change(d, KeyChange::Customers(customers.to_vec()));
+    }
+    Ok(d.receipt())
+}
+
+/// Those that are open, or may be reopened, are forgotten when they have left.
+pub(crate) fn before(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
+    has_keys(d)?;
+    if before_ms > d.at_ms {
+        return Err(validate::invalid("before_ms", "it is not over yet"));
+    }
+    let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
+    let ids = d.kept().conversations.iter().map(|(id, _)| *id);
+    let older = ids.take_while(|id| began_ms(id) < before_ms);
+    let still = older.filter(|id| RuleNumber::of(*id) == rule).collect();
+    change(d, KeyChange::Before(rule, before_ms, still));
+    Ok(d.receipt())
+}
+
+fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
+    match d.kept().keys.any() {
+        true => Ok(()),
+        false => Err(validate::invalid("tenant", "it has no keys yet: try again in a moment")),
+    }
+}
+
+fn change(d: &mut Draft<'_>, change: KeyChange) {
+    if d.changes.keys.is_empty() {
+        d.tell(Event::KeysChanged);
+    }
+    d.changes.keys.push(change);
+}
+
+impl Kept {
+    pub(crate) fn change_keys(&mut self, change: KeyChange) {
+        let keys = Arc::make_mut(&mut self.keys);
+        match change {
+            KeyChange::Begin(seed) => *keys = Keys::of(seed),
+            KeyChange::Conversation(id) => keys.forget_conversation(id),
+            KeyChange::Before(rule, before_ms, still) => keys.forget_before(rule, before_ms, &still),
+            KeyChange::Customers(customers) => {
+                for customer in &customers {
+                    keys.forget_customer(customer);
+                    self.report.resolutions.forget(customer);
+                }
+                let streams = self.streams.iter().filter(|(_, stream)| stream.names(&customers));
+                for agent in streams.map(|(agent, _)| *agent).collect::<Vec<_>>() {
+                    self.streams.change(agent, |stream| stream.forget(&customers));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Files come in parts, each once and in order; which parts there are follows from the length.
+
+use std::sync::Arc;
+
+use super::inbound::keep_last;
+use crate::channels::outsiders;
+use crate::command::{Author, Principal};
+use crate::event::{EntryKind, Event, Receipt};
+use crate::files::{Blob, FileHead, Upload};
+use crate::ids::{ConversationId, CustomerId, FileId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::conversation::message;
+use crate::state::draft::Draft;
+use crate::state::validate;
+
+pub(crate) fn begin(
+    d: &mut Draft<'_>,
+    file: FileId,
+    conversation: ConversationId,
+    by: &Principal,
+    (name, bytes): (&str, u64),
+) -> Result<Receipt, Rejection> {
+    message::may_say(d, conversation, &author(d, conversation, by)?)?;
+    validate::name("name of the file", name)?;
+    if bytes == 0 {
+        return Err(validate::invalid("file", "it is empty"));
+    }
+    validate::within("length of the file", bytes, limits::FILE_MAX_BYTES)?;
+    let kept = d.kept();
+    if kept.uploads.contains_key(&file) {
+        return Err(Rejection::AlreadyExists { what: file.to_string() });
+    }
+    let mut all = kept.files_bytes;
+    let stale = kept.uploads.iter();
+    let stale = stale.filter(|(_, upload)| upload.at_ms + limits::UPLOAD_KEPT_MS <= d.at_ms);
+    if let Some((file, upload)) = stale.min_by_key(|(id, upload)| (upload.at_ms, **id)) {
+        let (file, bytes) = (*file, upload.received);
+        all = all.saturating_sub(upload.bytes);
+        d.changes.uploads.push((file, None));
+        d.tell(Event::FileRemoved { file, bytes });
+    }
+    let uploads = kept.uploads.len() + 1 - d.changes.uploads.len();
+    validate::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
+    validate::within("length of all files", all + bytes, limits::FILES_MAX_BYTES)?;
+    d.changes.files_bytes = Some(all + bytes);
+    let upload = Upload {
+        conversation,
+        by: by.clone(),
+        name: name.to_owned(),
+        bytes,
+        received: 0,
+        at_ms: d.at_ms,
+    };
+    d.changes.uploads.push((file, Some(upload)));
+    Ok(d.receipt())
+}
+
+pub(crate) fn append(d: &mut Draft<'_>, file: FileId, offset: u64, content: &Blob) -> Result<Receipt, Rejection> {
+    let upload = upload(d, file)?;
+    if offset != upload.received {
+        return Err(Rejection::WrongOffset {
+            given: offset,
+            received: upload.received,
+        });
+    }
+    let rest = upload.bytes - upload.received;
+    let part = rest.min(limits::FILE_PART_MAX_BYTES as u64);
+    if content.0.len() as u64 != part {
+        return Err(validate::invalid(
+            "part of a file",
+            format!("it has {part} bytes, not {}", content.0.len()),
+        ));
+    }
+    let conversation = upload.conversation;
+    let upload = Upload {
+        received: offset + part,
+        at_ms: d.at_ms,
+        ..upload.clone()
+    };
+    d.changes.uploads.push((file, Some(upload)));
+    let content = content.clone();
+    d.tell(Event::FilePart {
+        file,
+        conversation,
+        offset,
+        content,
+    });
+    Ok(d.receipt())
+}
+
+pub(crate) fn finish(
+    d: &mut Draft<'_>,
+    file: FileId,
+    media_type: &str,
+    (sha256, elsewhere): ([u8; 32], bool),
+) -> Result<Receipt, Rejection> {
+    validate::name("media type", media_type)?;
+    let upload = upload(d, file)?.clone();
+    let Upload {
+        conversation, bytes, ..
+    } = upload;
+    if upload.received != bytes {
+        return Err(Rejection::WrongOffset {
+            given: bytes,
+            received: upload.received,
+        });
+    }
+    let media_type = media_type.to_owned();
+    let by = author(d, conversation, &upload.by)?;
+    let said = EntryKind::File {
+        author: by.clone(),
+        file,
+        name: upload.name.clone(),
+        media_type: media_type.clone(),
+        bytes,
+    };
+    let receipt = message::says(d, conversation, said)?;
+    if let Some(seq) = receipt.seq {
+        // It came with what a program wrote.
+        let before = (seq - 1, by);
+        d.conversation_mut(conversation)?.update_delivery(|delivery| {
+            if delivery.by_programs.last() == Some(&before) {
+                keep_last(&mut delivery.by_programs, (seq, before.1));
+            }
+        });
+    }
+    d.changes.uploads.push((file, None));
+    if elsewhere {
+        d.changes.files_bytes = Some(d.kept().files_bytes.saturating_sub(bytes));
+        d.tell(Event::FileRemoved { file, bytes });
+    }
+    d.tell(Event::File(Arc::new(FileHead {
+        file,
+        conversation,
+        by: upload.by,
+        name: upload.name,
+        media_type,
+        bytes,
+        sha256,
+        at_ms: d.at_ms,
+        elsewhere,
+    })));
+    Ok(receipt)
+}
+
+/// As whom they send it now: the conversation may have another agent than when they began.
+fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Author, Rejection> {
+    let row = d.conversation(conversation)?;
+    let outsider = |customer: &CustomerId| outsiders(&row.attributes).find(|outsider| outsider.customer == *customer);
+    Ok(match by {
+        Principal::Customer(customer) if *customer != *row.customer => match outsider(customer) {
+            Some(outsider) => Author::Outsider {
+                name: outsider.name.to_owned(),
+            },
+            None => Author::Customer,
+        },
+        Principal::Customer(_) => Author::Customer,
+        Principal::Agent(agent) if row.stage.agent() == Some(*agent) => Author::Agent {
+            agent: *agent,
+            epoch: row.epoch,
+        },
+        Principal::Agent(agent) if row.role_of(*agent).is_some() => Author::Participant { agent: *agent },
+        Principal::Admin(_) if row.is_call() => Author::System,
+        _ => Author::Supervisor(by.clone()),
+    })
+}
+
+/// What is whole is no part of the state: whoever removes it says how long it was.
+pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Receipt, Rejection> {
+    let kept = d.kept();
+    let (length, received) = match kept.uploads.get(&file) {
+        Some(upload) => (upload.bytes, upload.received),
+        None => (bytes, bytes),
+    };
+    validate::within("length of the file", length, limits::FILE_MAX_BYTES)?;
+    d.changes.files_bytes = Some(kept.files_bytes.saturating_sub(length));
+    d.changes.uploads.push((file, None));
+    let bytes = received;
+    d.tell(Event::FileRemoved { file, bytes });
+    Ok(d.receipt())
+}
+
+fn upload<'d>(d: &'d Draft<'_>, file: FileId) -> Result<&'d Upload, Rejection> {
+    let upload = d.kept().uploads.get(&file);
+    upload.ok_or(Rejection::UnknownFile(file))
+}

@@ -1,0 +1,69 @@
+//! A customer who does not want to talk to a program.
+//!
+//! A bot is an agent whose attribute `bot` is true. From here on the conversation is for agents who are none: whoever has it or is offered it
+//! gives it up, and it waits with its age, in the queue that is named for it or where it is. Who has a person already keeps them.
+
+use std::sync::Arc;
+
+use crate::command::Value;
+use crate::event::{OfferOutcome, Receipt, UnassignReason};
+use crate::ids::ConversationId;
+use crate::rejection::Rejection;
+use crate::settings::Selector;
+use crate::state::conversation::{offer, start};
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::Stage;
+use crate::state::validate;
+
+/// Rules and agents see it by this name.
+const WANTED: &str = "wants_person";
+
+pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    if !row.open() {
+        return Err(validate::wrong_state(row, "open"));
+    }
+    start::is_present(d, id)?;
+    let row = d.conversation(id)?;
+    let stage = row.stage;
+    let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
+    let (has_bot, people) = (
+        stage.agent().is_some_and(is_bot) || row.offers.also_offered.iter().any(|agent| is_bot(*agent)),
+        row.queue.and_then(|queue| d.queue(queue).ok()?.settings.people),
+    );
+    only_people(d, id)?;
+    match stage {
+        Stage::Offered { .. } if has_bot => {
+            let why = "the customer wants a person".to_owned();
+            offer::end(d, id, OfferOutcome::Withdrawn { why })?;
+        }
+        Stage::Assigned { .. } | Stage::Paused { .. } if has_bot => {
+            start::unassign(d, id, UnassignReason::Transferred)?;
+            start::prefer(d, id, None)?;
+            start::wait_anew(d, id)?;
+        }
+        Stage::Waiting => {}
+        _ => return Ok(d.receipt_for(id)),
+    }
+    if let Some(queue) = people.filter(|_| matches!(stage, Stage::Waiting) || has_bot) {
+        start::move_when_admitted(d, id, queue)?;
+    }
+    Ok(d.receipt_for(id))
+}
+
+/// What it asks for changes with this; an offer that stands is not taken back.
+fn only_people(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation_mut(id)?;
+    let is_none = Selector::not_a_bot();
+    if !row.needs.selectors.contains(&is_none) {
+        let mut selectors = row.needs.selectors.to_vec();
+        selectors.push(is_none);
+        selectors.sort();
+        Arc::make_mut(&mut row.needs).selectors = selectors.into();
+    }
+    let mut attributes = (*row.attributes).clone();
+    attributes.insert(WANTED.to_owned(), Value::Bool(true));
+    validate::attributes(&attributes)?;
+    row.attributes = Arc::new(attributes);
+    Ok(())
+}

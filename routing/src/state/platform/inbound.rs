@@ -1,0 +1,307 @@
+//! What comes from customers who are not connected, by a message of a provider. In one step it is decided where it belongs, so that two that
+//! arrive at the same moment on two nodes make one conversation, and a provider's repeat makes nothing.
+
+use super::outbox;
+use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent, outsiders};
+use crate::command::{Author, Body, Reader, Value};
+use crate::event::{EntryKind, Receipt};
+use crate::ids::{ConversationId, CustomerId, Seq};
+use crate::known_bugs;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::conversation::start::{self, Newcomer};
+use crate::state::conversation::{close, message};
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::Conversation;
+use crate::state::validate;
+
+/// What came.
+pub(crate) struct Received<'a> {
+    pub from: &'a Reach,
+    pub provider: ProviderId,
+    /// The conversation that it answers, as far as the message says so.
+    pub thread: Option<ConversationId>,
+    /// Goes on with what was closed a short time ago; otherwise only when the message names it.
+    pub goes_on: bool,
+    /// Nobody has to read it, if it answers a campaign.
+    pub stops: bool,
+    pub body: &'a Body,
+}
+
+pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
+    d.asynchronous = true;
+    validate::name("account", &came.from.account)?;
+    validate::body(came.body)?;
+    validate::at_most("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
+    let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
+    let has_it = |id: &ConversationId| {
+        let row = d.conversation(*id);
+        row.is_ok_and(|row| row.delivery().received.contains(&came.provider))
+    };
+    let beside: Vec<ConversationId> = d.base().conversations_of_outsider(came.from).collect();
+    if let Some(id) = (theirs.iter().chain(&beside).copied().chain(thread)).find(has_it) {
+        return Ok(Receipt {
+            repeated: true,
+            ..d.receipt_for(id)
+        });
+    }
+    let by_program = (who.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
+    let place = match thread {
+        Some(thread) => Some(thread),
+        // A mail that answers none of ours is about something else.
+        None if who.attributes.contains_key(SUBJECT) => None,
+        None => told_last(d, &beside, &theirs, came.from),
+    };
+    if let Some((id, author)) = place.and_then(|id| Some((id, beside_customer(d, id, came.from)?)))
+        && d.conversation(id)?.open()
+    {
+        let said = EntryKind::Message {
+            author: author.clone(),
+            body: came.body.clone(),
+        };
+        let receipt = message::says(d, id, said)?;
+        let by_program = receipt.seq.filter(|_| by_program);
+        came_in(d, id, came.provider, by_program.map(|seq| (seq, author)))?;
+        return Ok(receipt);
+    }
+    // What is over, and was somebody else's, is not theirs to go on with.
+    let thread = thread.filter(|id| beside_customer(d, *id, came.from).is_none());
+    let goes_on = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| close::may_go_on(d, row));
+    let is_last = |id: &&ConversationId| {
+        let row = d.conversation(**id);
+        row.is_ok_and(|row| {
+            let is_about_it = who.attributes.get(SUBJECT) == row.attributes.get(SUBJECT);
+            *row.channel == *who.channel && (row.open() || came.goes_on) && is_about_it
+        }) && goes_on(id)
+    };
+    let on_channel = |id: &&ConversationId| {
+        let row = d.conversation(**id);
+        row.is_ok_and(|row| row.open() && *row.channel == *who.channel)
+    };
+    let place = thread
+        .filter(goes_on)
+        .or_else(|| theirs.iter().rev().find(is_last).copied())
+        // Who has as many as one may have is heard all the same.
+        .or_else(|| {
+            let is_full = start::own_measure(d, &who).is_err();
+            theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
+        });
+    let customer = who.customer;
+    let is_automatic = place.is_some() && by_program;
+    let receipt = match place {
+        Some(id) => {
+            // What a message says of itself (its subject, whether a program wrote it) is known before anybody, or any bot, reads it.
+            let by_customer = is_theirs(d.conversation(id)?, customer, came);
+            let said = who
+                .attributes
+                .iter()
+                .filter(|(name, _)| by_customer || *name == AUTOMATIC);
+            let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
+            // No room for them costs the details, not the message.
+            _ = message::learn(d, id, &said);
+            let said = EntryKind::Message {
+                author: Author::Customer,
+                body: came.body.clone(),
+            };
+            let row = d.conversation(id)?;
+            match came.stops && !row.open() && row.attributes.contains_key(CAMPAIGN) {
+                true => Receipt {
+                    seq: Some(d.entry(id, said)?),
+                    ..d.receipt_for(id)
+                },
+                false => message::says(d, id, said)?,
+            }
+        }
+        None => {
+            start::valid_newcomer(d, &who)?;
+            start::begin(d, who, Some(came.body))?
+        }
+    };
+    let id = receipt.conversation.ok_or(Rejection::NothingOutstanding)?;
+    // Somebody to whom a mail was passed on is heard, and answers still go to the customer; a program's address is nobody's.
+    let reach = (is_theirs(d.conversation(id)?, customer, came) && !is_automatic).then(|| came.from.clone());
+    let at_ms = d.at_ms;
+    d.conversation_mut(id)?.update_delivery(|delivery| {
+        delivery.reach = reach.or(delivery.reach.take());
+        delivery.last_message_ms = at_ms;
+    });
+    let by_program = receipt.seq.filter(|_| by_program);
+    came_in(d, id, came.provider, by_program.map(|seq| (seq, Author::Customer)))?;
+    Ok(receipt)
+}
+
+/// It is known when it comes again; and what a program has said.
+fn came_in(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    provider: ProviderId,
+    by_program: Option<(Seq, Author)>,
+) -> Result<(), Rejection> {
+    d.conversation_mut(id)?.update_delivery(|delivery| {
+        keep_last(&mut delivery.received, provider);
+        if let Some(said) = by_program {
+            keep_last(&mut delivery.by_programs, said);
+        }
+    });
+    Ok(())
+}
+
+/// Of the conversations in which somebody takes part, and of their own, the one in which they were told something last.
+fn told_last(
+    d: &Draft<'_>,
+    beside: &[ConversationId],
+    theirs: &[ConversationId],
+    from: &Reach,
+) -> Option<ConversationId> {
+    let own = |id: &&ConversationId| {
+        d.conversation(**id)
+            .is_ok_and(|row| row.delivery().reach.as_ref() == Some(from))
+    };
+    let all = beside.iter().chain(theirs.iter().filter(own));
+    let open = all.filter_map(|id| {
+        let row = d.conversation(*id).ok()?;
+        row.open().then_some((row.delivery().last_message_ms, *id))
+    });
+    open.max().map(|(_, id)| id)
+}
+
+/// As whom somebody writes who takes part in this conversation, and is not its customer.
+fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &Reach) -> Option<Author> {
+    let row = d.conversation(id).ok()?;
+    let outsider = outsiders(&row.attributes).find(|outsider| outsider.reach == *from)?;
+    let name = outsider.name.to_owned();
+    Some(Author::Outsider { name })
+}
+
+/// Whether its customer writes, as far as one can know.
+fn is_theirs(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
+    let is_given =
+        |value: &Value| matches!(value, Value::Text(address) if address.eq_ignore_ascii_case(&came.from.address));
+    *row.customer == *customer
+        || row.delivery().reach.as_ref() == Some(came.from)
+        || row.attributes.get(EMAIL).is_some_and(is_given)
+}
+
+/// What became of a message that went out.
+pub(crate) fn fate(d: &mut Draft<'_>, sent: &Sent, fate: &Fate) -> Result<Receipt, Rejection> {
+    if let Fate::Failed(why) | Fate::Missed(why) = fate {
+        validate::at_most("reason", why.len(), limits::REMARK_MAX_BYTES)?;
+    }
+    match (find(d, sent), sent) {
+        (Some((id, seq)), _) => came_to(d, id, seq, fate),
+        (None, Sent::Known { customer, id }) => {
+            let theirs = d.base().conversations_of_customer(customer);
+            let reached = theirs.filter(|one| d.conversation(*one).is_ok_and(|row| row.delivery().reach.is_some()));
+            let last = reached.last().ok_or(Rejection::NothingOutstanding)?;
+            let early = (*id, fate.clone());
+            d.conversation_mut(last)?
+                .update_delivery(|delivery| keep_last(&mut delivery.early, early));
+            Ok(d.receipt_for(last))
+        }
+        (None, Sent::Entry { .. }) => Err(Rejection::NothingOutstanding),
+    }
+}
+
+fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Result<Receipt, Rejection> {
+    let is_theirs = !matches!(fate, Fate::Missed(_));
+    if is_theirs && d.conversation(id)?.delivery().failed.contains(&seq) {
+        // What comes after a failure is about another part of it, or wrong.
+        return Ok(d.receipt_for(id));
+    }
+    if is_theirs {
+        outbox::remove(d, id, seq)?;
+    }
+    let undelivered = |d: &Draft<'_>, entry| Receipt {
+        seq: Some(entry),
+        ..d.receipt_for(id)
+    };
+    match fate {
+        Fate::Taken(None) => message::read(d, id, Reader::Provider, seq),
+        Fate::Taken(Some(known)) => {
+            d.conversation_mut(id)?
+                .update_delivery(|delivery| keep_last(&mut delivery.sent, (*known, seq)));
+            let customer = d.conversation(id)?.customer.clone();
+            let is_told = |one: &ConversationId| {
+                let row = d.conversation(*one);
+                row.is_ok_and(|row| row.delivery().early.iter().any(|(id, _)| id == known))
+            };
+            let told = d.base().conversations_of_customer(&customer).find(is_told);
+            let mut early = Vec::new();
+            if let Some(told) = told {
+                d.conversation_mut(told)?
+                    .update_delivery(|delivery| early = delivery.early.extract_if(.., |(id, _)| id == known).collect());
+            }
+            let mut receipt = message::read(d, id, Reader::Provider, seq)?;
+            for (_, fate) in early {
+                receipt = came_to(d, id, seq, &fate)?;
+            }
+            Ok(receipt)
+        }
+        Fate::Delivered => message::read(d, id, Reader::Device, seq),
+        Fate::Read => {
+            message::read(d, id, Reader::Device, seq)?;
+            message::read(d, id, Reader::Customer, seq)
+        }
+        Fate::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
+        Fate::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
+        Fate::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
+    }
+}
+
+pub(crate) fn keep_last<T>(all: &mut Vec<T>, next: T) {
+    all.push(next);
+    all.drain(..all.len().saturating_sub(limits::RECEIVED_KNOWN));
+}
+
+fn find(d: &Draft<'_>, sent: &Sent) -> Option<(ConversationId, Seq)> {
+    let known = |row: &Conversation, id: ProviderId| {
+        let found = row.delivery().sent.iter().find(|(known, _)| *known == id);
+        found.map(|(_, seq)| *seq)
+    };
+    match sent {
+        Sent::Entry { conversation, seq } => {
+            let row = d.conversation(*conversation).ok()?;
+            (*seq <= row.last_seq).then_some((*conversation, *seq))
+        }
+        Sent::Known { customer, id } => {
+            let mut theirs = d.base().conversations_of_customer(customer);
+            theirs.find_map(|one| Some((one, known(d.conversation(one).ok()?, *id)?)))
+        }
+    }
+}
+
+impl crate::state::Tenant {
+    /// Those in which somebody takes part by a channel, and is not its customer.
+    pub(crate) fn conversations_of_outsider(&self, reach: &Reach) -> impl Iterator<Item = ConversationId> {
+        let range = (reach.clone(), ConversationId(0))..=(reach.clone(), ConversationId(u128::MAX));
+        self.index.outsiders.range(range).map(|(_, id)| *id)
+    }
+
+    /// Where the customer of a conversation was last heard from; `None`: they are connected, or it has left the state.
+    pub fn reach(&self, conversation: ConversationId) -> Option<&Reach> {
+        self.kept.conversations.get(&conversation)?.delivery().reach.as_ref()
+    }
+
+    /// Whether a program has said this for somebody: nobody is told of it.
+    pub fn is_by_program(&self, conversation: ConversationId, seq: Seq) -> bool {
+        let row = self.kept.conversations.get(&conversation);
+        row.is_some_and(|row| row.delivery().by_programs.iter().any(|(said, _)| *said == seq))
+    }
+
+    /// Whether the customer's provider has taken this, as far as is known.
+    pub fn is_taken(&self, conversation: ConversationId, seq: Seq) -> bool {
+        self.kept.conversations.get(&conversation).is_some_and(|row| {
+            let mut read = row.notes.read.iter();
+            let so_far = read.any(|(reader, taken)| *reader == Reader::Provider && *taken >= seq);
+            let delivery = row.delivery();
+            so_far && !delivery.failed.contains(&seq) && delivery.outbox.unsent.iter().all(|one| one.seq != seq)
+        })
+    }
+
+    /// Whether the customer has left the page where they wrote.
+    pub fn has_left(&self, conversation: ConversationId) -> bool {
+        let row = self.kept.conversations.get(&conversation);
+        row.is_some_and(|row| !row.customer_present())
+    }
+}

@@ -1,0 +1,117 @@
+//! Colleagues who are asked to look at a conversation, whether they are here or not: each has a list of their own until they have seen it.
+
+use std::sync::Arc;
+
+use crate::command::{Body, Value, mentioned};
+use crate::event::{AgentItemKind, Receipt};
+use crate::ids::{AgentId, ConversationId, Seq};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::conversation::message;
+use crate::state::draft::Draft;
+use crate::state::rows::tenant::Tenant;
+use crate::state::validate;
+use crate::view::Mention;
+
+/// What becomes of an agent's list.
+pub(crate) enum Change {
+    /// One more.
+    Add(AgentId, Mention),
+    /// Those up to this item of their stream are gone.
+    Seen(AgentId, u64),
+}
+
+/// A note, and who should look at it. From then on they may read the conversation.
+pub(crate) fn mention(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    by: AgentId,
+    (body, whom): (&Body, &[AgentId]),
+) -> Result<Receipt, Rejection> {
+    validate::at_most("number of colleagues mentioned", whom.len(), limits::MENTIONED_MAX)?;
+    let receipt = message::note(d, id, by, body)?;
+    let seq = receipt.seq.unwrap_or_default();
+    let mut attributes = (*d.conversation(id)?.attributes).clone();
+    for (at, agent) in whom.iter().enumerate() {
+        if whom[..at].contains(agent) {
+            continue;
+        }
+        d.agent(*agent)?;
+        attributes.insert(mentioned(*agent), Value::Number(i64::try_from(seq).unwrap_or(i64::MAX)));
+        add(d, *agent, (id, seq), by)?;
+    }
+    validate::attributes(&attributes)?;
+    d.conversation_mut(id)?.attributes = Arc::new(attributes);
+    Ok(receipt)
+}
+
+/// Adds a delivery failure to an agent's own list. Like a mention, it lets the agent read the conversation after it is closed.
+///
+/// The list holds one unseen failure per conversation, so that a flood of bounces cannot evict other items.
+pub(crate) fn notify(d: &mut Draft<'_>, id: ConversationId, seq: Seq, agent: AgentId) -> Result<(), Rejection> {
+    let added = d.changes.mentions.iter().filter_map(|change| match change {
+        Change::Add(to, mention) if *to == agent => Some(mention),
+        _ => None,
+    });
+    let mut unseen = d.base().mentions(agent).iter().chain(added);
+    if unseen.any(|mention| mention.conversation == id && mention.by == agent) {
+        return Ok(());
+    }
+    let position = Value::Number(i64::try_from(seq).unwrap_or(i64::MAX));
+    // A conversation without room for another attribute must still record the failure.
+    _ = message::learn(d, id, &[(mentioned(agent), Some(position))].into());
+    add(d, agent, (id, seq), agent)
+}
+
+fn add(
+    d: &mut Draft<'_>,
+    agent: AgentId,
+    (conversation, seq): (ConversationId, Seq),
+    by: AgentId,
+) -> Result<(), Rejection> {
+    d.agent_item(agent, AgentItemKind::Mentioned { conversation, seq, by })?;
+    let mention = Mention {
+        agent_seq: d.agent(agent)?.agent_seq,
+        at_ms: d.at_ms,
+        conversation,
+        seq,
+        by,
+    };
+    d.changes.mentions.push(Change::Add(agent, mention));
+    Ok(())
+}
+
+/// An agent has seen their list up to an item of their stream.
+pub(crate) fn seen(d: &mut Draft<'_>, agent: AgentId, until: u64) -> Result<Receipt, Rejection> {
+    d.agent(agent)?;
+    d.changes.mentions.push(Change::Seen(agent, until));
+    Ok(d.receipt())
+}
+
+impl Tenant {
+    /// Where an agent is mentioned and has not looked yet, oldest first.
+    pub fn mentions(&self, agent: AgentId) -> &[Mention] {
+        self.kept.mentions.get(&agent).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn change_mentions(&mut self, change: Change) {
+        let all = Arc::make_mut(&mut self.kept.mentions);
+        match change {
+            Change::Add(agent, mention) => {
+                let theirs = all.entry(agent).or_default();
+                theirs.push(mention);
+                if theirs.len() > limits::MENTIONS_KEPT {
+                    theirs.remove(0);
+                }
+            }
+            Change::Seen(agent, until) => {
+                if let Some(theirs) = all.get_mut(&agent) {
+                    theirs.retain(|mention| mention.agent_seq > until);
+                    if theirs.is_empty() {
+                        all.remove(&agent);
+                    }
+                }
+            }
+        }
+    }
+}

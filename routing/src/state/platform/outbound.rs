@@ -1,0 +1,99 @@
+//! Messages to customers who have not written first. Until they answer, nobody has anything to do with them: they are closed from the start, and an answer
+//! reopens them.
+
+use std::sync::Arc;
+
+use super::outbox;
+use crate::channels::{OutboundStart, Reach};
+use crate::command::Body;
+use crate::event::{Event, Receipt};
+use crate::ids::{Millis, QueueId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::conversation::message;
+use crate::state::conversation::start::{self, Newcomer};
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Alarm, Stage};
+use crate::state::validate;
+
+/// What is said, and how fast.
+pub(crate) struct Outbound<'a> {
+    pub to: &'a Reach,
+    /// Whose agents have the answers.
+    pub queue: QueueId,
+    pub body: &'a Body,
+    /// For so long an answer belongs to it.
+    pub answers_ms: u64,
+    /// So long after it the next may leave that the same queue answers for; 0: somebody has asked for this one, and the others do not matter.
+    pub pace_ms: u64,
+}
+
+/// When the next may leave for which this queue answers.
+pub(crate) type Pace = (QueueId, Millis);
+
+pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
+    start::valid_newcomer(d, &who)?;
+    validate::name("account", &said.to.account)?;
+    validate::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::body(said.body)?;
+    validate::duration("answers_ms", said.answers_ms)?;
+    validate::duration("pace_ms", said.pace_ms)?;
+    d.queue(said.queue)?;
+    let at_ms = d.at_ms;
+    let paces = &d.kept().next_outbound_ms;
+    let is_one_of_many = said.pace_ms > 0;
+    if let Some(due_ms) = (paces.get(&said.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
+        return Err(Rejection::NotDue { due_ms, at_ms });
+    }
+    let until_ms = at_ms.saturating_add(said.answers_ms);
+    let id = who.id;
+    let mut row = start::newcomer_row(d, &who);
+    row.queue = Some(said.queue);
+    row.stage = Stage::Closed { until_ms };
+    row.service.ended_at_ms = Some(at_ms);
+    row.set_alarm(Alarm::Archive, until_ms);
+    row.update_delivery(|delivery| delivery.reach = Some(said.to.clone()));
+    d.put_conversation(row);
+    d.tell(Event::Started {
+        conversation: id,
+        customer: who.customer.clone(),
+        channel: who.channel.clone(),
+        queue: None,
+    });
+    message::system_says_this(d, id, said.body.clone())?;
+    d.changes.outbound = is_one_of_many.then(|| (said.queue, at_ms.saturating_add(said.pace_ms)));
+    Ok(Receipt {
+        seq: Some(d.conversation(id)?.last_seq),
+        ..d.receipt_for(id)
+    })
+}
+
+/// Starts a queued conversation whose messages are sent through a channel account.
+pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt, Rejection> {
+    let who = Newcomer {
+        id: start.conversation,
+        channel: &start.channel,
+        customer: &start.customer,
+        attributes: &start.attributes,
+        classification: &start.classification,
+        schedule: start.schedule.as_ref(),
+        callback: start.callback.as_deref(),
+        recipient: Some(&start.to),
+    };
+    start::valid_newcomer(d, &who)?;
+    validate::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    start.message.as_ref().map(validate::body).transpose()?;
+    let account = outbox::account_of(&start.to);
+    if d.document(&account).is_none() {
+        return Err(Rejection::UnknownDocument(account.to_string()));
+    }
+    // Nobody is waiting on a page, so a closed or full queue is no reason to refuse it.
+    d.asynchronous = true;
+    start::begin(d, who, start.message.as_ref())
+}
+
+impl crate::state::Tenant {
+    pub(crate) fn note_pace(&mut self, (queue, next_ms): Pace) {
+        Arc::make_mut(&mut self.kept.next_outbound_ms).insert(queue, next_ms);
+    }
+}

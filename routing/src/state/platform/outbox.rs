@@ -1,0 +1,226 @@
+//! The outbox of a conversation: messages that the customer's channel provider has not accepted yet.
+//!
+//! A message enters the outbox in the command that writes it, together with its destination. It leaves in one of two ways: the provider
+//! accepts it, or the transcript gets an [`EntryKind::Undelivered`] entry. The state machine enforces this, so it also holds when no
+//! sender reads the feed, for example because the channel account is paused, deleted or too far behind.
+
+use serde::{Deserialize, Serialize};
+
+use super::inbound::keep_last;
+use super::mentions;
+use crate::channels::{ACCOUNT_KIND, AUTOMATIC, Reach, Route, outsiders};
+use crate::command::{Author, Principal, Value};
+use crate::documents::DocumentId;
+use crate::event::{EntryKind, Event, Receipt};
+use crate::ids::{AgentId, ConversationId, Millis, Seq};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::Tenant;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Alarm, Conversation};
+
+/// The unsent messages of one conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Outbox {
+    /// The first entry that the outbox is responsible for. Earlier entries were written in a web chat.
+    pub tracked_from: Option<Seq>,
+    /// Oldest first.
+    pub unsent: Vec<Unsent>,
+}
+
+/// A message that waits for its provider.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Unsent {
+    pub seq: Seq,
+    /// Fixed when the message is written. If it followed the customer to another account, that account's sender might have passed it already.
+    to: Reach,
+    deadline_ms: Millis,
+}
+
+/// Updates the outboxes for the messages that a command wrote and the channel accounts that it deleted.
+pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
+    let written = d.changes.events.iter().filter_map(|event| {
+        let Event::Entry(entry) = event else { return None };
+        match &entry.kind {
+            EntryKind::Message { author, .. } | EntryKind::File { author, .. } if *author != Author::Customer => {
+                Some((entry.conversation, entry.seq, author.clone()))
+            }
+            _ => None,
+        }
+    });
+    for (id, seq, author) in written.collect::<Vec<_>>() {
+        enqueue(d, id, seq, &author)?;
+    }
+    let deleted = d.changes.documents.iter();
+    let deleted = deleted.filter(|(document, row)| document.kind == ACCOUNT_KIND && row.is_none());
+    for account in deleted.map(|(document, _)| document.name.clone()).collect::<Vec<_>>() {
+        let uses_account = |message: &Unsent| *message.to.account == *account;
+        let why = format!("the channel account `{account}` was deleted before sending was confirmed");
+        for (id, row) in d.kept().conversations.iter() {
+            if unsent(row).iter().any(uses_account) {
+                fail_unsent(d, *id, uses_account, &why)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> Result<(), Rejection> {
+    let agent = match author {
+        Author::Agent { agent, .. } | Author::Participant { agent } | Author::Supervisor(Principal::Agent(agent)) => {
+            Some(*agent)
+        }
+        _ => None,
+    };
+    let is_automatic = *author == Author::System || agent.is_some_and(|agent| is_bot(d, agent));
+    let row = d.conversation(id)?;
+    let delivery = row.delivery();
+    let is_auto_reply = delivery.by_programs.iter().any(|(said, _)| *said == seq);
+    let answers_program = (row.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
+    let is_full = delivery.outbox.unsent.len() >= limits::UNSENT_MAX;
+    let reach = delivery.reach.clone();
+    let unreachable: Vec<String> = outsiders(&row.attributes)
+        .filter(|outsider| !is_automatic && !is_auto_reply && !account_exists(d, &outsider.reach))
+        .map(|outsider| format!("{}: {}", outsider.name, no_such_account(&outsider.reach)))
+        .collect();
+    for why in unreachable {
+        report(d, id, seq, &why)?;
+    }
+    let Some(to) = reach else { return Ok(()) };
+    d.conversation_mut(id)?
+        .update_delivery(|delivery| _ = delivery.outbox.tracked_from.get_or_insert(seq));
+    // These are not replies to the customer, and sending them could start a mail loop.
+    if is_auto_reply || (answers_program && *author == Author::System) {
+        return Ok(());
+    }
+    let why = if answers_program && is_automatic {
+        "bots do not answer automated messages, to prevent mail loops".to_owned()
+    } else if !account_exists(d, &to) {
+        no_such_account(&to)
+    } else if is_full {
+        format!("{} earlier messages are still waiting to be sent", limits::UNSENT_MAX)
+    } else {
+        let message = Unsent {
+            seq,
+            to,
+            deadline_ms: d.at_ms.saturating_add(limits::REACHED_FOR_MS),
+        };
+        change(d.conversation_mut(id)?, |unsent| unsent.push(message));
+        return Ok(());
+    };
+    mark_failed(d, id, seq, &why).map(drop)
+}
+
+/// Removes a message from the outbox, if it is there.
+pub(crate) fn remove(d: &mut Draft<'_>, id: ConversationId, seq: Seq) -> Result<(), Rejection> {
+    if let Some(at) = unsent(d.conversation(id)?).iter().position(|one| one.seq == seq) {
+        change(d.conversation_mut(id)?, |unsent| _ = unsent.remove(at));
+    }
+    Ok(())
+}
+
+/// Fails the messages whose delivery deadline has passed.
+pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    d.must_ring(id, None, Alarm::DeliveryDeadline)?;
+    let now_ms = d.at_ms;
+    fail_unsent(d, id, |message| message.deadline_ms <= now_ms, NOT_IN_TIME)?;
+    Ok(d.receipt_for(id))
+}
+
+/// Fails all unsent messages of a conversation that is about to be archived.
+pub(crate) fn expire_all(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    fail_unsent(d, id, |_| true, NOT_IN_TIME)
+}
+
+const NOT_IN_TIME: &str =
+    "it could not be sent in time: the channel account was paused or its provider was unavailable";
+
+fn fail_unsent(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    fails: impl Fn(&Unsent) -> bool,
+    why: &str,
+) -> Result<(), Rejection> {
+    let failing = unsent(d.conversation(id)?).iter().filter(|message| fails(message));
+    for seq in failing.map(|message| message.seq).collect::<Vec<_>>() {
+        remove(d, id, seq)?;
+        mark_failed(d, id, seq, why)?;
+    }
+    Ok(())
+}
+
+/// Records that message `of` will never reach the customer. Returns the position of the new entry.
+pub(crate) fn mark_failed(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
+    d.conversation_mut(id)?
+        .update_delivery(|delivery| keep_last(&mut delivery.failed, of));
+    report(d, id, of, why)
+}
+
+/// Appends an `Undelivered` entry and returns its position.
+///
+/// It also notifies the current or last assignee, because the conversation is often closed by then. A queued
+/// conversation needs no notification: its next agent reads the transcript, and an earlier one must not regain access to it.
+pub(crate) fn report(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
+    let why = why.to_owned();
+    let seq = d.entry(id, EntryKind::Undelivered { of, why })?;
+    let row = d.conversation(id)?;
+    let assignee = row.offers.last_agent.filter(|_| !row.in_queue());
+    if let Some(agent) = assignee.filter(|agent| d.agent(*agent).is_ok() && !is_bot(d, *agent)) {
+        mentions::notify(d, id, seq, agent)?;
+    }
+    Ok(seq)
+}
+
+fn unsent(row: &Conversation) -> &[Unsent] {
+    &row.delivery().outbox.unsent
+}
+
+/// Changes the unsent messages and keeps the alarm at the deadline of the oldest.
+fn change(row: &mut Conversation, change: impl FnOnce(&mut Vec<Unsent>)) {
+    row.update_delivery(|delivery| change(&mut delivery.outbox.unsent));
+    match next_deadline_ms(row) {
+        Some(deadline_ms) => row.set_alarm(Alarm::DeliveryDeadline, deadline_ms),
+        None => row.clear_alarm(Alarm::DeliveryDeadline),
+    }
+}
+
+pub(crate) fn next_deadline_ms(row: &Conversation) -> Option<Millis> {
+    unsent(row).first().map(|oldest| oldest.deadline_ms)
+}
+
+fn is_bot(d: &Draft<'_>, agent: AgentId) -> bool {
+    d.agent(agent).is_ok_and(|row| row.settings.is_bot())
+}
+
+fn account_exists(d: &Draft<'_>, reach: &Reach) -> bool {
+    d.document(&account_of(reach)).is_some()
+}
+
+pub(crate) fn account_of(reach: &Reach) -> DocumentId {
+    DocumentId {
+        kind: ACCOUNT_KIND.to_owned(),
+        name: reach.account.to_string(),
+    }
+}
+
+fn no_such_account(reach: &Reach) -> String {
+    format!("the channel account `{}` no longer exists", reach.account)
+}
+
+impl Tenant {
+    /// Returns whether, and where, entry `seq` of a conversation must still be sent to the customer.
+    pub fn route(&self, conversation: ConversationId, seq: Seq) -> Route<'_> {
+        let Some(row) = self.kept.conversations.get(&conversation) else {
+            return Route::Settled;
+        };
+        let delivery = row.delivery();
+        // A return to the web chat resets `tracked_from`, but a message that is shown as failed must still never be sent.
+        let is_settled =
+            delivery.outbox.tracked_from.is_some_and(|first| first <= seq) || delivery.failed.contains(&seq);
+        match unsent(row).iter().find(|message| message.seq == seq) {
+            Some(message) => Route::Unsent(&message.to),
+            None if is_settled => Route::Settled,
+            None => Route::Untracked,
+        }
+    }
+}

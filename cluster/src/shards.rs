@@ -1,22 +1,13 @@
 //! All shards of one node: opening them, proposing to them, reading from them, moving them.
 
-mod ageing;
+mod bootstrap;
 mod bundles;
-mod comparing;
 mod forward;
-mod founding;
 mod gauges;
-mod mending;
-mod moved;
-mod placing;
-mod reading;
-mod refilling;
-mod room;
+mod health;
+mod maintenance;
+mod read_index;
 mod router;
-mod silence;
-mod slow;
-mod spreading;
-mod standing;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,10 +25,14 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::moved::Addresses;
-pub use self::placing::{Placer, Step, Wanted};
-pub(crate) use self::reading::Rounds;
-use self::refilling::Refills;
+use self::maintenance::address_change::Addresses;
+pub use self::maintenance::placement::{Placer, Step, Wanted};
+use self::maintenance::resync::Refills;
+use self::maintenance::{
+    address_change, compaction, consistency_check, disk_space, failure_detector, placement, rebalance,
+    replica_recovery, slow_disk,
+};
+pub(crate) use self::read_index::Rounds;
 use self::router::Router;
 use self::versions::KnownVersions;
 use crate::clock::NodeClock;
@@ -182,7 +177,7 @@ pub(crate) struct Inner {
     closed: Mutex<BTreeMap<ShardId, ShardStatus>>,
     refills: Refills,
     bundles: bundles::Bundles,
-    silences: silence::Silences,
+    silences: failure_detector::Silences,
     /// See [`Config::format`].
     format: u16,
     versions: KnownVersions,
@@ -359,16 +354,16 @@ impl Shards {
         let inner = &shards.inner;
         inner
             .tasks
-            .spawn(room::watch(inner.clone(), data, inner.stop.child_token()));
-        inner.look_after(mending::follow_leaders(inner.clone()));
+            .spawn(disk_space::watch(inner.clone(), data, inner.stop.child_token()));
+        inner.look_after(replica_recovery::follow_leaders(inner.clone()));
         inner.look_after(versions::watch(inner.clone()));
-        inner.look_after(comparing::watch(inner.clone()));
+        inner.look_after(consistency_check::watch(inner.clone()));
         if let Some(within) = forgotten_within {
-            inner.look_after(ageing::watch(inner.clone(), within));
+            inner.look_after(compaction::watch(inner.clone(), within));
         }
-        inner.look_after(moved::watch(inner.clone(), look_at));
-        inner.look_after(standing::watch(shards.clone()));
-        inner.look_after(spreading::watch(inner.clone()));
+        inner.look_after(address_change::watch(inner.clone(), look_at));
+        inner.look_after(health::watch(shards.clone()));
+        inner.look_after(rebalance::watch(inner.clone()));
         Ok(shards)
     }
 
@@ -451,9 +446,11 @@ impl Shards {
             .spawn(gauges::watch_skew(inner.clone(), inner.stop.child_token()));
         inner
             .tasks
-            .spawn(mending::mend(inner.clone(), inner.stop.child_token()));
-        inner.look_after(silence::watch(inner.clone(), config.raft));
-        inner.tasks.spawn(slow::watch(inner.clone(), inner.stop.child_token()));
+            .spawn(replica_recovery::mend(inner.clone(), inner.stop.child_token()));
+        inner.look_after(failure_detector::watch(inner.clone(), config.raft));
+        inner
+            .tasks
+            .spawn(slow_disk::watch(inner.clone(), inner.stop.child_token()));
         Ok(shards)
     }
 
@@ -493,7 +490,7 @@ impl Shards {
 
     /// Who votes in each shard, as its leader has it; those without a leader are not in it.
     pub async fn voters(&self) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
-        let led = placing::led(&self.inner.all_held().await);
+        let led = placement::led(&self.inner.all_held().await);
         led.into_iter().map(|(shard, (_, led))| (shard, led.voters)).collect()
     }
 

@@ -10,15 +10,15 @@ use metrics::gauge;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{HAND_OVER_DEADLINE, Inner};
 use crate::limits::{DISK_LOOK_EVERY, SLOW_FLUSH, SLOW_FOR, SLOW_PAUSE, SLOW_TIMES_SUCCESSOR};
 use crate::raft::frames::{FlushesAnswer, kind};
 use crate::shard::{HandOver, Replica};
+use crate::shards::{HAND_OVER_DEADLINE, Inner};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 /// Looks every [`DISK_LOOK_EVERY`], until `stop`.
-pub(super) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
+pub(crate) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
     // Leaderships of this node whose logs are slow, and since when.
     let mut slow: BTreeMap<ShardId, Instant> = BTreeMap::new();
     loop {
@@ -44,7 +44,7 @@ pub(super) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
 
 impl Inner {
     /// The answer to a leader whose disk is slow.
-    pub(super) fn flushes(&self, shard: ShardId) -> Option<FlushesAnswer> {
+    pub(crate) fn flushes(&self, shard: ShardId) -> Option<FlushesAnswer> {
         let took = self.replica(shard)?.flush_times.figure();
         Some(FlushesAnswer {
             took_ms: took.map(|took| took.as_millis() as u64),

@@ -13,13 +13,13 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{HAND_OVER_DEADLINE, Inner};
 use crate::environment::disk;
 use crate::limits::{
     DISK_COUNT_EVERY, DISK_LOOK_EVERY, DISK_LOW_MAX_BYTES, DISK_LOW_MIN_BYTES, DISK_LOW_PART, DISK_LOW_STANDS_AFTER,
 };
 use crate::raft::frames::kind;
 use crate::shard::{HandOver, Replica};
+use crate::shards::{HAND_OVER_DEADLINE, Inner};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
@@ -47,7 +47,7 @@ impl Room {
 }
 
 /// Looks every [`DISK_LOOK_EVERY`], until `stop`.
-pub(super) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: CancellationToken) {
+pub(crate) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: CancellationToken) {
     let mut leaderless: Vec<(ShardId, Instant)> = Vec::new();
     let mut counted: Option<Instant> = None;
     loop {
@@ -141,7 +141,7 @@ impl Inner {
     }
 
     /// Asks all who might lead next; those that answer, in the order of [`Replica::successors`].
-    pub(super) async fn ask_successors<T: DeserializeOwned>(&self, replica: &Replica, kind: u16) -> Vec<(NodeId, T)> {
+    pub(crate) async fn ask_successors<T: DeserializeOwned>(&self, replica: &Replica, kind: u16) -> Vec<(NodeId, T)> {
         let asked = replica.successors().into_iter().map(|peer| async move {
             let answer = self
                 .ask_peer(peer, replica.shard, kind, &(), Duration::from_secs(1))

@@ -18,8 +18,8 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Inner;
 use crate::raft::frames::{ChangeAnswer, ChangeFrame, kind};
+use crate::shards::Inner;
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, PeerAddress};
 
@@ -31,14 +31,14 @@ const LOOK_SELDOM: Duration = Duration::from_secs(60);
 const ANSWER: Duration = Duration::from_secs(5);
 
 /// Where nodes are, when the shards have it otherwise.
-pub(super) struct Addresses {
+pub(crate) struct Addresses {
     own: PeerAddress,
     /// Nodes that answered there.
     moved: Mutex<BTreeMap<NodeId, PeerAddress>>,
 }
 
 impl Addresses {
-    pub(super) fn new(own: PeerAddress) -> Self {
+    pub(crate) fn new(own: PeerAddress) -> Self {
         Self {
             own,
             moved: Mutex::default(),
@@ -46,7 +46,7 @@ impl Addresses {
     }
 
     /// In the place of what the shards have.
-    pub(super) fn put_into(&self, peers: &mut BTreeMap<NodeId, PeerAddress>) {
+    pub(crate) fn put_into(&self, peers: &mut BTreeMap<NodeId, PeerAddress>) {
         for (node, address) in &*self.moved.lock() {
             if let Some(known) = peers.get_mut(node) {
                 known.clone_from(address);
@@ -56,7 +56,7 @@ impl Addresses {
 }
 
 /// Tells others where this node is, looks where others may be, and writes it down.
-pub(super) async fn watch(inner: Arc<Inner>, mut look_at: BTreeMap<NodeId, PeerAddress>) {
+pub(crate) async fn watch(inner: Arc<Inner>, mut look_at: BTreeMap<NodeId, PeerAddress>) {
     let mut told_of = None;
     let mut pause = LOOK_EVERY;
     // A name that leads here, and since when that is known.
@@ -130,7 +130,7 @@ impl Inner {
     }
 
     /// A node says where it is. Gives where others are who have moved; `None` when nobody of its name answers there.
-    pub(super) async fn told_address(
+    pub(crate) async fn told_address(
         &self,
         node: NodeId,
         address: PeerAddress,

@@ -19,12 +19,12 @@ use futures::future::join_all;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::Inner;
 use crate::error::StartError;
 use crate::limits::{MEND_PAUSE_MAX, MEND_PAUSE_MIN};
 use crate::raft::frames::{ReadAnswer, kind};
 use crate::raft::trouble::Cause;
 use crate::shard::Replica;
+use crate::shards::Inner;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, Role, ShardStatus};
 use crate::storage::is_full;
@@ -36,7 +36,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 
 /// Mends or gives up, until `stop`.
-pub(super) async fn mend(inner: Arc<Inner>, stop: CancellationToken) {
+pub(crate) async fn mend(inner: Arc<Inner>, stop: CancellationToken) {
     let mut pause = MEND_PAUSE_MIN;
     let mut tried = Instant::now();
     loop {
@@ -80,7 +80,7 @@ pub(super) async fn mend(inner: Arc<Inner>, stop: CancellationToken) {
 }
 
 /// Keeps this node told of who leads what is closed here, for whatever reason.
-pub(super) async fn follow_leaders(inner: Arc<Inner>) {
+pub(crate) async fn follow_leaders(inner: Arc<Inner>) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if !inner.closed.lock().is_empty() {
@@ -130,7 +130,7 @@ impl Inner {
     }
 
     /// Nothing of the replica runs on return.
-    pub(super) async fn close(&self, replica: &Replica, why: Closed) {
+    pub(crate) async fn close(&self, replica: &Replica, why: Closed) {
         tracing::error!(shard = %replica.shard, %why, "the replica is closed");
         let status = ShardStatus {
             role: Role::Stopped,
@@ -143,7 +143,7 @@ impl Inner {
     }
 
     /// The same without a reason.
-    pub(super) async fn shut(&self, replica: &Replica) {
+    pub(crate) async fn shut(&self, replica: &Replica) {
         self.replicas.write().remove(&replica.shard);
         replica.stop().await;
     }
@@ -170,7 +170,7 @@ impl Inner {
     }
 
     /// Notes who leads a shard that has no replica here which would know.
-    pub(super) async fn is_led_by(&self, shard: ShardId, leader: Option<NodeId>) {
+    pub(crate) async fn is_led_by(&self, shard: ShardId, leader: Option<NodeId>) {
         // One that has opened meanwhile knows better.
         let _nothing_opens = self.opening.one_at_a_time.lock().await;
         if !self.is_here(shard)

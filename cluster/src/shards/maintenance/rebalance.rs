@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::placing::led;
-use super::{HAND_OVER_DEADLINE, Inner};
+use super::placement::led;
 use crate::limits::SLOW_FLUSH;
 use crate::raft::frames::{FlushesAnswer, Led, kind};
 use crate::shard::HandOver;
+use crate::shards::{HAND_OVER_DEADLINE, Inner};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
@@ -24,7 +24,7 @@ const CALM: Duration = Duration::from_secs(30);
 const ANSWER: Duration = Duration::from_secs(1);
 
 /// Looks until it is dropped.
-pub(super) async fn watch(inner: Arc<Inner>) {
+pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut known = None;
     let mut since = Instant::now();
     loop {

@@ -21,7 +21,6 @@ use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Inner;
 use crate::environment::{Refill, SnapshotFiles};
 use crate::error::StartError;
 use crate::limits::{MEND_PAUSE_MAX, MEND_PAUSE_MIN, REFILL_PAUSE};
@@ -30,6 +29,7 @@ use crate::raft::network::Links;
 use crate::raft::transfer::{self, Receiver};
 use crate::raft::{LogId, Snapshot};
 use crate::shard::Replica;
+use crate::shards::Inner;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, ShardStatus};
 use crate::transport::{NodeId, Purpose};
@@ -47,7 +47,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Replicas of this node that are filled anew.
 #[derive(Default)]
-pub(super) struct Refills {
+pub(crate) struct Refills {
     under_way: Mutex<BTreeSet<ShardId>>,
     /// When that began, or ended, last.
     at: Mutex<BTreeMap<ShardId, Instant>>,
@@ -57,23 +57,23 @@ pub(super) struct Refills {
 
 impl Refills {
     /// Whether nobody works on the files of this replica. If so the caller does, until [`Self::end`].
-    pub(super) fn begin(&self, shard: ShardId) -> bool {
+    pub(crate) fn begin(&self, shard: ShardId) -> bool {
         self.under_way.lock().insert(shard)
     }
 
-    pub(super) fn end(&self, shard: ShardId) {
+    pub(crate) fn end(&self, shard: ShardId) {
         self.under_way.lock().remove(&shard);
     }
 
     /// What takes the pieces of a state for a replica, if it is filled now.
-    pub(super) fn receiver(&self, shard: ShardId) -> Option<Arc<Receiver>> {
+    pub(crate) fn receiver(&self, shard: ShardId) -> Option<Arc<Receiver>> {
         self.receivers.lock().get(&shard).cloned()
     }
 }
 
 impl Inner {
     /// The majority says that this node's replica has diverged.
-    pub(super) async fn refill(self: &Arc<Self>, shard: ShardId, with_rows: bool) {
+    pub(crate) async fn refill(self: &Arc<Self>, shard: ShardId, with_rows: bool) {
         let Some(replica) = self.replica(shard) else {
             return;
         };
@@ -130,7 +130,7 @@ impl Inner {
     }
 
     /// Fills a closed replica in the background, and opens it. One at a time for each shard.
-    pub(super) fn fill_later(self: &Arc<Self>, shard: ShardId) {
+    pub(crate) fn fill_later(self: &Arc<Self>, shard: ShardId) {
         if !self.refills.begin(shard) {
             return;
         }
@@ -227,7 +227,7 @@ impl Inner {
     }
 
     /// On the leader: sends a snapshot of now, and the rows that the other lacks.
-    pub(super) async fn fill_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
+    pub(crate) async fn fill_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
         let replica = self.replica(shard).filter(|replica| self.leads(replica));
         let replica = replica.ok_or("not the leader")?;
         // Not older than anything that the other has purged from its log.

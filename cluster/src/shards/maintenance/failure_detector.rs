@@ -15,10 +15,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::Inner;
 use crate::config::RaftTimes;
 use crate::raft::frames::kind;
 use crate::shard::Replica;
+use crate::shards::Inner;
 use crate::transport::NodeId;
 
 /// Looks within `election_min_ms`: after so many in silence a leader is gone.
@@ -30,14 +30,14 @@ const AGREED_FROM: u32 = LOOKS - 2;
 
 /// Looks since a node that leads was heard last.
 #[derive(Default)]
-pub(super) struct Silences(Mutex<BTreeMap<NodeId, u32>>);
+pub(crate) struct Silences(Mutex<BTreeMap<NodeId, u32>>);
 
 impl Silences {
-    pub(super) fn heard(&self, node: NodeId) {
+    pub(crate) fn heard(&self, node: NodeId) {
         self.0.lock().entry(node).and_modify(|looks| *looks = 0);
     }
 
-    pub(super) fn is_silent(&self, node: NodeId) -> bool {
+    pub(crate) fn is_silent(&self, node: NodeId) -> bool {
         self.0.lock().get(&node).is_some_and(|looks| *looks >= AGREED_FROM)
     }
 
@@ -51,7 +51,7 @@ impl Silences {
 }
 
 /// Looks as long as the node runs.
-pub(super) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
+pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
     let patience = Duration::from_millis(times.election_min_ms);
     let mut looks = interval(patience / LOOKS);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);

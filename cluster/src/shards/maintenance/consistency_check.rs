@@ -18,11 +18,11 @@ use futures::future::join_all;
 use metrics::counter;
 use tokio::time::Instant;
 
-use super::{HAND_OVER_DEADLINE, Inner};
 use crate::limits::COMPARED_EVERY;
 use crate::raft::digests::DigestAt;
 use crate::raft::frames::{DigestsAnswer, kind};
 use crate::shard::{HandOver, Replica};
+use crate::shards::{HAND_OVER_DEADLINE, Inner};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
@@ -47,7 +47,7 @@ struct Compared {
 }
 
 /// Compares what this node leads.
-pub(super) async fn watch(inner: Arc<Inner>) {
+pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut all: BTreeMap<ShardId, Compared> = BTreeMap::new();
     loop {
         tokio::time::sleep(COMPARED_EVERY).await;
@@ -166,7 +166,7 @@ impl Inner {
             .unwrap_or_default()
     }
 
-    pub(super) fn digests_here(&self, replica: &Replica, index: u64) -> DigestsAnswer {
+    pub(crate) fn digests_here(&self, replica: &Replica, index: u64) -> DigestsAnswer {
         DigestsAnswer {
             at: replica.digests.at(index),
             whole: replica.digests.whole(),

@@ -21,11 +21,11 @@ use tokio::time::Instant;
 
 pub use self::plan::Step;
 use self::plan::{Node, next_step};
-use super::{CHANGE_DEADLINE, Inner, RETRY, Shards};
 use crate::environment::Refill;
 use crate::error::{MembershipError, StartError};
 use crate::raft::frames::{ChangeFrame, HeldAnswer, Led, PlaceFrame, kind};
 use crate::shard::Replica;
+use crate::shards::{CHANGE_DEADLINE, Inner, RETRY, Shards};
 use crate::state_machine::ShardId;
 use crate::storage::flushed;
 use crate::transport::NodeId;
@@ -140,7 +140,7 @@ fn unfinished(held: &BTreeMap<NodeId, HeldAnswer>, led: &BTreeMap<ShardId, (Node
 }
 
 /// Who leads each shard, and its members. Of two who say so, the later one does.
-pub(super) fn led(held: &BTreeMap<NodeId, HeldAnswer>) -> BTreeMap<ShardId, (NodeId, Led)> {
+pub(crate) fn led(held: &BTreeMap<NodeId, HeldAnswer>) -> BTreeMap<ShardId, (NodeId, Led)> {
     let mut all: BTreeMap<ShardId, (NodeId, Led)> = BTreeMap::new();
     for (&node, held) in held {
         for (&shard, led) in &held.led {
@@ -154,7 +154,7 @@ pub(super) fn led(held: &BTreeMap<NodeId, HeldAnswer>) -> BTreeMap<ShardId, (Nod
 
 impl Inner {
     /// What this node holds and leads.
-    pub(super) fn held(&self) -> HeldAnswer {
+    pub(crate) fn held(&self) -> HeldAnswer {
         let leads = self.replicas().into_iter().filter(|replica| self.leads(replica));
         let led = leads.map(|replica| {
             let voters: BTreeSet<NodeId> = replica.voter_sets().into_iter().flatten().collect();
@@ -174,7 +174,7 @@ impl Inner {
     }
 
     /// The same of all nodes that answer.
-    pub(super) async fn all_held(&self) -> BTreeMap<NodeId, HeldAnswer> {
+    pub(crate) async fn all_held(&self) -> BTreeMap<NodeId, HeldAnswer> {
         let told = self.versions.told().into_keys();
         let asked = told.map(|node| async move {
             if node == self.node {
@@ -187,12 +187,12 @@ impl Inner {
     }
 
     /// Whether there is an open replica here, and it takes part.
-    pub(super) fn is_here(&self, shard: ShardId) -> bool {
+    pub(crate) fn is_here(&self, shard: ShardId) -> bool {
         self.replica(shard).is_some_and(|replica| replica.is_member())
     }
 
     /// Shards that others hold, and this node does not, or not yet.
-    pub(super) fn elsewhere(&self) -> BTreeSet<ShardId> {
+    pub(crate) fn elsewhere(&self) -> BTreeSet<ShardId> {
         let mut shards = self.identity.get().map(|known| known.shards).unwrap_or_default();
         let closed = self.closed.lock();
         shards.retain(|shard| !closed.contains_key(shard) && !self.is_here(*shard));
@@ -200,7 +200,7 @@ impl Inner {
     }
 
     /// Who leads what others hold: clients of this node are served by way of them.
-    pub(super) async fn learn_leaders_elsewhere(&self) {
+    pub(crate) async fn learn_leaders_elsewhere(&self) {
         let elsewhere = self.elsewhere();
         if elsewhere.is_empty() {
             return;
@@ -234,7 +234,7 @@ impl Inner {
         }
     }
 
-    pub(super) async fn place_here(self: &Arc<Self>, shard: ShardId, what: PlaceFrame) -> Result<(), String> {
+    pub(crate) async fn place_here(self: &Arc<Self>, shard: ShardId, what: PlaceFrame) -> Result<(), String> {
         match what {
             PlaceFrame::Hold => self.hold(shard),
             PlaceFrame::LetGo => self.let_go(shard).await,
@@ -297,7 +297,7 @@ impl Inner {
     }
 
     /// Before anything is opened: of what others hold nothing is left here.
-    pub(super) async fn finish_letting_go(&self, shard: ShardId) -> Result<(), StartError> {
+    pub(crate) async fn finish_letting_go(&self, shard: ShardId) -> Result<(), StartError> {
         self.leaderships.lock().entry(shard).or_default();
         let open = self.opening.snapshots.clone();
         let noted = self.blocking.run(move || open(shard)?.awaits_refill()).await??;
@@ -331,7 +331,7 @@ impl Inner {
 
 impl Replica {
     /// Of a replica that was stopped: openraft lets go of it in its own time, and until then it may still write rows and snapshots.
-    pub(super) async fn until_unused(self: Arc<Self>) {
+    pub(crate) async fn until_unused(self: Arc<Self>) {
         let in_use = self.in_use();
         drop(self);
         while in_use.strong_count() > 0 {

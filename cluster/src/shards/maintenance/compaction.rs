@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Inner;
 use crate::limits::SNAPSHOT_NICE;
 use crate::shard::Replica;
+use crate::shards::Inner;
 use crate::state_machine::ShardId;
 
 /// After an attempt that failed, and between looks for new replicas.
@@ -26,7 +26,7 @@ struct Cleaned {
     up_to: u64,
 }
 
-pub(super) async fn watch(inner: Arc<Inner>, within: Duration) {
+pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
     let mut all: BTreeMap<ShardId, Cleaned> = BTreeMap::new();
     loop {
         tokio::time::sleep(PAUSE.min(within / 4)).await;

@@ -7,7 +7,7 @@
 //! machine an election can take longer than that delay, so whoever has just voted waits for its outcome.
 //!
 //! Only this node's own lease is dropped: a follower that still hears the leader refuses its vote, so a single bad link
-//! deposes nobody. Silent deaths (power, partition) refuse no connection: `shards/silence.rs` finds those.
+//! deposes nobody. Silent deaths (power, partition) refuse no connection: `shards/maintenance/failure_detector.rs` finds those.
 //!
 //! openraft has no call for dropping a lease as such. `handle_transfer_leader`, which a leader sends to all when it hands
 //! over, does it as its first half on every node that is not the one to take over; it is what is used here.

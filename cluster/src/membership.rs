@@ -97,7 +97,7 @@ impl Replica {
         done(self.raft.add_learner(new.0, node_at(&address), false).await.map(drop))
     }
 
-    /// Who answers there has proved its name: see [`crate::shards`]'s `moved.rs`.
+    /// Who answers there has proved its name: see `shards/maintenance/address_change.rs`.
     async fn relocate(&self, moved: NodeId, address: &PeerAddress) -> ChangeAnswer {
         match self.members().get(&moved) {
             None => return ChangeAnswer::Unknown,

@@ -242,7 +242,7 @@ impl Replica {
                 };
                 (now, has(&server.membership_config, self.node))
             };
-            // Who is no member hears of no leader, and remembers an old one: `shards/placing.rs` asks the others.
+            // Who is no member hears of no leader, and remembers an old one: `shards/maintenance/placement.rs` asks the others.
             if is_member || self.leader() == Some(self.node) {
                 self.lead_or_follow(now);
             }
@@ -256,7 +256,7 @@ impl Replica {
         }
         let by_itself = !stop.is_cancelled();
         if by_itself {
-            // Fail-stop: a storage error or a bug ended it. What comes of it is decided in `shards/mending.rs`.
+            // Fail-stop: a storage error or a bug ended it. What comes of it is decided in `shards/maintenance/replica_recovery.rs`.
             tracing::error!(shard = %self.shard, cause = ?self.trouble.cause(), "the raft core ended by itself");
             self.ended.store(true, Ordering::Relaxed);
         }

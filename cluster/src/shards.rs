@@ -551,7 +551,7 @@ impl Shards {
     }
 
     /// Waits until the local replica has applied everything acknowledged before this call, by the leader's
-    /// ReadIndex (see `shards/reading.rs`); returns that index. What is then read from the local state is linearizable.
+    /// ReadIndex (see `shards/read_index.rs`); returns that index. What is then read from the local state is linearizable.
     pub async fn read_barrier(&self, shard: ShardId, deadline: Duration) -> Result<u64, ReadError> {
         let deadline = Instant::now() + deadline;
         let replica = self.inner.replica(shard).ok_or(ReadError::NoReplica(shard))?;

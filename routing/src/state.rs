@@ -1,7 +1,8 @@
 //! The replicated state of one shard: many tenants, each with its queues, agents and conversations.
 //!
-//! [`State::apply`] owns the control flow: stamp, idempotency window, the command itself on a [`draft::Draft`], commit. What a
-//! command does is in the files beside this one, by what it is about; none of them chooses (see [`crate::queue_manager`]).
+//! [`State::apply`] owns the control flow: stamp, idempotency window, the command itself on a [`draft::Draft`], commit. The
+//! data is in `rows`, and the commands are in `conversation`, `presence`, `config` and `platform`. None of them chooses an agent (see
+//! [`crate::queue_manager`]).
 //!
 //! Rules that the words of the commands leave open:
 //!
@@ -10,7 +11,7 @@
 //! - An offer may be accepted until it has been expired by [`Timer::OfferDeadline`]: the log's order decides, not the clock.
 //! - A queue's length counts who waits and who is offered. Whoever was in it before (declined, lost agent, override) comes back
 //!   in beyond the cap; newcomers, transfers, reopened conversations and escalations obey it.
-//! - A customer's message to a paused conversation resumes it, at its owner or as the queue says (`returns.rs`). An agent's own
+//! - A customer's message to a paused conversation resumes it, at its owner or as the queue says (`conversation/resume.rs`). An agent's own
 //!   resume is refused when there is no room.
 //! - Escalation, abandonment and exclusions by time run while the conversation waits, not while it is offered.
 

@@ -51,17 +51,17 @@ const BANNED: &[(&str, &str, &str)] = &[
     (
         "cluster/src",
         "LeaseRead",
-        "a lease read is unsafe once a dead leader's lease is dropped early: use `shards/reading.rs`",
+        "a lease read is unsafe once a dead leader's lease is dropped early: use `shards/read_index.rs`",
     ),
     (
         "cluster/src",
         "ReadPolicy",
-        "openraft's ReadIndex can count answers from before the read: use `shards/reading.rs`",
+        "openraft's ReadIndex can count answers from before the read: use `shards/read_index.rs`",
     ),
     (
         "cluster/src",
         "inearizer",
-        "openraft's ReadIndex can count answers from before the read: use `shards/reading.rs`",
+        "openraft's ReadIndex can count answers from before the read: use `shards/read_index.rs`",
     ),
     ("routing/src", "std::time", "the log's stamp is the time"),
     ("routing/src", "HashMap", "its order could leak into what decides"),

@@ -1,7 +1,7 @@
 //! What one log entry carries: a batch of commands under one stamp, of one version.
 //!
 //! An entry without commands is a checkpoint: every replica compares its whole state there (see
-//! `shards/comparing.rs`). The entry that switches a version on is one.
+//! `shards/maintenance/consistency_check.rs`). The entry that switches a version on is one.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};

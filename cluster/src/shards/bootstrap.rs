@@ -1,4 +1,4 @@
-//! Making a cluster, joining one, and the asking side of membership changes.
+//! Creating and joining a cluster, and the requesting side of membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Whether the shards are served: what `status`, the metrics and the log say of it comes from here.
+//! Whether each shard is available. The status API, the metrics and the log all take it from here.
 //!
-//! A leader that is known may be dead, or cut off from the majority, and nobody tells the others. So each replica reads something now
-//! and then, as a client would.
+//! A known leader may be dead or cut off from the quorum without its followers being notified. Each replica therefore performs a periodic
+//! read, as a client would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;

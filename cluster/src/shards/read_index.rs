@@ -1,18 +1,19 @@
-//! Reads that see everything acknowledged before they began: ReadIndex (Ongaro's thesis, section 6.4).
+//! Linearizable reads with ReadIndex (Ongaro's thesis, section 6.4).
 //!
 //! ```text
-//!   reads ──► wait for the next round ──► leader: term, and what is applied ──► "what have you promised?" ──► voters
-//!                 (one at a time)                                                                               │
-//!             answered, all at once   ◄── no majority has promised a newer term ◄───────────────────────────────┘
+//!   reads ──► wait for the next round ──► leader: term and applied index ──► "which term have you promised?" ──► voters
+//!                 (one at a time)                                                                                  │
+//!             all answered together   ◄── a quorum has promised no newer term ◄────────────────────────────────────┘
 //! ```
 //!
-//! A voter that has promised no newer term at a moment after the round began cannot have helped to elect a newer leader before it:
-//! with a majority of such, nobody else has acknowledged anything yet. openraft's own ReadIndex is not used: its replication
-//! takes an answer to an earlier append for one to a later append that ends at the same entry, so that a leader which was
-//! stopped (SIGSTOP) and woke could be confirmed by what it had been told before.
+//! A voter that has promised no newer term after the round began cannot have helped to elect a newer leader before it. With a quorum of such
+//! voters, no other leader has acknowledged anything yet.
 //!
-//! A follower's reads share their questions in the same way. Its question says what it has promised, after those reads began: with the
-//! leader that is a majority of three, and nobody else is asked.
+//! openraft's own ReadIndex is not used. Its replication mistakes the response to an earlier append for the response to a later one that ends
+//! at the same entry. A leader that resumes after a pause (SIGSTOP) could then be confirmed by stale responses.
+//!
+//! A follower batches its reads in the same way. Its request carries the term that it had promised after those reads began. In a group of
+//! three, the follower and the leader form a quorum, so no other voter is asked.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

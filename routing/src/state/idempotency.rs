@@ -1,4 +1,4 @@
-//! Idempotency: per (principal, instance) the answers to the last commands, so that a retry on any node gets the first one.
+//! The idempotency window: the results of recent commands per principal and instance, so that a retry on any node gets the original result.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! Checks that more than one command makes; each gives the refusal that says what is wrong.
+//! Validation shared by several commands. Each check returns the rejection that describes the problem.
 
 use std::collections::BTreeMap;
 

@@ -1,14 +1,14 @@
-//! Nodes that come back under another address: a pod, a host with DHCP, a network that was renumbered.
+//! Handles nodes that restart with another address, such as a pod, a DHCP host or a renumbered network.
 //!
 //! ```text
-//!   the node's own address is not what the shards have
-//!        │ it tells every node that it reaches           a node that is told connects to it there, and so knows that it is true;
-//!        ▼                                               from then on its links go there
-//!   known here, but not in the shards ──► each shard's leader writes it into the membership ──► known to all, for ever
+//!   a node's address differs from the one in the membership
+//!        │ it notifies every node that it can reach      each notified node verifies the address by connecting to it,
+//!        ▼                                               and uses it from then on
+//!   known locally ──► each shard's leader writes it into the membership ──► durable and known to all nodes
 //! ```
 //!
-//! The answer says where others have moved to: two nodes that moved at the same time find each other by a third. When all have moved
-//! there is no third, and a node must be told where to look ([`crate::config::Config::look_at`]).
+//! The response lists the other nodes that have moved, so two nodes that moved at the same time find each other through a third. If all
+//! nodes have moved, one must be configured with the new addresses ([`crate::config::Config::look_at`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
-//! What the state has forgotten is to go from the disk, too: out of the log, and out of older snapshots.
+//! Removes erased data from the log and from older snapshots on disk.
 //!
-//! Each replica sees to it by itself, and so does one that was away. Twice within the time that an operator has set ([`Config::forgotten_within`])
-//! it takes a snapshot, purges the log up to it, begins a new file of the log, and removes all other snapshots. What was written since the
-//! purge goes with the next time.
+//! Each replica does this independently, including one that was offline. Twice per [`Config::forgotten_within`], it takes a snapshot, purges
+//! the log up to it, starts a new log file and removes all other snapshots. Data written after a purge is removed by the next one.
 //!
 //! [`Config::forgotten_within`]: crate::config::Config::forgotten_within
 

@@ -1,13 +1,12 @@
-//! The replicas of a shard are in the same state at the same index, always: that is what they are for. Here it is looked at, all
-//! the time, by the leader.
+//! The leader continuously verifies that all replicas of a shard have the same state at the same index.
 //!
 //! ```text
-//!   every second:       "what was your digest after entry i?"          (what was decided and told so far, chained)
-//!   every few minutes:  an entry without commands, a checkpoint; then
-//!                       "what was the hash of your whole state there?" (memory that went bad, too)
+//!   every second:       compare the digests after entry i          (a hash chain of all results and events so far)
+//!   every few minutes:  write a checkpoint, an entry without commands, and
+//!                       compare the hashes of the whole state      (also detects memory corruption)
 //!                                          │
-//!   a minority differs ──► an alarm; it stops serving and is filled anew by the majority's state (`refilling.rs`)
-//!   no majority agrees ──► an alarm: which one is right, nobody can tell
+//!   a minority differs ──► alert; it stops serving and is resynchronized from the majority (`resync.rs`)
+//!   no majority agrees ──► alert only, because the correct state is unknown
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,7 @@
-//! The room on the disk of the data folder. A node that has little left leads only when nobody else can: it hands
-//! leadership over, stands for election last, and, when it leads all the same, refuses what clients want to add. It still
-//! follows, votes and answers reads.
+//! Monitors free space on the data directory's disk.
+//!
+//! A node that is low on space leads only when no other node can. It transfers its leaderships and stands for election last. If it leads
+//! anyway, it rejects client writes. It still follows, votes and serves reads.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,12 +1,13 @@
-//! Failing over from a leader that stands still: its process is stopped, or its machine or its network is gone.
+//! Fast failover from an unresponsive leader whose process is paused, or whose machine or network is gone.
 //!
-//! Raft waits for the lease and then for the election timeout, because missing heartbeats may be those of a leader that is only slow.
-//! A follower can tell sooner: when heartbeats are missing it asks the leader's process for the time, which needs neither its disk nor
-//! its raft core. One that says nothing at all for `election_min_ms`, and to a majority of voters, is taken for gone ([`crate::failover`]).
-//! The others are asked first because openraft never gives a lease back within a term: one bad link must not cost it. A leader that
-//! wakes at the last moment may still go on with a follower that has given up its lease, and that follower then votes for whoever asks.
+//! Raft waits for the lease and then for the election timeout, because a leader that misses heartbeats may only be slow. A follower can
+//! decide sooner. When heartbeats are missing, it asks the leader's process for the time, which needs neither the disk nor the Raft core. A
+//! leader that answers no quorum of voters for `election_min_ms` is considered dead ([`crate::failover`]).
 //!
-//! Silence is counted in looks, not in time: a node that stood still itself holds it against nobody.
+//! The other voters are consulted first because openraft never restores a lease within a term, and one bad link must not cost it. A leader
+//! that wakes at the last moment may continue with a follower that has dropped its lease. That follower then votes for any candidate.
+//!
+//! Silence is measured in polls rather than in time, so a node that was itself paused does not suspect its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,13 +1,13 @@
-//! Which nodes hold which shards. The directory, shard 0, is on all; of the others each node may lack some, so that a cluster grows by
-//! adding nodes: what one shard costs is paid by a few of them.
+//! Decides which nodes hold which shards.
+//!
+//! Every node holds shard 0, the directory. Each other shard is held by only some nodes, so adding nodes adds capacity.
 //!
 //! ```text
-//!   a node holds a shard:   filled by the leader ──► open ──► learner ──► voter
-//!   … and lets it go:       no member any more ──► closed ──► rows, state and log removed; its vote stays, as what it once promised
+//!   adding a replica:     filled by the leader ──► open ──► learner ──► voter
+//!   removing a replica:   leaves the membership ──► closed ──► rows, state and log deleted; its vote is kept
 //! ```
 //!
-//! One node looks at where everything is, and takes one such step at a time ([`Placer`]). Nothing of what it knows has to last: whoever
-//! does it next looks again.
+//! One node inspects the current placement and takes one step at a time ([`Placer`]). It keeps no durable state, so any node can take over.
 
 mod plan;
 

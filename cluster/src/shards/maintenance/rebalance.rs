@@ -1,7 +1,7 @@
-//! Leaderships spread over the nodes again after restarts: whoever comes back last would lead nothing, and somebody else everything.
+//! Rebalances leaderships after restarts, which would otherwise leave the last node to return without any.
 //!
-//! All nodes ask each other who leads what. When that has not changed for a while, the node that leads most hands one shard to the voter
-//! that leads least, if that makes it more even; then all wait again.
+//! The nodes ask each other which shards they lead. Once that has been stable for a while, the node with the most leaderships transfers one
+//! to the voter with the fewest, if that improves the balance. Then all wait again.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,14 +1,14 @@
-//! What becomes of replicas whose raft core ended by itself.
+//! Handles replicas whose Raft core has stopped by itself.
 //!
 //! ```text
-//!   no room              ──► closed ──► there is room ──► rows, then replicas, opened again as after a crash
-//!   unreadable data      ──► closed ──► a newer build runs
-//!   any other failure    ──► the node stops: what is on its disk is known only when everything is read again
-//!   no failure at all    ──► a fault of this program: closed until the node is started again
+//!   disk full            ──► closed ──► space is available ──► rows, then replicas, reopened as after a crash
+//!   unreadable data      ──► closed until a newer build runs
+//!   other I/O failure    ──► the node stops, because only a restart can establish what is on disk
+//!   no I/O failure       ──► a bug: closed until the node restarts
 //! ```
 //!
-//! The rows are one store for all replicas. When they failed, rows that were in memory are gone, and every replica must
-//! apply its log again from its last snapshot: all are closed.
+//! All replicas share one row store. If it fails, its unflushed rows are lost. All replicas are then closed, and each must replay its log
+//! from its last snapshot.
 
 use std::io;
 use std::sync::Arc;

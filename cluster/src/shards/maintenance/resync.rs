@@ -1,16 +1,16 @@
-//! A replica whose state is not that of the majority is taken out and filled anew.
+//! Rebuilds a replica whose state differs from the majority's.
 //!
 //! ```text
-//!   odd one: closed ──► is there a leader? ── no ──► opened as it was: its vote is needed; the next leader finds it again
-//!                              │ yes
-//!                              ▼
-//!            noted on disk ──► snapshots aside, rows cleared ──► "send me your state" ──► leader
-//!            opened: state and rows of the leader,  ◄── note removed ◄── rows, snapshot ◄── a new snapshot ◄──┘
-//!            then its own log from there
+//!   diverged replica: closed ──► is there a leader? ── no ──► reopened unchanged: its vote is needed, and the next leader detects it again
+//!                                      │ yes
+//!                                      ▼
+//!         marker written to disk ──► snapshots set aside, rows cleared ──► state requested from the leader
+//!                                                                                     │
+//!         reopened, replays its own log ◄── marker removed ◄── rows and a new snapshot received
 //! ```
 //!
-//! Vote and log stay as they are, so that it keeps what it promised as a member: only what was made of the log is made anew. It
-//! neither votes nor takes entries meanwhile, as a node that restarts. A crash on the way is no matter: the note says what to do.
+//! The vote and the log are kept, so the replica keeps its Raft promises. Only data derived from the log is rebuilt. Meanwhile the replica
+//! neither votes nor accepts entries, like a node that restarts. After a crash, the marker makes it resume the rebuild.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,5 +1,7 @@
-//! A slow disk under a leader. The followers make the majority as long as all of them are there, but with one of them gone
-//! every commit waits for that disk: so leadership goes to somebody whose log is much faster.
+//! Transfers leadership away from a node with a slow disk.
+//!
+//! While all followers are up, they form a quorum without the leader's disk. Once one of them fails, every commit waits for that disk.
+//! Leadership therefore moves to a voter whose log is much faster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

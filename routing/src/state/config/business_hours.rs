@@ -1,12 +1,12 @@
-//! What opening and closing mean to those who wait.
+//! The effects of opening and closing on waiting conversations.
 //!
-//! Time outside business hours is no waiting. When a queue opens, whoever waits there is as old as they were when it closed, and who
-//! came meanwhile has come just now, in the order of coming. So age, steps by time, caps, estimates and reports mean one thing, and none
-//! of them has to ask a calendar. Steps by time rest while the queue is closed ([`must_be_open`]).
+//! Time outside business hours does not count as waiting. When a queue opens, its conversations have the age that they had at closing.
+//! Those that arrived in between have age zero and keep their order of arrival. Timed steps, caps, estimates and reports therefore need no
+//! calendar. Timed steps are suspended while the queue is closed ([`must_be_open`]).
 //!
-//! Who waits at closing time is served on, told, put off or moved, as the queue says ([`crate::settings::AtClosing`]). Who comes to a
-//! closed queue is served by nobody before it opens, even if somebody is there for another queue. Nobody who waits while it is closed
-//! needs to stay connected.
+//! At closing time, waiting conversations are still served, notified, snoozed or moved, as [`crate::settings::AtClosing`] specifies. A
+//! conversation that arrives at a closed queue is not served before it opens, even if agents are available for another queue. Customers need
+//! not stay connected while the queue is closed.
 
 use super::calendar;
 use crate::ids::{ConversationId, Millis, QueueId};

@@ -1,7 +1,7 @@
-//! Business hours: intervals that were made before the log, and their edges.
+//! Calendars: opening intervals, computed before they enter the log, and the timers at their edges.
 //!
-//! A calendar's row says whether it is open as of its last edge, and each queue says what its calendar says: only the timer of the
-//! edge changes that, so that all who read the log agree on which command met an open queue.
+//! A calendar's row records whether it is open as of its last edge, and each queue copies that flag. Only the edge timer changes it, so all
+//! replicas agree on which commands found a queue open.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Policies: changed as a whole at one index, versioned.
+//! Versioned routing policies. A policy changes atomically at one log index.
 //!
-//! A version keeps what it replaced, not what it is: the newest is the rows themselves, and an older one is found by taking
-//! the changes since back, the last one first. So a change costs what it changes.
+//! A version stores what it replaced. The current rows are the newest version, and an older one is rebuilt by undoing later changes in
+//! reverse order. The cost of a version is therefore proportional to its changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

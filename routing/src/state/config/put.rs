@@ -1,4 +1,4 @@
-//! What an operator sets: tenants, queues, skills, agents, rules.
+//! Commands that create, update and remove tenants, queues, skills, agents and rules.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a queue's settings must be to be taken.
+//! Validation of queue settings.
 
 use crate::ids::{QueueId, SkillName};
 use crate::limits;

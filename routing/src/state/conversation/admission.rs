@@ -1,12 +1,11 @@
-//! Who is admitted where: caps, business hours. Exact, because the state counts and the log orders.
+//! Admission to queues by length cap and business hours. It is exact, because the state counts each queue and the log orders arrivals.
 //!
-//! A queue that is closed, or at its cap, admits no newcomer. The first of a command's queues that is neither takes it; when
-//! there is none, the first that has an answer other than a refusal gives it: `when_closed` of a closed one, `at_cap` of a full
-//! one. Who is moved because a queue is closed meets the other queue's hours and caps in the same way, at most
-//! [`limits::ADMISSION_QUEUES_MAX`] times.
+//! A queue that is closed or full admits no new conversation. The first of a command's queues that is neither takes it. If there is none,
+//! the first queue whose setting is not a rejection decides: `when_closed` for a closed queue, `at_cap` for a full one. A conversation that
+//! is moved because its queue is closed is checked against the next queue in the same way, at most [`limits::ADMISSION_QUEUES_MAX`] times.
 //!
-//! A message from an asynchronous channel is never refused, because its sender is not there to be told. If no queue admits it, it
-//! waits in the first one, beyond that queue's hours and caps.
+//! A message from an asynchronous channel is never rejected, because its sender is not connected. If no queue admits it, it waits in the
+//! first one, regardless of that queue's hours and cap.
 
 use crate::ids::QueueId;
 use crate::limits;

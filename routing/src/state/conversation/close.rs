@@ -1,4 +1,4 @@
-//! Ends: close, wrap-up, reopen, archive.
+//! Closing a conversation, wrap-up, reopening and archiving.
 
 use std::sync::Arc;
 

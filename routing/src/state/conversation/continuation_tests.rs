@@ -1,4 +1,4 @@
-//! A customer who starts twice goes on with what is open.
+//! Tests that a customer who starts a second conversation continues the open one.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! Who could not come into a queue goes there as soon as it admits them.
+//! Admits conversations that a queue could not take earlier.
 //!
-//! Two kinds want in: who wrote while the queue was closed or full and was told so (put off until then, and the customer need not stay), and who waits
-//! elsewhere and was to be moved when there was no room. A queue that is open, below its length and wanted has a timer that is due at once
-//! ([`crate::command::Timer::LetIn`]); what it calls for is all who fit, in the order of their age, at most [`LET_IN_MAX`] at a time.
+//! Two kinds of conversation wait for admission: those that were snoozed because the queue was closed or full, and those in another queue
+//! whose move failed because this one was full. As soon as the queue is open and has space, its [`crate::command::Timer::LetIn`] timer is
+//! due. It admits all that fit, oldest first, and at most [`LET_IN_MAX`] at a time.
 
 use super::{snooze, start};
 use crate::command::{Due, Schedule, ScheduleUntil, Timer};

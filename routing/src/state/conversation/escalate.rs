@@ -1,11 +1,12 @@
-//! Escalation: what happens to who waits for long, or joins a long queue. Age and place are kept.
+//! Escalation steps for conversations that wait too long or join a long queue. Their age and position are kept.
 //!
-//! - A step is what the settings say when it is taken, whatever they said when its deadline was set.
-//! - Closing says the words to the customer; who had an agent before counts as answered, everybody else as cancelled.
-//! - Other skills stand in the place of those asked for; relaxations begin anew with them, by the same stay in the queue.
-//! - When the steps of a queue change, those who are in it begin anew with the new ones, by the stay that they are in: what should
-//!   have been done by then is done at once. So do relaxations and rings. This goes for the oldest [`limits::REARM_MAX`] of
-//!   them, so that one command is never long; what is behind them keeps its deadlines until it waits anew.
+//! - A step uses the settings in force when it runs, not those from when its deadline was set.
+//! - A closing step sends its message to the customer. The conversation counts as answered if it had an agent before, and as canceled
+//!   otherwise.
+//! - A step's skills replace the requested ones. Relaxation restarts with them, measured from the same entry into the queue.
+//! - When a queue's steps change, its conversations restart with the new steps, and overdue steps run at once. The same holds for
+//!   relaxations and rings. To keep the command short, this applies only to the oldest [`limits::REARM_MAX`] conversations. The others keep
+//!   their deadlines until they are queued again.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! The usual command: a message in a chat that is under way. It changes sequence and clocks of one conversation and nothing else, so it
-//! needs no draft, no copy of the row, and no comparison afterwards.
+//! The fast path for the most frequent command: a message in an active chat.
 //!
-//! [`super::message`] says what a message means. Whatever is not plainly the usual case goes that way, and so does every refusal; the tests
-//! here hold both ways to the same answers, events and bytes.
+//! Such a message changes only the sequence number and timestamps of one conversation, so it needs no draft, no copy of the row and no
+//! comparison afterward. Every other case, including every rejection, goes through [`super::message`], which defines the behavior. The
+//! tests check that both paths give the same results, events and bytes.
 
 use crate::channels::outsiders;
 use crate::command::{Author, Command};

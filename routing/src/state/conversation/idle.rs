@@ -1,14 +1,13 @@
-//! What silence means while a conversation has an agent: it is paused, or its customer had gone.
+//! Inactivity in an assigned conversation: idle pause and silent abandonment.
 //!
-//! - Idle: nobody has said anything for the queue's `idle_pause_ms`: it is paused, as by its agent. Each message of customer,
-//!   owner, participant or supervisor begins the time anew; notes, whispers and the system's words do not. The customer's next
-//!   message lets it go on.
-//! - Silent abandonment (Castellanos, Yom-Tov, Goldberg: "Silent abandonment in text-based contact centers", arXiv
-//!   2501.08869): who left while waiting without a sign is assigned like anybody, and keeps an agent busy until somebody notices.
-//!   The sign that they had gone is that they never answer. So: from the first word that an agent says to a customer who has
-//!   not said anything since it had its first agent, the customer has `silent_abandon_ms` to answer. Their first message ends
-//!   the matter for good (until it is reopened); who has had no word from an agent yet is not to blame for their silence (`no_reply`
-//!   is for that). Then it is closed as `silent_abandoned`, unresolved, and the agent has the queue's wrap-up.
+//! - **Idle pause.** After the queue's `idle_pause_ms` without a message, the conversation is paused as if by its agent. A message from the
+//!   customer, the assignee, a participant or a supervisor restarts the timer. Notes, whispers and system messages do not. The customer's
+//!   next message resumes the conversation.
+//! - **Silent abandonment** (Castellanos, Yom-Tov, Goldberg: "Silent abandonment in text-based contact centers", arXiv 2501.08869). A
+//!   customer who left the queue without notice is still assigned and occupies an agent. If the customer has not written since the first
+//!   assignment, the agent's first message gives them `silent_abandon_ms` to answer. Otherwise the conversation is closed as
+//!   `silent_abandoned` and unresolved, and the agent gets the queue's wrap-up. Any customer message disables this check until the
+//!   conversation is reopened. The time before the agent's first message is covered by `no_reply` instead.
 //!
 //! Neither applies to telephone calls, and a chat is not paused during a call in it.
 

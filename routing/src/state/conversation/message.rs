@@ -1,4 +1,4 @@
-//! What is said and read: messages, notes, cursors, attributes. Invariant E: one `seq` for all entries.
+//! Messages, notes, read cursors and attributes. All entries of a conversation share one `seq` (invariant E).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
-//! Offers and assignments: the state checks what was chosen, and fences it with an epoch.
+//! Offers and assignments. The state validates the queue manager's choice and fences it with an epoch.
 //!
-//! - To several at once: all under one epoch and one deadline. The first to accept has it, the others' offers end as
-//!   `taken_by_another`, and a late accept is refused `offer_taken`. A decline, or an agent who goes, ends that one's offer alone;
-//!   the deadline ends all of them, and counts against each. What takes the conversation away ends all.
-//! - An offer finishes under the terms it was made with ([`OfferTerms`]): its deadline, for how long who declines it or lets it
-//!   pass is passed over, and after how many timeouts the agent goes away. Settings that change meanwhile hold from the
-//!   next offer on.
+//! - An offer to several agents has one epoch and one deadline. The first agent to accept gets the conversation. The other offers end as
+//!   `taken_by_another`, and a late accept is rejected with `offer_taken`.
+//! - A decline or a departing agent ends only that agent's offer. The deadline ends all offers and counts as a timeout for each agent.
+//!   Anything that removes the conversation also ends all offers.
+//! - An offer keeps the terms it was made with ([`OfferTerms`]): its deadline, how long an agent who declines or misses it is excluded, and
+//!   after how many timeouts the agent is set to away. Changed settings apply from the next offer.
 
 use std::sync::Arc;
 

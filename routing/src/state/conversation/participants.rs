@@ -1,18 +1,16 @@
-//! Who takes part beside customer and owner: consult, confer, monitor, whisper, barge, and the warm transfer.
+//! Participants other than the customer and the assignee: consult, conference, monitor, whisper, barge and warm transfer.
 //!
-//! What the words of the commands leave open:
-//!
-//! - Consulted and conferring agents are the owner's guests: they take part while it is assigned or paused, and leave when it goes
-//!   back to a queue, to another agent by a cold transfer or by hand, is put off or closed. Supervisors stay until it is closed.
-//! - An invitation is its owner's: it ends with the ownership. Like an offer, it may be answered until it has been expired.
-//! - The owner may change a guest from one role to the other by inviting them again: nothing is asked, their room is taken already.
-//! - A warm transfer hands everything over but the invitations; the other participants stay.
-//! - When the owner is lost (lease ended, signed out), the agent who has conferred for longest and is here becomes the owner: the
-//!   customer is talking to them. Without one it is requeued.
-//! - An agent whom the customer already sees becomes the owner without leaving and joining. The transcript records
+//! - Consulted and conferring agents are the assignee's guests. They take part while the conversation is assigned or paused. They leave when
+//!   it is requeued, cold-transferred, manually reassigned, snoozed or closed. Supervisors stay until it is closed.
+//! - An invitation ends with the assignment of the agent who sent it. Like an offer, it can be answered until its timer has expired it.
+//! - The assignee changes a guest's role by inviting them again. This needs no answer, because the guest's capacity is already taken.
+//! - A warm transfer passes on everything except invitations. The other participants stay.
+//! - When the assignee's lease ends or they sign out, the present agent who has conferred longest becomes the assignee, because the
+//!   customer is already talking to them. If there is none, the conversation is requeued.
+//! - An agent whom the customer already sees becomes the assignee without leaving and joining. The transcript records
 //!   [`EntryKind::TookOver`] instead, which only staff see.
-//! - A suspect's part is kept, like their conversations; the end of the lease ends it.
-//! - A conferring agent's message is an agent's answer (first reply); a supervisor's is not: the owner still owes one.
+//! - A disconnected (`suspect`) agent remains a participant until their lease ends.
+//! - A conferring agent's message counts as a first reply. A supervisor's message does not.
 
 use super::{offer, start};
 use crate::command::{Body, Principal, Role};

@@ -1,4 +1,4 @@
-//! What would become of somebody who came now: for those who ask before they write. Nothing is changed by asking.
+//! A read-only preview of how a conversation that started now would be admitted.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,7 @@
-//! What a conversation asks for is lowered as it waits, and further agents join. Its place stays: neither age nor
-//! priority nor order change.
+//! Lowers a conversation's requirements and widens its ring of agents as it waits. Its age, priority and order do not change.
 //!
-//! Steps and rings belong to one stay in a queue: an offer that comes to nothing keeps them, another queue, or a new wait after an
-//! agent, begins with what was asked for and with tier 0.
+//! Relaxation steps and rings belong to one stay in a queue. A failed offer keeps them. A move to another queue, or a new wait after an
+//! assignment, restarts with the original requirements and tier 0.
 
 use std::sync::Arc;
 

@@ -1,12 +1,11 @@
-//! A paused conversation goes on, by its customer's message, or because somebody says so.
+//! Resuming a paused conversation, after a customer message or on request.
 //!
-//! - Its owner is here and has room: it is theirs again, under the same epoch.
-//! - Otherwise the queue's `return_when_full` decides: it waits in its old place, for the owner alone for a while or for anybody;
-//!   or it stays paused, and goes on by itself as soon as its owner is here and has room again: with the very command that
-//!   makes the room, before anything else can take it, the oldest first.
-//! - An owner who is offline is not waited for: it waits in its old place, for anybody. This goes for every owner who is
-//!   away, or serves its channel no more: nothing is given back to them, and nothing waits for their room.
-//! - A colleague in the conference takes over from such an owner instead.
+//! - If the assignee is available and has capacity, they get it back under the same epoch.
+//! - If the assignee is at capacity, the queue's `return_when_full` decides. The conversation either waits at its old position (for a while
+//!   only for the assignee, or for any agent) or stays paused. Paused conversations resume, oldest first, in the very command that frees the
+//!   capacity, so nothing else can take it.
+//! - If the assignee is offline, away or no longer serves the channel, the conversation waits at its old position for any agent.
+//! - In that last case, a colleague in the conference takes over instead, if there is one.
 
 use super::{idle, offer, participants, snooze, start};
 use crate::event::{AgentItemKind, EntryKind, UnassignReason};

@@ -1,14 +1,11 @@
-//! Later: put off until a time or an agent's return, and callbacks that keep the place.
+//! Snoozing until a time or an agent's return, and callbacks that keep the position in the queue.
 //!
-//! What the words of the commands leave open:
-//!
-//! - Who is put off is promised service: when the time comes, admission is not asked again, and the customer need not
-//!   be connected.
-//! - An agent returns when they become available; whoever puts a conversation off until the return of an agent who is available
-//!   now means the next return. A connection that was lost and is back is no return. Who starts a conversation so begins at once.
-//! - Then that agent is waited for alone for [`limits::RETURNED_AGENT_WAIT_MS`], and never past the latest moment.
-//! - Put off again, the new schedule stands in the place of the old one.
-//! - The customer may put off what waits, not what an agent has: that is the owner's, or a supervisor's.
+//! - A snoozed conversation is guaranteed service. When it wakes, admission is not checked again and the customer need not be connected.
+//! - An agent returns by becoming available. A reconnection does not count. If the agent is already available, a snooze lasts until their
+//!   next return, but a conversation that starts with such a schedule begins at once.
+//! - After the return, the conversation waits only for that agent for [`limits::RETURNED_AGENT_WAIT_MS`], and never past its latest time.
+//! - Snoozing again replaces the previous schedule.
+//! - A customer can snooze only a waiting conversation. An assigned one can be snoozed by its assignee or a supervisor.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Coming, waiting, leaving: admission, places in queues, customers who go and return.
+//! Starting a conversation, placing it in a queue, and handling customers who disconnect and return.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! From hand to hand: pause and resume, transfer, override, no reply.
+//! Commands that take a conversation from its assignee or return it: pause, resume, transfer, override and the no-reply timeout.
 
 use super::{admission, escalate, offer, participants, resume, start, transfer_exclusion};
 use crate::command::{Author, Override, Principal, TransferTarget};

@@ -1,3 +1,5 @@
+//! Tests of the idempotency window.
+
 use super::*;
 use crate::command::{Body, PresenceChange, TransferTarget, Value};
 use crate::ids::{AgentId, CalendarId, Channel, CustomerId, QueueId};

@@ -1,4 +1,4 @@
-//! A program's turn: see [`crate::turn`].
+//! Applies a bot's turn. See [`crate::turn`].
 
 use crate::command::Author;
 use crate::event::{Receipt, UnassignReason};

@@ -1,4 +1,4 @@
-//! What is told of customers becomes events, and no part of the state.
+//! Contact updates. They produce events only and are not kept in the state.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Forgetting for good: what is kept is sealed, and its keys are given up.
+//! Permanent erasure. Stored content is encrypted, and erasing it discards its keys.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

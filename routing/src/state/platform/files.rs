@@ -1,4 +1,4 @@
-//! Files come in parts, each once and in order; which parts there are follows from the length.
+//! File uploads. Parts arrive once each and in order, and the file's length determines which parts exist.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
-//! A customer who does not want to talk to a program.
+//! Handoff from a bot to a human agent at the customer's request.
 //!
-//! A bot is an agent whose attribute `bot` is true. From here on the conversation is for agents who are none: whoever has it or is offered it
-//! gives it up, and it waits with its age, in the queue that is named for it or where it is. Who has a person already keeps them.
+//! A bot is an agent whose attribute `bot` is true. After the request, only human agents are eligible. A bot that has the conversation or an
+//! offer for it gives it up. The conversation keeps its age and waits in the handoff queue, or in its current queue if there is none. A
+//! conversation that already has a human agent keeps them.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
-//! What comes from customers who are not connected, by a message of a provider. In one step it is decided where it belongs, so that two that
-//! arrive at the same moment on two nodes make one conversation, and a provider's repeat makes nothing.
+//! Inbound messages from channel providers.
+//!
+//! One command decides which conversation a message belongs to. Two messages that reach two nodes at once therefore create one conversation,
+//! and a provider's redelivery changes nothing.
 
 use super::outbox;
 use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent, outsiders};

@@ -1,4 +1,4 @@
-//! Colleagues who are asked to look at a conversation, whether they are here or not: each has a list of their own until they have seen it.
+//! Mentions of colleagues in a conversation. Each agent, online or not, has a list of the mentions that they have not seen yet.
 
 use std::sync::Arc;
 

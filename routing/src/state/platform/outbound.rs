@@ -1,5 +1,4 @@
-//! Messages to customers who have not written first. Until they answer, nobody has anything to do with them: they are closed from the start, and an answer
-//! reopens them.
+//! Conversations that begin with an outbound message. They start closed, and the customer's reply reopens them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Changes of documents: all that one command has, or none.
+//! Changes to configuration resources (documents). All changes of one command apply atomically.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! One agent's row, and the agent's own stream.
+//! An agent's row and the agent's event stream.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

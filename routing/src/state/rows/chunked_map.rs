@@ -1,5 +1,7 @@
-//! A sorted map of shared rows, cut into shared chunks: cloning it costs one reference count per chunk, so a capture of a
-//! million rows takes about a millisecond, and a write after it copies one chunk and one row.
+//! A sorted copy-on-write map of shared rows, split into shared chunks.
+//!
+//! A clone costs one reference count per chunk, so capturing a million rows takes about a millisecond. A later write copies one chunk and
+//! one row.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

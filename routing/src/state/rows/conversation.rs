@@ -1,4 +1,4 @@
-//! One conversation's row: the header that the state keeps; bodies are elsewhere, covered by a chained digest.
+//! A conversation's row. It holds the header only: message bodies are stored outside the state and covered by a chained digest.
 
 mod parts;
 mod tracking;

@@ -1,4 +1,4 @@
-//! What can be recomputed from the rows, kept for quick answers. Never written to snapshots; rebuilt when one is read.
+//! Indexes derived from the rows for fast lookups. Snapshots omit them, and they are rebuilt on restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The parts of [`crate::invariants`] that look at rows.
+//! The checks of [`crate::invariants`] that inspect rows.
 
 use std::collections::BTreeMap;
 

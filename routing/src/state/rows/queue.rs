@@ -1,4 +1,4 @@
-//! One queue's row, and admission to it: exact, because the state counts and the log orders.
+//! A queue's row and its admission check. The check is exact, because the state counts the queue and the log orders arrivals.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A part of a row that few rows have. Its absence takes a pointer; it is read, compared and encoded as if it were always there.
+//! A box for a part of a row that few rows use. An absent value costs one pointer, and is read, compared and encoded as the default.
 
 use std::ops::{Deref, DerefMut};
 

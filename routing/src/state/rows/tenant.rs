@@ -1,4 +1,4 @@
-//! A tenant: its rows and what may be asked of them.
+//! A tenant's rows and the queries on them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

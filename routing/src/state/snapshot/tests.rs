@@ -1,3 +1,5 @@
+//! Tests of writing and reading snapshots.
+
 use std::collections::BTreeMap;
 
 use crate::command::{Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, VERSION};

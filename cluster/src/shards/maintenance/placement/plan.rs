@@ -1,8 +1,7 @@
-//! The next step towards shards that are held by as many nodes as wanted, in as many zones as there are, by each node as many as by the
-//! others.
+//! Computes the next step toward the desired replica count, spread over all zones and balanced across nodes.
 //!
-//! What stands against a placing is counted: for each shard the squares of its replicas per zone, and then the squares of what each node
-//! holds. A replica moves only if that makes it less, so the moves come to an end.
+//! The cost of a placement is first the sum of the squares of each shard's replicas per zone, and then the sum of the squares of each node's
+//! replicas. A replica moves only if that lowers the cost, so the moves terminate.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

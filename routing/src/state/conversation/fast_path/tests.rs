@@ -1,4 +1,4 @@
-//! Random lives of one chat, on two tenants: one takes the short way wherever it can, the other never.
+//! Applies random chat histories to two tenants. One uses the fast path wherever it can, and the other never does.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

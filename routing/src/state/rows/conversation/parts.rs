@@ -1,4 +1,4 @@
-//! Parts of a conversation's row that many share, or that those who wait do not have yet.
+//! Parts of a conversation's row that are shared between rows, or that waiting conversations do not need yet.
 
 use std::sync::Arc;
 

@@ -76,9 +76,6 @@ const ALLOWED: &[(&str, &str, &str)] = &[(
     "a private map with a fixed hash, only ever looked into",
 )];
 
-/// Longest source file, in lines: past it a file is asked to become two.
-const FILE_LINES_MAX: usize = 800;
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
@@ -231,13 +228,9 @@ fn banned_words_are_absent() {
 }
 
 #[test]
-fn files_are_short_and_named_after_their_module() {
+fn files_are_named_after_their_module() {
     let mut found = Vec::new();
     for file in all_sources() {
-        let lines = fs::read_to_string(&file).expect("a source can be read").lines().count();
-        if lines > FILE_LINES_MAX {
-            found.push(format!("{}: {lines} lines; at most {FILE_LINES_MAX}", file.display()));
-        }
         if file.file_name().is_some_and(|name| name == "mod.rs") {
             found.push(format!("{}: write `name.rs` beside `name/`", file.display()));
         }

@@ -1,22 +1,13 @@
 //! All shards of one node: opening them, proposing to them, reading from them, moving them.
 
-mod ageing;
+mod bootstrap;
 mod bundles;
-mod comparing;
 mod forward;
-mod founding;
 mod gauges;
-mod mending;
-mod moved;
-mod placing;
-mod reading;
-mod refilling;
-mod room;
+mod health;
+mod maintenance;
+mod read_index;
 mod router;
-mod silence;
-mod slow;
-mod spreading;
-mod standing;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,10 +25,14 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::moved::Addresses;
-pub use self::placing::{Placer, Step, Wanted};
-pub(crate) use self::reading::Rounds;
-use self::refilling::Refills;
+use self::maintenance::address_change::Addresses;
+pub use self::maintenance::placement::{Placer, Step, Wanted};
+use self::maintenance::resync::Refills;
+use self::maintenance::{
+    address_change, compaction, consistency_check, disk_space, failure_detector, placement, rebalance,
+    replica_recovery, slow_disk,
+};
+pub(crate) use self::read_index::Rounds;
 use self::router::Router;
 use self::versions::KnownVersions;
 use crate::clock::NodeClock;
@@ -55,7 +50,7 @@ use crate::status::{Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
 use crate::storage::RowStore;
 use crate::transport::tls::TlsError;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose, Transport};
-use crate::version::{NAMED_ADDRESSES, Versions};
+use crate::version::Versions;
 
 /// Between two attempts while a shard has no leader.
 const RETRY: Duration = Duration::from_millis(20);
@@ -144,7 +139,8 @@ pub trait Service: Send + Sync + 'static {
 ///     raft: RaftTimes::default(),
 ///     snapshot_entries: 1_000,
 ///     keep_entries: 100,
-///     reads: Versions::UNTOLD,
+///     format: 2,
+///     reads: Versions::up_to(1),
 ///     switch_after: None,
 ///     checkpoint_every: None,
 ///     forgotten_within: None,
@@ -181,7 +177,9 @@ pub(crate) struct Inner {
     closed: Mutex<BTreeMap<ShardId, ShardStatus>>,
     refills: Refills,
     bundles: bundles::Bundles,
-    silences: silence::Silences,
+    silences: failure_detector::Silences,
+    /// See [`Config::format`].
+    format: u16,
     versions: KnownVersions,
     /// See [`Config::checkpoint_every`].
     checkpoint_every: Option<Duration>,
@@ -317,14 +315,6 @@ impl Inner {
             _ => None,
         };
         let may = match &step {
-            ChangeFrame::AddLearner(_, address) | ChangeFrame::Move(_, address)
-                if matches!(address, PeerAddress::Named(..)) && replica.version() < NAMED_ADDRESSES =>
-            {
-                let wrong = format!(
-                    "older builds do not know names: {address} can be written when version {NAMED_ADDRESSES} is on"
-                );
-                Err(ChangeAnswer::TooOld(wrong))
-            }
             ChangeFrame::AddLearner(new, address) => {
                 // The link must be there before openraft replicates over it.
                 self.joining.lock().insert(*new, address.clone());
@@ -364,16 +354,16 @@ impl Shards {
         let inner = &shards.inner;
         inner
             .tasks
-            .spawn(room::watch(inner.clone(), data, inner.stop.child_token()));
-        inner.look_after(mending::follow_leaders(inner.clone()));
+            .spawn(disk_space::watch(inner.clone(), data, inner.stop.child_token()));
+        inner.look_after(replica_recovery::follow_leaders(inner.clone()));
         inner.look_after(versions::watch(inner.clone()));
-        inner.look_after(comparing::watch(inner.clone()));
+        inner.look_after(consistency_check::watch(inner.clone()));
         if let Some(within) = forgotten_within {
-            inner.look_after(ageing::watch(inner.clone(), within));
+            inner.look_after(compaction::watch(inner.clone(), within));
         }
-        inner.look_after(moved::watch(inner.clone(), look_at));
-        inner.look_after(standing::watch(shards.clone()));
-        inner.look_after(spreading::watch(inner.clone()));
+        inner.look_after(address_change::watch(inner.clone(), look_at));
+        inner.look_after(health::watch(shards.clone()));
+        inner.look_after(rebalance::watch(inner.clone()));
         Ok(shards)
     }
 
@@ -421,6 +411,7 @@ impl Shards {
             refills: Refills::default(),
             bundles: Default::default(),
             silences: Default::default(),
+            format: config.format,
             versions: KnownVersions::new(config.reads, config.switch_after),
             checkpoint_every: config.checkpoint_every,
             broken: watch::channel(None).0,
@@ -455,9 +446,11 @@ impl Shards {
             .spawn(gauges::watch_skew(inner.clone(), inner.stop.child_token()));
         inner
             .tasks
-            .spawn(mending::mend(inner.clone(), inner.stop.child_token()));
-        inner.look_after(silence::watch(inner.clone(), config.raft));
-        inner.tasks.spawn(slow::watch(inner.clone(), inner.stop.child_token()));
+            .spawn(replica_recovery::mend(inner.clone(), inner.stop.child_token()));
+        inner.look_after(failure_detector::watch(inner.clone(), config.raft));
+        inner
+            .tasks
+            .spawn(slow_disk::watch(inner.clone(), inner.stop.child_token()));
         Ok(shards)
     }
 
@@ -486,6 +479,10 @@ impl Shards {
         self.inner.replica(shard)
     }
 
+    pub(crate) fn format(&self) -> u16 {
+        self.inner.format
+    }
+
     /// All shards of the cluster; none before it is made or joined.
     pub fn all_shards(&self) -> BTreeSet<ShardId> {
         self.inner.identity.get().map(|known| known.shards).unwrap_or_default()
@@ -493,7 +490,7 @@ impl Shards {
 
     /// Who votes in each shard, as its leader has it; those without a leader are not in it.
     pub async fn voters(&self) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
-        let led = placing::led(&self.inner.all_held().await);
+        let led = placement::led(&self.inner.all_held().await);
         led.into_iter().map(|(shard, (_, led))| (shard, led.voters)).collect()
     }
 
@@ -554,7 +551,7 @@ impl Shards {
     }
 
     /// Waits until the local replica has applied everything acknowledged before this call, by the leader's
-    /// ReadIndex (see `shards/reading.rs`); returns that index. What is then read from the local state is linearizable.
+    /// ReadIndex (see `shards/read_index.rs`); returns that index. What is then read from the local state is linearizable.
     pub async fn read_barrier(&self, shard: ShardId, deadline: Duration) -> Result<u64, ReadError> {
         let deadline = Instant::now() + deadline;
         let replica = self.inner.replica(shard).ok_or(ReadError::NoReplica(shard))?;
@@ -667,7 +664,7 @@ impl Shards {
     /// read it. Gives what is on then; there is no way back. May be repeated when it was cut short.
     pub async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         let to = to.unwrap_or(self.inner.versions.reads.newest);
-        self.inner.switch_version(to, versions::SWITCH_DEADLINE).await?;
+        self.inner.switch_version(to).await?;
         let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
         for &shard in &here {
             // A replica that follows may not have it yet. What it then does not say is said by `to`.

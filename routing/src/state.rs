@@ -1,7 +1,8 @@
 //! The replicated state of one shard: many tenants, each with its queues, agents and conversations.
 //!
-//! [`State::apply`] owns the control flow: stamp, idempotency window, the command itself on a [`draft::Draft`], commit. What a
-//! command does is in the files beside this one, by what it is about; none of them chooses (see [`crate::queue_manager`]).
+//! [`State::apply`] owns the control flow: stamp, idempotency window, the command itself on a [`draft::Draft`], commit. The
+//! data is in `rows`, and the commands are in `conversation`, `presence`, `config` and `platform`. None of them chooses an agent (see
+//! [`crate::queue_manager`]).
 //!
 //! Rules that the words of the commands leave open:
 //!
@@ -10,76 +11,42 @@
 //! - An offer may be accepted until it has been expired by [`Timer::OfferDeadline`]: the log's order decides, not the clock.
 //! - A queue's length counts who waits and who is offered. Whoever was in it before (declined, lost agent, override) comes back
 //!   in beyond the cap; newcomers, transfers, reopened conversations and escalations obey it.
-//! - A customer's message to a paused conversation resumes it, at its owner or as the queue says (`returns.rs`). An agent's own
+//! - A customer's message to a paused conversation resumes it, at its owner or as the queue says (`conversation/resume.rs`). An agent's own
 //!   resume is refused when there is no room.
 //! - Escalation, abandonment and exclusions by time run while the conversation waits, not while it is offered.
 
-mod admission;
-mod agent;
-mod arrive;
-mod calendar;
 mod commit;
+mod config;
 mod consequences;
 mod conversation;
-mod customers;
 mod digest;
-mod documents;
 mod draft;
-mod end;
-mod escalate;
-mod files;
-mod forget;
-#[cfg(test)]
-mod goes_on_tests;
-mod hand_over;
-mod hours;
-mod index;
-mod let_in;
-mod mentions;
-mod offers;
-mod outbound;
-mod outbox;
-mod participants;
-mod person;
-mod policy;
+mod idempotency;
+mod platform;
 mod presence;
-mod prospect;
-mod put;
-mod queue;
-mod queue_settings;
-mod receive;
-mod relax;
 mod report;
-mod reroute;
-mod returns;
 mod rows;
-mod schedule;
-mod seldom;
-mod short_way;
-mod silence;
-mod since_3;
 mod snapshot;
-mod sound;
-mod talk;
-mod tenant;
 mod timers;
-mod transfer_exclusion;
-mod turn;
-mod valid;
-mod window;
+mod validate;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-pub use agent::{AgentView, StreamGap};
-pub use index::PhaseCounts;
-pub use prospect::Prospect;
+pub use conversation::prospect::Prospect;
 pub use report::WaitingClass;
+pub use rows::agent::{AgentView, StreamGap};
+pub use rows::index::PhaseCounts;
+pub(crate) use rows::tenant::Rules;
+pub use rows::tenant::Tenant;
 pub use snapshot::Captured;
-pub(crate) use tenant::Rules;
-pub use tenant::Tenant;
 
+use self::config::{calendar, policy, put};
+use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
+use self::platform::{bot_turn, contacts, erasure, files, handoff, inbound, mentions, outbound, resources};
+use self::rows::conversation::{Conversation, Stage};
+use self::rows::{index, tenant};
 use crate::audit;
 use crate::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal};
 use crate::event::{Event, Receipt, TenantEvent};
@@ -90,7 +57,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
 use draft::{Changes, Draft, Moment};
-use window::Planned;
+use idempotency::Planned;
 
 /// One shard's state.
 ///
@@ -220,7 +187,7 @@ impl State {
                 receipt
             }
         };
-        self.spare.events = finish(envelope, tenant, moment, (&receipt, told), events);
+        self.spare.events = finish(envelope, tenant, (&receipt, told), events);
         Ok(receipt)
     }
 
@@ -229,7 +196,7 @@ impl State {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
         let told = tenant.commit(changes);
-        finish(envelope, &mut tenant, self.moment(), (&receipt, told), events);
+        finish(envelope, &mut tenant, (&receipt, told), events);
         self.tenants.insert(envelope.tenant, tenant);
         Ok(receipt)
     }
@@ -238,12 +205,11 @@ impl State {
         Moment {
             index: self.index,
             at_ms: self.at_ms,
-            version: self.version(),
         }
     }
 
-    /// The log is of this version from here on; it never falls. Commands that changed with a version ask for it, so that all replicas
-    /// change at the same index.
+    /// Enables a log version. The version never decreases. Behavior that differs between versions must depend on it, so that all
+    /// replicas change at the same index.
     pub fn enter(&mut self, version: u16) {
         self.version = self.version.max(version);
     }
@@ -356,26 +322,19 @@ impl State {
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
-    moment: Moment,
     (receipt, mut told): (&Receipt, Vec<Event>),
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
-    let versioned = moment.version >= 3;
     if let Some(key) = &envelope.key {
-        let planned = versioned.then(|| Planned::of(&envelope.command));
-        tenant.remember(key, (receipt, planned), &mut told);
+        tenant.remember(key, (receipt, Planned::of(&envelope.command)), &mut told);
     }
     let fed = told.iter().filter_map(FeedItem::of).count() as u64;
-    if versioned && fed > 0 {
-        Arc::make_mut(&mut tenant.kept.since_3).feed.grow(fed, receipt.at_ms);
+    if fed > 0 {
+        Arc::make_mut(&mut tenant.kept.feed).grow(fed, receipt.at_ms);
     }
-    let deeds = if versioned {
-        audit::deeds(&envelope.command, &told)
-    } else {
-        Vec::new()
-    };
+    let deeds = audit::deeds(&envelope.command, &told);
     if !deeds.is_empty() {
-        let chain = &mut Arc::make_mut(&mut tenant.kept.since_3).audit;
+        let chain = Arc::make_mut(&mut tenant.kept.audit);
         told.extend(chain.note(deeds, envelope, receipt.at_ms));
     }
     events.extend(told.drain(..).map(|event| TenantEvent {
@@ -415,7 +374,7 @@ fn decide(
             schedule,
             callback,
         } => {
-            let newcomer = arrive::Newcomer {
+            let newcomer = start::Newcomer {
                 id: *conversation,
                 channel,
                 customer,
@@ -425,63 +384,63 @@ fn decide(
                 callback: callback.as_deref(),
                 recipient: None,
             };
-            arrive::start(d, newcomer, message.as_ref())
+            start::start(d, newcomer, message.as_ref())
         }
         Command::PostMessage {
             conversation,
             author,
             body,
-        } => talk::message(d, *conversation, author, body),
+        } => message::message(d, *conversation, author, body),
         Command::PostNote {
             conversation,
             agent,
             body,
-        } => talk::note(d, *conversation, *agent, body),
+        } => message::note(d, *conversation, *agent, body),
         Command::MarkRead {
             conversation,
             reader,
             seq,
-        } => talk::read(d, *conversation, *reader, *seq),
+        } => message::read(d, *conversation, *reader, *seq),
         Command::SetAttributes {
             conversation,
             attributes,
-        } => talk::attributes(d, *conversation, attributes),
+        } => message::attributes(d, *conversation, attributes),
         Command::Pause {
             conversation,
             agent,
             epoch,
-        } => hand_over::pause(d, *conversation, *agent, *epoch),
-        Command::Resume { conversation, by } => hand_over::resume(d, *conversation, by),
+        } => transfer::pause(d, *conversation, *agent, *epoch),
+        Command::Resume { conversation, by } => transfer::resume(d, *conversation, by),
         Command::Close {
             conversation,
             by,
             disposition,
             resolved,
-        } => end::close(d, *conversation, by, disposition.as_deref(), *resolved),
-        Command::Reopen { conversation, by } => end::reopen(d, *conversation, by),
+        } => close::close(d, *conversation, by, disposition.as_deref(), *resolved),
+        Command::Reopen { conversation, by } => close::reopen(d, *conversation, by),
         Command::Reroute {
             conversation,
             classification,
         } => reroute::reroute(d, *conversation, classification.as_ref()),
-        Command::CustomerLeft { conversation } => arrive::customer_left(d, *conversation),
-        Command::CustomerReturned { conversation } => arrive::customer_returned(d, *conversation),
+        Command::CustomerLeft { conversation } => start::customer_left(d, *conversation),
+        Command::CustomerReturned { conversation } => start::customer_returned(d, *conversation),
         Command::OverrideConversation {
             conversation,
             by,
             change,
-        } => hand_over::change(d, *conversation, by, change),
+        } => transfer::change(d, *conversation, by, change),
         Command::Transfer {
             conversation,
             by,
             epoch,
             target,
-        } => hand_over::transfer(d, *conversation, *by, *epoch, target),
-        Command::Pull { conversation, agent } => offers::pull(d, *conversation, *agent),
+        } => transfer::transfer(d, *conversation, *by, *epoch, target),
+        Command::Pull { conversation, agent } => offer::pull(d, *conversation, *agent),
         Command::AssignByHand {
             conversation,
             agent,
             by,
-        } => offers::assign_by_hand(d, *conversation, *agent, by),
+        } => offer::assign_by_hand(d, *conversation, *agent, by),
 
         Command::SignIn { agent, presence } => presence::sign_in(d, *agent, presence),
         Command::SignOut { agent } => presence::sign_out(d, *agent),
@@ -492,37 +451,37 @@ fn decide(
             conversation,
             agent,
             epoch,
-        } => offers::accept(d, *conversation, *agent, *epoch),
+        } => offer::accept(d, *conversation, *agent, *epoch),
         Command::DeclineOffer {
             conversation,
             agent,
             epoch,
             reason,
-        } => offers::decline(d, *conversation, *agent, *epoch, reason),
+        } => offer::decline(d, *conversation, *agent, *epoch, reason),
         Command::FinishWrapUp {
             conversation,
             agent,
             epoch,
             disposition,
-        } => end::finish_wrap_up(d, *conversation, *agent, *epoch, disposition.as_deref()),
+        } => close::finish_wrap_up(d, *conversation, *agent, *epoch, disposition.as_deref()),
         Command::ExtendWrapUp {
             conversation,
             agent,
             epoch,
             by_ms,
-        } => end::extend_wrap_up(d, *conversation, *agent, *epoch, *by_ms),
+        } => close::extend_wrap_up(d, *conversation, *agent, *epoch, *by_ms),
 
         Command::Offer {
             conversation,
             agent,
             explanation,
-        } => offers::offer(d, *conversation, *agent, explanation),
+        } => offer::offer(d, *conversation, *agent, explanation),
         Command::Fire { timer } => timers::fire(d, *timer),
         Command::OfferToMany {
             conversation,
             agents,
             explanation,
-        } => offers::offer_to_many(d, *conversation, agents, explanation),
+        } => offer::offer_to_many(d, *conversation, agents, explanation),
         Command::ShareRing {
             queue,
             ring,
@@ -587,26 +546,26 @@ fn decide(
             conversation,
             by,
             schedule,
-        } => schedule::put_off(d, *conversation, by, schedule),
-        Command::CancelSchedule { conversation, by } => schedule::cancel(d, *conversation, by),
+        } => snooze::put_off(d, *conversation, by, schedule),
+        Command::CancelSchedule { conversation, by } => snooze::cancel(d, *conversation, by),
         Command::RequestCallback {
             conversation,
             by,
             contact,
-        } => schedule::request_callback(d, *conversation, by, contact),
+        } => snooze::request_callback(d, *conversation, by, contact),
         Command::Rate {
             conversation,
             rating,
             comment,
-        } => end::rate(d, *conversation, *rating, comment.as_deref()),
-        Command::ChangeDocuments { changes, by, note } => documents::change(d, changes, by, note),
+        } => close::rate(d, *conversation, *rating, comment.as_deref()),
+        Command::ChangeDocuments { changes, by, note } => resources::change(d, changes, by, note),
         Command::Checkpoint {
             document,
             expected,
             content,
-        } => documents::checkpoint(d, document, *expected, content),
-        Command::LearnOfCustomers { news, by } => customers::learn(d, news, by),
-        Command::Identify { visitor, customer } => customers::identify(d, visitor, customer),
+        } => resources::checkpoint(d, document, *expected, content),
+        Command::LearnOfCustomers { news, by } => contacts::learn(d, news, by),
+        Command::Identify { visitor, customer } => contacts::identify(d, visitor, customer),
         Command::BeginFile {
             file,
             conversation,
@@ -622,13 +581,13 @@ fn decide(
             elsewhere,
         } => files::finish(d, *file, media_type, (*sha256, *elsewhere)),
         Command::RemoveFile { file, bytes } => files::remove(d, *file, *bytes),
-        Command::BeginKeys { seed } => forget::begin_keys(d, *seed),
+        Command::BeginKeys { seed } => erasure::begin_keys(d, *seed),
         Command::Forget {
             conversations,
             customers,
             by,
-        } => forget::these(d, conversations, customers, by),
-        Command::ForgetBefore { rule, before_ms } => forget::before(d, *rule, *before_ms),
+        } => erasure::these(d, conversations, customers, by),
+        Command::ForgetBefore { rule, before_ms } => erasure::before(d, *rule, *before_ms),
         Command::Look { conversation, by } => participants::look(d, *conversation, by),
         Command::NoteChange { did, to, by } => put::note_change(d, did, to, by),
         Command::Mention {
@@ -638,7 +597,7 @@ fn decide(
             whom,
         } => mentions::mention(d, *conversation, *agent, (body, whom)),
         Command::SeeMentions { agent, until } => mentions::seen(d, *agent, *until),
-        Command::WantPerson { conversation } => person::want(d, *conversation),
+        Command::WantPerson { conversation } => handoff::want(d, *conversation),
         Command::Receive {
             from,
             provider,
@@ -652,7 +611,7 @@ fn decide(
             classification,
             body,
         } => {
-            let newcomer = arrive::Newcomer {
+            let newcomer = start::Newcomer {
                 id: *conversation,
                 channel,
                 customer,
@@ -663,7 +622,7 @@ fn decide(
                 recipient: None,
             };
             let (provider, thread, goes_on) = (*provider, *thread, *goes_on);
-            let came = receive::Received {
+            let came = inbound::Received {
                 from,
                 provider,
                 thread,
@@ -671,11 +630,11 @@ fn decide(
                 stops: *stops,
                 body,
             };
-            receive::receive(d, newcomer, &came)
+            inbound::receive(d, newcomer, &came)
         }
-        Command::Turn(turn) => turn::take(d, turn),
+        Command::Turn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
-        Command::Fate { sent, fate } => receive::fate(d, sent, fate),
+        Command::Fate { sent, fate } => inbound::fate(d, sent, fate),
         Command::BeginOutbound {
             to,
             conversation,
@@ -687,7 +646,7 @@ fn decide(
             answers_ms,
             pace_ms,
         } => {
-            let newcomer = arrive::Newcomer {
+            let newcomer = start::Newcomer {
                 id: *conversation,
                 channel,
                 customer,
@@ -724,21 +683,16 @@ impl Tenant {
         }
     }
 
-    fn remember(
-        &mut self,
-        key: &IdempotencyKey,
-        (receipt, planned): (&Receipt, Option<Planned>),
-        told: &mut Vec<Event>,
-    ) {
+    fn remember(&mut self, key: &IdempotencyKey, (receipt, planned): (&Receipt, Planned), told: &mut Vec<Event>) {
         let window = (key.principal.clone(), key.instance);
-        let remember = |row: &mut window::Window| row.remember(key.number, receipt, planned);
+        let remember = |row: &mut idempotency::Window| row.remember(key.number, receipt, planned);
         if self.kept.windows.get_mut(&window).map(remember).is_none() {
             self.make_room_for(&key.principal);
             self.kept.windows.change(window, remember);
         }
         if self.kept.forget_at_ms.is_none() {
-            self.kept.forget_at_ms = Some(window::forget_at_ms(receipt.at_ms));
-            told.extend(window::forget_timer(self.kept.forget_at_ms).map(Event::TimerSet));
+            self.kept.forget_at_ms = Some(idempotency::forget_at_ms(receipt.at_ms));
+            told.extend(idempotency::forget_timer(self.kept.forget_at_ms).map(Event::TimerSet));
         }
     }
 
@@ -761,13 +715,13 @@ impl Tenant {
             let Some(row) = kept.conversations.get(&id) else {
                 continue;
             };
-            let mut row = conversation::Conversation::clone(row);
+            let mut row = Conversation::clone(row);
             row.channel = index.channels.share(row.channel);
             row.rule = row.rule.map(|rule| index.rules.share(rule));
             row.attributes = index.attributes(row.attributes);
             row.needs = index.needs.share(row.needs);
             // A known bug, for the tests of the tests.
-            if row.stage != conversation::Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
+            if row.stage != Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
                 index.conversation(None, Some(&row));
             }
             kept.conversations.put(id, Arc::new(row));

@@ -11,8 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::{Extension, Router};
+use cluster::format::check_data_dir;
 use cluster::shards::Shards;
 use parking_lot::Mutex;
+use routing::command::FORMAT;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
@@ -42,7 +44,7 @@ use crate::metrics;
 use crate::origins::Origins;
 use crate::placement;
 use crate::reload::{self, Reloader};
-use crate::replicas::{DIRECTORY, Replicas};
+use crate::replicas::Replicas;
 use crate::rosters;
 use crate::scim;
 use crate::systems::Systems;
@@ -94,8 +96,10 @@ pub struct Until {
 /// ```
 ///
 /// # Errors
-/// A listener's address is taken, storage cannot be opened, or it has failed since.
+/// The data directory has another format, a listener's address is taken, storage cannot be opened, or it has failed since.
 pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> {
+    // First, because a directory of another build must stay untouched, including its permissions.
+    check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
     metrics::install().context("metrics cannot be recorded")?;
     traces::install(&config.tracing, config.node.id)?;
     keep_private(&config, &file);
@@ -392,7 +396,7 @@ async fn announce(engine: Engine, url: String, zone: String) {
         };
         let known = directory.placement.zones.get(&node).map_or("", String::as_str);
         if known != zone
-            && engine.shards().version(DIRECTORY) >= set_zone.since()
+            && engine.shards().cluster_id().is_some()
             && let Err(error) = engine.direct(set_zone).await
         {
             tracing::debug!(%error, "the directory does not know yet in which zone this node is");

@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use super::agent::Agent;
-use super::conversation::Conversation;
 use super::draft::Changes;
-use super::queue::Queue;
-use super::tenant::Tenant;
-use super::{mentions, report, since_3};
+use super::platform::mentions;
+use super::report;
+use super::rows::agent::Agent;
+use super::rows::conversation::Conversation;
+use super::rows::queue::Queue;
+use super::rows::tenant::Tenant;
 use crate::command::{Due, Timer};
 use crate::event::Event;
 use crate::ids::{AgentId, ConversationId, QueueId};
@@ -35,15 +36,16 @@ impl Tenant {
         report::fold(&mut self.kept, &mut changes, &mut events);
         pictures.timers(quarter_hour.as_slice(), self.kept.report.timer().as_slice());
         for (id, after) in changes.queues {
-            if changes.version >= 3 {
-                let shared = |row: Option<&Arc<Queue>>| row.map_or(0, |row| row.shared_rings);
-                let rings = (shared(self.kept.queues.get(&id)), shared(after.as_ref()));
-                since_3::note_queue(&mut self.kept.since_3, id, rings, after.is_none(), changes.at_ms);
+            let shared = |row: Option<&Arc<Queue>>| row.map_or(0, |row| row.shared_rings);
+            let (before, now) = (shared(self.kept.queues.get(&id)), shared(after.as_ref()));
+            self.kept.record_shared_rings(id, before, now, changes.at_ms);
+            if after.is_none() {
+                self.kept.forget_queue(id);
             }
             self.commit_queue(id, after, &mut pictures);
         }
         if let Some(turn) = changes.turn {
-            Arc::make_mut(&mut self.kept.since_3).had(turn);
+            self.kept.record_turn(turn);
         }
         if let Some(pace) = changes.outbound {
             self.note_pace(pace);
@@ -72,7 +74,7 @@ impl Tenant {
             }
         }
         if !changes.documents.is_empty() {
-            Arc::make_mut(&mut self.kept.since_3).documents_version += 1;
+            self.kept.documents_version += 1;
         }
         for (id, row) in changes.documents {
             match row {
@@ -86,14 +88,14 @@ impl Tenant {
             row.checkpoint = checkpoint;
         }
         for (id, upload) in changes.uploads {
-            let uploads = &mut Arc::make_mut(&mut self.kept.since_3).uploads;
+            let uploads = Arc::make_mut(&mut self.kept.uploads);
             match upload {
                 Some(upload) => _ = uploads.insert(id, upload),
                 None => _ = uploads.remove(&id),
             }
         }
         if let Some(bytes) = changes.files_bytes {
-            Arc::make_mut(&mut self.kept.since_3).files_bytes = bytes;
+            self.kept.files_bytes = bytes;
         }
         for change in changes.keys {
             self.kept.change_keys(change);
@@ -203,16 +205,16 @@ impl Tenant {
         }
     }
 
-    fn forget_windows(&mut self, keys: &[super::window::WindowKey], pictures: &mut Pictures) {
+    fn forget_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut Pictures) {
         for key in keys {
             self.kept.windows.remove(key);
         }
-        let before = super::window::forget_timer(self.kept.forget_at_ms);
+        let before = super::idempotency::forget_timer(self.kept.forget_at_ms);
         let oldest = self.kept.windows.iter().map(|(_, window)| window.last_used_ms).min();
-        self.kept.forget_at_ms = oldest.map(super::window::forget_at_ms);
+        self.kept.forget_at_ms = oldest.map(super::idempotency::forget_at_ms);
         pictures.timers(
             before.as_slice(),
-            super::window::forget_timer(self.kept.forget_at_ms).as_slice(),
+            super::idempotency::forget_timer(self.kept.forget_at_ms).as_slice(),
         );
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Fold;
 use crate::event::{Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
-use crate::state::conversation::{Conversation, Stage};
+use crate::state::rows::conversation::{Conversation, Stage};
 
 /// What has been measured of the current leg, kept with the conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,11 +143,9 @@ impl Fold<'_> {
             }
         });
         // However it ended, it took a slot for so long.
-        if self.changes.version >= 3 {
-            self.learn_slot(row, leg);
-        }
+        self.learn_slot(row, leg);
         if done {
-            self.learn_from(row, agent, leg);
+            self.learn_from(agent, leg);
         }
     }
 }

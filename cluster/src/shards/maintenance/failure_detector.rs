@@ -1,0 +1,93 @@
+//! Fast failover from an unresponsive leader whose process is paused, or whose machine or network is gone.
+//!
+//! Raft waits for the lease and then for the election timeout, because a leader that misses heartbeats may only be slow. A follower can
+//! decide sooner. When heartbeats are missing, it asks the leader's process for the time, which needs neither the disk nor the Raft core. A
+//! leader that answers no quorum of voters for `election_min_ms` is considered dead ([`crate::failover`]).
+//!
+//! The other voters are consulted first because openraft never restores a lease within a term, and one bad link must not cost it. A leader
+//! that wakes at the last moment may continue with a follower that has dropped its lease. That follower then votes for any candidate.
+//!
+//! Silence is measured in polls rather than in time, so a node that was itself paused does not suspect its peers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::config::RaftTimes;
+use crate::raft::frames::kind;
+use crate::shard::Replica;
+use crate::shards::Inner;
+use crate::transport::NodeId;
+
+/// Looks within `election_min_ms`: after so many in silence a leader is gone.
+const LOOKS: u32 = 12;
+/// From so many on it is asked, with each look.
+const ASKED_FROM: u32 = LOOKS / 2;
+/// The looks of two nodes are not in step.
+const AGREED_FROM: u32 = LOOKS - 2;
+
+/// Looks since a node that leads was heard last.
+#[derive(Default)]
+pub(crate) struct Silences(Mutex<BTreeMap<NodeId, u32>>);
+
+impl Silences {
+    pub(crate) fn heard(&self, node: NodeId) {
+        self.0.lock().entry(node).and_modify(|looks| *looks = 0);
+    }
+
+    pub(crate) fn is_silent(&self, node: NodeId) -> bool {
+        self.0.lock().get(&node).is_some_and(|looks| *looks >= AGREED_FROM)
+    }
+
+    /// One look more at these; others are forgotten.
+    fn look(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
+        let mut all = self.0.lock();
+        let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));
+        *all = leaders.into_iter().map(one_more).collect();
+        all.clone()
+    }
+}
+
+/// Looks as long as the node runs.
+pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
+    let patience = Duration::from_millis(times.election_min_ms);
+    let mut looks = interval(patience / LOOKS);
+    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        looks.tick().await;
+        let led_by_another = |replica: Arc<Replica>| {
+            let leader = replica.leader().filter(|&leader| leader != inner.node)?;
+            Some((leader, replica))
+        };
+        let led: Vec<_> = inner.replicas().into_iter().filter_map(led_by_another).collect();
+        let silences = inner.silences.look(led.iter().map(|(leader, _)| *leader).collect());
+        let mut asked = BTreeSet::new();
+        for (leader, replica) in led {
+            let here = inner.clone();
+            match silences[&leader] {
+                ASKED_FROM..LOOKS if asked.insert(leader) => inner.look_after(async move {
+                    let time = here.ask_peer::<u64>(leader, replica.shard, kind::TIME, &(), patience);
+                    if time.await.is_some() {
+                        here.silences.heard(leader);
+                    }
+                }),
+                // Later, Raft's own timeout has come.
+                looks if (LOOKS..2 * LOOKS).contains(&looks) => inner.look_after(here.ask_the_others(replica, leader)),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Inner {
+    async fn ask_the_others(self: Arc<Self>, replica: Arc<Replica>, leader: NodeId) {
+        let agrees = |is_silent: bool| is_silent;
+        let agreed = self.majority_says(&replica, BTreeSet::from([self.node]), (kind::SILENT, leader), agrees);
+        if agreed.await && self.silences.is_silent(leader) {
+            crate::failover::stand_against(&self, replica, leader);
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Linearizable reads with ReadIndex (Ongaro's thesis, section 6.4).
+//!
+//! ```text
+//!   reads ──► wait for the next round ──► leader: term and applied index ──► "which term have you promised?" ──► voters
+//!                 (one at a time)                                                                                  │
+//!             all answered together   ◄── a quorum has promised no newer term ◄────────────────────────────────────┘
+//! ```
+//!
+//! A voter that has promised no newer term after the round began cannot have helped to elect a newer leader before it. With a quorum of such
+//! voters, no other leader has acknowledged anything yet.
+//!
+//! openraft's own ReadIndex is not used. Its replication mistakes the response to an earlier append for the response to a later one that ends
+//! at the same entry. A leader that resumes after a pause (SIGSTOP) could then be confirmed by stale responses.
+//!
+//! A follower batches its reads in the same way. Its request carries the term that it had promised after those reads began. In a group of
+//! three, the follower and the leader form a quorum, so no other voter is asked.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::Inner;
+use crate::known_bugs::put_in;
+use crate::limits::{QUESTION, ROUND};
+use crate::raft::frames::{ReadAnswer, kind, pack, unpack};
+use crate::shard::Replica;
+use crate::state_machine::ShardId;
+use crate::transport::{NodeId, Purpose};
+use crate::turns::behind_the_ready;
+
+/// Reads of one shard that wait for the next round.
+#[derive(Default)]
+pub(crate) struct Rounds(Mutex<Waiting>);
+
+#[derive(Default)]
+struct Waiting {
+    reads: Vec<oneshot::Sender<ReadAnswer>>,
+    /// A round runs, and another begins after it if anybody waits.
+    runs: bool,
+}
+
+impl Rounds {
+    /// Waits for the next round; the answer comes by the receiver. `true`: nobody runs rounds, so the caller must.
+    fn join(&self) -> (oneshot::Receiver<ReadAnswer>, bool) {
+        let (read, answer) = oneshot::channel();
+        let waiting = &mut *self.0.lock();
+        waiting.reads.push(read);
+        (answer, !std::mem::replace(&mut waiting.runs, true))
+    }
+
+    /// Those whom the round that begins now answers; `None` when nobody waits, and the rounds end.
+    fn next(&self) -> Option<Vec<oneshot::Sender<ReadAnswer>>> {
+        let waiting = &mut *self.0.lock();
+        waiting.reads.retain(|read| !read.is_closed());
+        waiting.runs = !waiting.reads.is_empty();
+        waiting.runs.then(|| std::mem::take(&mut waiting.reads))
+    }
+
+    /// One round after the other, as long as somebody waits.
+    async fn run<Round: Future<Output = ReadAnswer>>(&self, mut round: impl FnMut() -> Round) {
+        behind_the_ready().await;
+        while let Some(reads) = self.next() {
+            let answer = round().await;
+            for read in reads {
+                // Whose deadline has passed hears nothing more.
+                let _ = read.send(answer.clone());
+            }
+        }
+    }
+}
+
+/// Whether these are a majority of each set.
+fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
+    sets.iter().all(|set| set.intersection(nodes).count() > set.len() / 2)
+}
+
+impl Inner {
+    /// The index that a read which begins now must see, as `leader` says it.
+    pub(super) async fn read_once(
+        self: &Arc<Self>,
+        leader: NodeId,
+        replica: &Arc<Replica>,
+        deadline: Instant,
+    ) -> ReadAnswer {
+        let is_here = leader == self.node;
+        let (answer, must_run) = if is_here { &replica.rounds } else { &replica.questions }.join();
+        if must_run {
+            let (inner, replica) = (self.clone(), replica.clone());
+            self.tasks.spawn(async move {
+                match is_here {
+                    true => replica.rounds.run(|| inner.round(&replica, None)).await,
+                    false => replica.questions.run(|| inner.question(&replica, leader)).await,
+                }
+            });
+        }
+        match tokio::time::timeout_at(deadline, answer).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(_)) | Err(_) => ReadAnswer::NotLeader(None),
+        }
+    }
+
+    /// Asks who leads by now, for all reads that began before.
+    async fn question(&self, replica: &Replica, hint: NodeId) -> ReadAnswer {
+        let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
+        let question = pack(shard, &replica.promised.term());
+        let mut leadership = replica.leadership.subscribe();
+        let answer = tokio::select! {
+            biased;
+            answer = self.transport.call(leader, Purpose::Commands, kind::READ_INDEX_VOUCHED, question, QUESTION) => answer.ok(),
+            // One that stands still keeps its links; a read can be asked for again at once.
+            Ok(_) = leadership.wait_for(|now| now.leader.is_some_and(|now| now != leader)) => None,
+        };
+        answer
+            .and_then(|body| unpack(&body))
+            .map_or(ReadAnswer::NotLeader(None), |(_, answer)| answer)
+    }
+
+    /// Answers the question of a follower, which may have said what it has promised.
+    pub(super) async fn read_index_for(
+        self: &Arc<Self>,
+        follower: NodeId,
+        promised: Option<u64>,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> ReadAnswer {
+        let Some(replica) = self.replica(shard) else {
+            return ReadAnswer::NotLeader(None);
+        };
+        let answer = match promised {
+            Some(term) => self.round(&replica, Some((follower, term))).await,
+            None => self.read_once(self.node, &replica, deadline).await,
+        };
+        if let ReadAnswer::Index(index) = answer {
+            replica.links.awaited.note(follower, index);
+        }
+        answer
+    }
+
+    /// One answer for all reads that began before. `vouched`: who has said since which term it has promised.
+    async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadAnswer {
+        let now = *replica.leadership.borrow();
+        if now.leader != Some(self.node) {
+            return ReadAnswer::NotLeader(now.leader);
+        }
+        // Before its first entry a leader may lack what its predecessors acknowledged.
+        if !now.ready {
+            return ReadAnswer::NotLeader(None);
+        }
+        // What this leader acknowledged is applied here.
+        let index = replica.mark.borrow().index;
+        if put_in("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
+            return ReadAnswer::Index(index);
+        }
+        ReadAnswer::NotLeader(replica.leader().filter(|&leader| leader != self.node))
+    }
+
+    /// Whether a majority has promised no term after `term`, at a moment after the reads began.
+    async fn is_followed(&self, replica: &Replica, term: u64, vouched: Option<(NodeId, u64)>) -> bool {
+        let follows = move |promised: u64| promised <= term;
+        let mut follow = BTreeSet::from([self.node]);
+        follow.extend(vouched.filter(|(_, promised)| follows(*promised)).map(|(node, _)| node));
+        follows(replica.promised.term()) && self.majority_says(replica, follow, (kind::PROMISED, ()), follows).await
+    }
+
+    /// Whether those who `agree` become a majority when the other voters are asked. Nobody is asked if they are one already.
+    pub(super) async fn majority_says<T: DeserializeOwned>(
+        &self,
+        replica: &Replica,
+        mut agree: BTreeSet<NodeId>,
+        (kind, question): (u16, impl Serialize + Copy),
+        is_yes: impl Fn(T) -> bool,
+    ) -> bool {
+        let sets = replica.voter_sets();
+        let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().collect();
+        let ask =
+            |voter: NodeId| async move { (voter, self.ask_peer(voter, replica.shard, kind, &question, ROUND).await) };
+        let mut answers: FuturesUnordered<_> = (&voters - &agree).into_iter().map(ask).collect();
+        while !is_quorum(&sets, &agree) {
+            let Some((voter, answer)) = answers.next().await else {
+                return false;
+            };
+            if answer.is_some_and(&is_yes) {
+                agree.insert(voter);
+            }
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes<const N: usize>(nodes: [u64; N]) -> BTreeSet<NodeId> {
+        nodes.map(NodeId).into()
+    }
+
+    #[test]
+    fn a_quorum_is_a_majority_of_every_set() {
+        let sets = [nodes([1, 2, 3]), nodes([3, 4, 5, 6])];
+        assert!(!is_quorum(&sets[..1], &nodes([1])));
+        assert!(is_quorum(&sets[..1], &nodes([1, 3])));
+        assert!(!is_quorum(&sets, &nodes([1, 3, 4])));
+        assert!(!is_quorum(&sets, &nodes([3, 4, 5])));
+        assert!(is_quorum(&sets, &nodes([1, 3, 4, 5])));
+        assert!(is_quorum(&[nodes([1])], &nodes([1])));
+        // Who is no voter does not count.
+        assert!(!is_quorum(&[nodes([1, 2])], &nodes([1, 9])));
+    }
+
+    #[test]
+    fn reads_that_come_during_a_round_wait_for_the_next() {
+        let rounds = Rounds::default();
+        let (mut early, must_run) = rounds.join();
+        assert!(must_run);
+        let first = rounds.next().unwrap();
+        let (mut late, must_run) = rounds.join();
+        assert!(!must_run);
+        first.into_iter().for_each(|read| drop(read.send(ReadAnswer::Index(7))));
+        assert!(matches!(early.try_recv(), Ok(ReadAnswer::Index(7))));
+        assert!(late.try_recv().is_err());
+        assert_eq!(rounds.next().map(|reads| reads.len()), Some(1));
+        assert!(rounds.next().is_none());
+        // And then somebody else must run them.
+        let (gone, must_run) = rounds.join();
+        assert!(must_run);
+        drop(gone);
+        assert!(rounds.next().is_none(), "nobody waits any more");
+        assert!(rounds.join().1);
+    }
+}

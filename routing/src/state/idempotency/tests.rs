@@ -1,0 +1,245 @@
+//! Tests of the idempotency window.
+
+use super::*;
+use crate::command::{Body, PresenceChange, TransferTarget, Value};
+use crate::ids::{AgentId, CalendarId, Channel, CustomerId, QueueId};
+use crate::settings::{AgentSettings, QueueSettings};
+
+fn receipt(number: u64) -> Receipt {
+    Receipt {
+        at_ms: number,
+        seq: Some(number),
+        ..Receipt::default()
+    }
+}
+
+#[test]
+fn a_number_is_answered_forgotten_or_new() {
+    let mut window = Window::default();
+    let count = limits::IDEMPOTENCY_WINDOW as u64;
+    for number in 0..count + 3 {
+        assert_eq!(window.answer(number, || Planned(1)), Ok(None), "new");
+        window.remember(number, &receipt(number), Planned(1));
+    }
+    assert_eq!(
+        window.answer(2, || Planned(1)),
+        Err(Rejection::TooOld { number: 2 }),
+        "the three first are forgotten"
+    );
+    for number in 3..count + 3 {
+        assert_eq!(
+            window.answer(number, || Planned(1)),
+            Ok(Some(Receipt {
+                repeated: true,
+                ..receipt(number)
+            }))
+        );
+    }
+    assert_eq!(window.len(), limits::IDEMPOTENCY_WINDOW);
+}
+
+#[test]
+fn numbers_may_come_out_of_order_within_the_window() {
+    let mut window = Window::default();
+    for number in [5, 3, 4] {
+        window.remember(number, &receipt(number), Planned(1));
+    }
+    assert_eq!(window.answer(4, || Planned(1)).unwrap().unwrap().seq, Some(4));
+    assert_eq!(
+        window.answer(1, || Planned(1)),
+        Ok(None),
+        "nothing was forgotten, so it cannot have been applied"
+    );
+}
+
+/// A million customers a day: what each of them leaves behind counts.
+#[test]
+fn answers_take_little_room_and_come_back_as_they_were() {
+    let mut window = Window::default();
+    let given = |number: u64| Receipt {
+        at_ms: 1_800_000_000_000 + number * 20_000,
+        conversation: Some(ConversationId(u128::MAX - u128::from(number / 50))),
+        seq: Some(2 * number),
+        epoch: number.is_multiple_of(3).then_some(Epoch(4)),
+        repeated: false,
+    };
+    for number in 1..=20 {
+        window.remember(number, &given(number), Planned(u32::MAX));
+    }
+    assert!(window.packed.capacity() <= 20 * 20, "{}", window.packed.capacity());
+    for number in [60, 40, 41, 21, 90, 61, 62] {
+        window.remember(number, &given(number), Planned(u32::MAX));
+    }
+    let all: Vec<u64> = (1..=21).chain([40, 41, 60, 61, 62, 90]).collect();
+    let expected: Vec<_> = all.iter().map(|n| (*n, given(*n), Planned(u32::MAX))).collect();
+    for window in [&window, &Window::pack(&window.unpack())] {
+        assert_eq!(window.unpack().answers, expected);
+    }
+}
+
+#[test]
+fn a_window_is_kept_for_a_day() {
+    let mut window = Window::default();
+    window.remember(1, &receipt(1_000), Planned(1));
+    assert!(!window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS - 1));
+    assert!(window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS));
+}
+
+fn body(text: &str) -> Body {
+    Body {
+        media_type: "text/plain".to_owned(),
+        text: text.to_owned(),
+    }
+}
+
+const C: ConversationId = ConversationId(1);
+const MIA: AgentId = AgentId(1);
+const OWNER: Author = Author::Agent {
+    agent: MIA,
+    epoch: Epoch(1),
+};
+
+fn start(id: u128, customer: &str, attributes: [(&str, i64); 1], priority: u8) -> Command {
+    let attributes = attributes.map(|(name, value)| (name.to_owned(), Value::Number(value)));
+    Command::StartConversation {
+        conversation: ConversationId(id),
+        channel: Channel("chat".to_owned()),
+        customer: CustomerId(customer.to_owned()),
+        attributes: attributes.into(),
+        classification: Classification {
+            priority,
+            ..Classification::default()
+        },
+        message: Some(body("hello")),
+        schedule: None,
+        callback: None,
+    }
+}
+
+fn says(conversation: ConversationId, author: Author, text: &str) -> Command {
+    Command::PostMessage {
+        conversation,
+        author,
+        body: body(text),
+    }
+}
+
+fn transfer(epoch: u64, to: u128) -> Command {
+    Command::Transfer {
+        conversation: C,
+        by: MIA,
+        epoch: Epoch(epoch),
+        target: TransferTarget::Queue(QueueId(to)),
+    }
+}
+
+fn close(by: Author, resolved: bool) -> Command {
+    Command::Close {
+        conversation: C,
+        by,
+        disposition: None,
+        resolved: Some(resolved),
+    }
+}
+
+fn calendar(zone: &str, open_ms: Millis) -> Command {
+    let mut given = Calendar {
+        covered_until_ms: open_ms,
+        ..Calendar::default()
+    };
+    given.settings.zone = zone.to_owned();
+    Command::PutCalendar {
+        calendar: CalendarId(1),
+        given,
+    }
+}
+
+#[test]
+fn a_number_is_for_one_deed() {
+    let agent = |supervisor| {
+        let settings = AgentSettings {
+            supervisor,
+            ..AgentSettings::default()
+        };
+        Command::PutAgent { agent: MIA, settings }
+    };
+    let queue = |at_closing: &str| {
+        let mut settings = QueueSettings::named("support");
+        settings.at_closing.text = at_closing.to_owned();
+        let queue = QueueId(1);
+        Command::PutQueue { queue, settings }
+    };
+    let set = |value| Command::SetAttributes {
+        conversation: C,
+        attributes: [("topic".to_owned(), Some(Value::Number(value)))].into(),
+    };
+    let presence = |presence| Command::SetPresence { agent: MIA, presence };
+    let rate = |rating| Command::Rate {
+        conversation: C,
+        rating,
+        comment: None,
+    };
+    let others = [
+        (says(C, OWNER, "yes"), says(C, OWNER, "no")),
+        (says(C, OWNER, "yes"), says(ConversationId(2), OWNER, "yes")),
+        (start(5, "ann", [("topic", 1)], 5), start(5, "bob", [("topic", 1)], 5)),
+        (start(5, "ann", [("topic", 1)], 5), start(5, "ann", [("topic", 2)], 5)),
+        (transfer(1, 1), transfer(1, 2)),
+        (close(OWNER, true), close(OWNER, false)),
+        (calendar("Asia/Tokyo", 1), calendar("Europe/Paris", 1)),
+        (agent(true), agent(false)),
+        (queue(""), queue("We close.")),
+        (set(1), set(2)),
+        (
+            presence(PresenceChange::Available),
+            presence(PresenceChange::Away("lunch".to_owned())),
+        ),
+        (rate(5), rate(1)),
+        (rate(5), close(OWNER, true)),
+    ];
+    for (number, (first, other)) in (1..).zip(others) {
+        let mut window = Window::default();
+        window.remember(number, &receipt(number), Planned::of(&first));
+        assert!(window.answer(number, || Planned::of(&first)).unwrap().is_some());
+        assert_eq!(
+            window.answer(number, || Planned::of(&other)),
+            Err(Rejection::KeyReused { number }),
+            "{first:?} and {other:?}"
+        );
+    }
+}
+
+/// Another node finds other rules, a new id, an owner who is one no more, and hours of another day.
+#[test]
+fn a_retry_through_another_node_is_the_same_deed() {
+    let participant = Author::Participant { agent: MIA };
+    let retries = [
+        (start(5, "ann", [("topic", 1)], 5), start(6, "ann", [("topic", 1)], 9)),
+        (
+            start(5, "ann", [("token.basket", 1)], 5),
+            start(5, "ann", [("token.basket", 2)], 5),
+        ),
+        (says(C, OWNER, "yes"), says(C, participant.clone(), "yes")),
+        (close(OWNER, true), close(participant, true)),
+        (transfer(1, 1), transfer(2, 1)),
+        (calendar("Asia/Tokyo", 1), calendar("Asia/Tokyo", 2)),
+    ];
+    for (first, again) in retries {
+        assert_eq!(Planned::of(&first), Planned::of(&again), "{first:?} and {again:?}");
+    }
+}
+
+#[test]
+fn the_longest_answer_has_room() {
+    let mut window = Window::default();
+    window.remember(1, &receipt(1), Planned(1));
+    let longest = Receipt {
+        at_ms: 0,
+        conversation: Some(ConversationId(u128::MAX)),
+        seq: Some(u64::MAX),
+        epoch: Some(Epoch(u64::MAX)),
+        repeated: true,
+    };
+    window.remember(u64::MAX, &longest, Planned(u32::MAX));
+    assert_eq!(window.answer(u64::MAX, || Planned(u32::MAX)), Ok(Some(longest)));
+}

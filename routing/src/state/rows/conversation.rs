@@ -1,0 +1,533 @@
+//! A conversation's row. It holds the header only: message bodies are stored outside the state and covered by a chained digest.
+
+mod parts;
+mod tracking;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use thin_vec::ThinVec;
+
+pub(crate) use self::parts::{Needs, OfferTerms};
+use self::parts::{Notes, Offers, Service};
+use self::tracking::Tracking;
+use super::index::Interned;
+use super::sparse_box::Seldom;
+use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
+use crate::event::{ConversationView, Entry, EntryKind, Phase};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
+use crate::state::report::Leg;
+use crate::view::Demand;
+
+/// Where in its life, with what only this part of it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    Waiting,
+    Offered {
+        agent: AgentId,
+        offered_at_ms: Millis,
+        deadline_ms: Millis,
+    },
+    Assigned {
+        agent: AgentId,
+        assigned_at_ms: Millis,
+    },
+    Paused {
+        agent: AgentId,
+        assigned_at_ms: Millis,
+    },
+    WrapUp {
+        agent: AgentId,
+        assigned_at_ms: Millis,
+        deadline_ms: Millis,
+        extended_ms: u64,
+        until_ms: Millis,
+    },
+    Closed {
+        until_ms: Millis,
+    },
+    /// Put off.
+    Scheduled,
+}
+
+/// A deadline of a conversation; with its id and epoch it is a [`Timer`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Alarm {
+    OfferDeadline,
+    WrapUpEnd,
+    Escalation(u8),
+    NoReply,
+    AbandonHold,
+    PreferenceEnd,
+    ExclusionEnd,
+    Archive,
+    Relaxation(u8),
+    RingOpens(u8),
+    IdlePause,
+    SilentAbandon,
+    Scheduled,
+    InvitationEnd(AgentId),
+    DeliveryDeadline,
+}
+
+/// What few conversations have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rare {
+    /// Who takes part, in order of joining in their present role.
+    pub participants: Vec<(AgentId, Role)>,
+    /// With the deadline; sorted by agent.
+    pub invited: Vec<(AgentId, Role, Millis)>,
+    /// Until when it is put off.
+    pub schedule: Option<Schedule>,
+    /// Where the customer wants to be called.
+    pub callback: Option<Arc<str>>,
+    /// CSAT.
+    pub rating: Option<u8>,
+    /// Is served even if the customer is absent: it was scheduled, waited outside business hours, or has an unanswered message.
+    pub promised: bool,
+}
+
+impl Stage {
+    pub(crate) fn phase(&self) -> Phase {
+        match self {
+            Self::Waiting => Phase::Waiting,
+            Self::Offered { .. } => Phase::Offered,
+            Self::Assigned { .. } => Phase::Assigned,
+            Self::Paused { .. } => Phase::Paused,
+            Self::WrapUp { .. } => Phase::WrapUp,
+            Self::Closed { .. } => Phase::Closed,
+            Self::Scheduled => Phase::Scheduled,
+        }
+    }
+
+    /// Who owns it, or to whom it is offered.
+    pub(crate) fn agent(&self) -> Option<AgentId> {
+        match *self {
+            Self::Waiting | Self::Closed { .. } | Self::Scheduled => None,
+            Self::Offered { agent, .. }
+            | Self::Assigned { agent, .. }
+            | Self::Paused { agent, .. }
+            | Self::WrapUp { agent, .. } => Some(agent),
+        }
+    }
+
+    /// Whose capacity it takes.
+    pub(crate) fn occupies(&self) -> Option<AgentId> {
+        match self {
+            Self::Paused { .. } => None,
+            other => other.agent(),
+        }
+    }
+
+    /// When its present assignment began.
+    pub(crate) fn assigned_at_ms(&self) -> Option<Millis> {
+        match *self {
+            Self::Assigned { assigned_at_ms, .. }
+            | Self::Paused { assigned_at_ms, .. }
+            | Self::WrapUp { assigned_at_ms, .. } => Some(assigned_at_ms),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn deadline_ms(&self) -> Option<Millis> {
+        match *self {
+            Self::Offered { deadline_ms, .. } | Self::WrapUp { deadline_ms, .. } => Some(deadline_ms),
+            _ => None,
+        }
+    }
+
+    /// Which alarms may run here; entering a stage clears all others.
+    pub(crate) fn keeps(&self, alarm: Alarm) -> bool {
+        use Alarm::*;
+        match self {
+            _ if alarm == DeliveryDeadline => true,
+            Self::Waiting => matches!(
+                alarm,
+                Escalation(_) | AbandonHold | PreferenceEnd | ExclusionEnd | Relaxation(_) | RingOpens(_)
+            ),
+            Self::Offered { .. } => matches!(alarm, OfferDeadline | PreferenceEnd | ExclusionEnd),
+            Self::Assigned { .. } => matches!(
+                alarm,
+                NoReply | ExclusionEnd | IdlePause | SilentAbandon | InvitationEnd(_)
+            ),
+            Self::Paused { .. } => matches!(alarm, ExclusionEnd | InvitationEnd(_)),
+            Self::Scheduled => matches!(alarm, Alarm::Scheduled | ExclusionEnd),
+            Self::WrapUp { .. } => matches!(alarm, WrapUpEnd),
+            Self::Closed { .. } => matches!(alarm, Archive),
+        }
+    }
+
+    /// Its name in refusals.
+    pub(crate) fn word(&self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Offered { .. } => "offered",
+            Self::Assigned { .. } => "assigned",
+            Self::Paused { .. } => "paused",
+            Self::WrapUp { .. } => "in wrap-up",
+            Self::Closed { .. } => "closed",
+            Self::Scheduled => "scheduled",
+        }
+    }
+}
+
+/// Those who wait are the many: what only others have is [`Seldom`]. Parts are encoded in their places, as if they were fields of the row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Conversation {
+    pub id: ConversationId,
+    pub customer: Arc<CustomerId>,
+    pub channel: Arc<Channel>,
+    pub queue: Option<QueueId>,
+    pub stage: Stage,
+    pub epoch: Epoch,
+    pub priority: u8,
+    pub expedited: bool,
+    /// Since when the customer's connections are gone.
+    pub left_at_ms: Option<Millis>,
+    /// The customer's last word has had no answer yet.
+    pub awaiting_reply: bool,
+    /// An agent has had it since it started, or was reopened.
+    pub answered: bool,
+    /// An agent has written.
+    pub replied: bool,
+    /// Steps of the queue's escalations that have been done during this stay in the queue, as bits.
+    pub escalated: u8,
+    pub started_at_ms: Millis,
+    /// Original age.
+    pub since_ms: Millis,
+    /// Tie after age.
+    pub arrival: u64,
+    /// Began to wait for the agent it has or will have.
+    pub waiting_since_ms: Millis,
+    /// Joined its queue.
+    pub queue_since_ms: Millis,
+    /// Shared by all that need the same.
+    pub needs: Arc<Needs>,
+    /// Steps taken during this stay in the queue, as bits.
+    pub relaxed: u8,
+    /// Rings that have opened during this stay in the queue, as bits.
+    pub rings: u8,
+    pub offers: Seldom<Offers>,
+    /// Sorted; at most one of each.
+    pub alarms: ThinVec<(Alarm, Millis)>,
+    pub last_seq: Seq,
+    pub last_seq_for_customer: Seq,
+    /// Chained over every entry, so that the state's hash covers the transcript.
+    pub entries_digest: u64,
+    pub attributes: Arc<BTreeMap<String, Value>>,
+    pub notes: Seldom<Notes>,
+    pub rule: Option<Arc<String>>,
+    /// Whether the customer was helped, once it is closed.
+    pub resolved: bool,
+    /// The customer has said something since it had its first agent.
+    pub customer_spoke: bool,
+    /// First queue that admitted it.
+    pub entered: Option<QueueId>,
+    pub service: Seldom<Service>,
+    pub rare: Option<Box<Rare>>,
+    /// Paused, and goes on by itself once its owner has room.
+    pub returns: bool,
+    /// What has been measured of its current agent's having it; while it has one.
+    pub leg: Option<Box<Leg>>,
+    pub tracking: Option<Box<Tracking>>,
+}
+
+// With the counts of its `Arc` it fills a size class of the allocator, whose next is 384. New fields belong in a boxed part.
+const _: () = assert!(size_of::<Conversation>() <= 320 - 16);
+
+impl Conversation {
+    /// Its next entry.
+    pub(crate) fn append(&mut self, kind: EntryKind, at_ms: Millis) -> Entry {
+        let (seq, prev_for_customer) = (self.last_seq + 1, self.last_seq_for_customer);
+        self.last_seq = seq;
+        if kind.for_customer() {
+            self.last_seq_for_customer = seq;
+        }
+        let entry = Entry {
+            conversation: self.id,
+            seq,
+            prev_for_customer,
+            at_ms,
+            kind,
+        };
+        self.entries_digest = crate::state::digest::chain(self.entries_digest, &entry);
+        entry
+    }
+
+    pub(crate) fn set_alarm(&mut self, alarm: Alarm, due_ms: Millis) {
+        match self.alarms.binary_search_by_key(&alarm, |(a, _)| *a) {
+            Ok(at) => self.alarms[at].1 = due_ms,
+            Err(at) => self.alarms.insert(at, (alarm, due_ms)),
+        }
+    }
+
+    pub(crate) fn clear_alarm(&mut self, alarm: Alarm) {
+        self.alarms.retain(|(a, _)| *a != alarm);
+    }
+
+    pub(crate) fn alarm(&self, alarm: Alarm) -> Option<Millis> {
+        self.alarms
+            .binary_search_by_key(&alarm, |(a, _)| *a)
+            .ok()
+            .map(|at| self.alarms[at].1)
+    }
+
+    pub(crate) fn timer(&self, alarm: Alarm) -> Timer {
+        let (conversation, epoch) = (self.id, self.epoch);
+        match alarm {
+            Alarm::OfferDeadline => Timer::OfferDeadline { conversation, epoch },
+            Alarm::WrapUpEnd => Timer::WrapUpEnd { conversation, epoch },
+            Alarm::Escalation(step) => Timer::Escalation { conversation, step },
+            Alarm::NoReply => Timer::NoReply { conversation, epoch },
+            Alarm::AbandonHold => Timer::AbandonHold { conversation },
+            Alarm::PreferenceEnd => Timer::PreferenceEnd { conversation },
+            Alarm::ExclusionEnd => Timer::ExclusionEnd { conversation },
+            Alarm::Archive => Timer::Archive { conversation },
+            Alarm::DeliveryDeadline => Timer::DeliveryDeadline { conversation },
+            Alarm::Relaxation(step) => Timer::Relaxation { conversation, step },
+            Alarm::RingOpens(ring) => Timer::RingOpens { conversation, ring },
+            Alarm::IdlePause => Timer::IdlePause { conversation, epoch },
+            Alarm::SilentAbandon => Timer::SilentAbandon { conversation, epoch },
+            Alarm::Scheduled => Timer::Scheduled { conversation },
+            Alarm::InvitationEnd(agent) => Timer::InvitationEnd { conversation, agent },
+        }
+    }
+
+    pub(crate) fn timers(&self) -> impl Iterator<Item = Due> {
+        self.alarms.iter().map(|&(alarm, at_ms)| Due {
+            at_ms,
+            timer: self.timer(alarm),
+        })
+    }
+
+    /// Not offered to `agent` before `until_ms`; the alarm follows the earliest.
+    pub(crate) fn exclude(&mut self, agent: AgentId, until_ms: Millis) {
+        match self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a) {
+            Ok(at) => self.offers.excluded[at].1 = self.offers.excluded[at].1.max(until_ms),
+            Err(at) => self.offers.excluded.insert(at, (agent, until_ms)),
+        }
+        if self.offers.excluded.len() > crate::limits::DECLINES_MAX {
+            let soonest = self
+                .offers
+                .excluded
+                .iter()
+                .enumerate()
+                .min_by_key(|(_, (_, until))| *until)
+                .map(|(at, _)| at);
+            soonest.map(|at| self.offers.excluded.remove(at));
+        }
+        self.follow_exclusions();
+    }
+
+    /// Ends an exclusion before its time.
+    pub(crate) fn readmit(&mut self, agent: AgentId) {
+        self.offers.excluded.retain(|(excluded, _)| *excluded != agent);
+        self.follow_exclusions();
+    }
+
+    /// Forgets exclusions that have ended.
+    pub(crate) fn end_exclusions(&mut self, at_ms: Millis) {
+        self.offers.excluded.retain(|(_, until)| *until > at_ms);
+        self.follow_exclusions();
+    }
+
+    fn follow_exclusions(&mut self) {
+        match self.offers.excluded.iter().map(|(_, until)| *until).min() {
+            Some(until) => self.set_alarm(Alarm::ExclusionEnd, until),
+            None => self.clear_alarm(Alarm::ExclusionEnd),
+        }
+    }
+
+    pub(crate) fn excludes(&self, agent: AgentId) -> bool {
+        self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a).is_ok()
+    }
+
+    /// Waiting or offered: it is in its queue, and counts towards its length.
+    pub(crate) fn in_queue(&self) -> bool {
+        matches!(self.stage, Stage::Waiting | Stage::Offered { .. })
+    }
+
+    pub(crate) fn customer_present(&self) -> bool {
+        self.left_at_ms.is_none()
+    }
+
+    /// People speak in it: that nothing is written means nothing.
+    pub(crate) fn is_call(&self) -> bool {
+        self.attributes.contains_key(crate::channels::TELEPHONE_LINE)
+    }
+
+    pub(crate) fn open(&self) -> bool {
+        !matches!(self.stage, Stage::Closed { .. } | Stage::WrapUp { .. })
+    }
+
+    /// What the queue manager sees, while it waits.
+    pub(crate) fn demand(&self) -> Option<Demand> {
+        let (Stage::Waiting, Some(queue)) = (self.stage, self.queue) else {
+            return None;
+        };
+        Some(Demand {
+            conversation: self.id,
+            queue,
+            channel: Channel::clone(&self.channel),
+            priority: self.priority,
+            expedited: self.expedited,
+            since_ms: self.since_ms,
+            arrival: self.arrival,
+            required: self.needs.required.clone(),
+            preferred: self.needs.preferred.clone(),
+            only: self.offers.only,
+            excluded: self.offers.excluded.iter().map(|(agent, _)| *agent).collect(),
+            held: self.held(),
+            rings: self.rings,
+            selectors: self.needs.selectors.clone(),
+            offers: self.epoch.0,
+            for_opening: self.for_opening(),
+            not_awaited: self.queueing().not_awaited,
+        })
+    }
+
+    pub(crate) fn view(&self) -> ConversationView {
+        ConversationView {
+            conversation: self.id,
+            channel: Channel::clone(&self.channel),
+            customer: CustomerId::clone(&self.customer),
+            phase: self.stage.phase(),
+            queue: self.queue,
+            priority: self.priority,
+            agent: self.stage.agent(),
+            epoch: self.epoch,
+            deadline_ms: self.stage.deadline_ms(),
+            last_seq: self.last_seq,
+            last_seq_for_customer: self.last_seq_for_customer,
+            started_at_ms: self.started_at_ms,
+            since_ms: self.since_ms,
+            customer_present: self.customer_present(),
+            attributes: self.attributes.clone(),
+            read: self.notes.read.to_vec(),
+            explanation: self.notes.explanation.clone(),
+            disposition: self.notes.disposition.as_deref().cloned(),
+            also_offered: self.offers.also_offered.to_vec(),
+            participants: self
+                .rare
+                .as_ref()
+                .map(|rare| rare.participants.clone())
+                .unwrap_or_default(),
+            invited: self.rare.as_ref().map(|rare| rare.invited.clone()).unwrap_or_default(),
+            schedule: self.rare.as_ref().and_then(|rare| rare.schedule),
+            callback: self.callback().map(str::to_owned),
+            rule: self.rule.as_deref().cloned(),
+            relaxed: self.relaxed,
+            rating: self.rare.as_ref().and_then(|rare| rare.rating),
+            entered: self.entered,
+            required: self.needs.asked_required.to_vec(),
+            preferred: self.needs.asked_preferred.to_vec(),
+            selectors: self.needs.selectors.to_vec(),
+            answered_at_ms: self.service.answered_at_ms,
+            ended_at_ms: self.service.ended_at_ms,
+            outcome: self.service.outcome,
+            served_ms: self.service.served_ms,
+        }
+    }
+
+    /// Whoever has to do with it: offered, owner, participants, invited, waited for until they return. Some may come twice.
+    pub(crate) fn involved(&self) -> impl Iterator<Item = AgentId> + '_ {
+        let rare = self.rare.iter();
+        let beside = rare.flat_map(|rare| {
+            let taking_part = rare.participants.iter().map(|(agent, _)| *agent);
+            let returning = rare.schedule.and_then(|schedule| match schedule.until {
+                ScheduleUntil::AgentReturns { agent, .. } => Some(agent),
+                ScheduleUntil::At { .. } => None,
+            });
+            let invited = rare.invited.iter().map(|(agent, _, _)| *agent);
+            taking_part.chain(invited).chain(returning)
+        });
+        self.stage
+            .agent()
+            .into_iter()
+            .chain(self.offers.also_offered.iter().copied())
+            .chain(beside)
+    }
+
+    /// Its place among those that go on once their owner has room.
+    pub(crate) fn returning(&self) -> Option<(AgentId, Millis, u64, ConversationId)> {
+        let owner = self.stage.agent().filter(|_| self.returns)?;
+        Some((owner, self.since_ms, self.arrival, self.id))
+    }
+
+    /// To whom it is offered, the agent of the stage first.
+    pub(crate) fn offered_to(&self) -> Vec<AgentId> {
+        match self.stage {
+            Stage::Offered { agent, .. } => std::iter::once(agent)
+                .chain(self.offers.also_offered.iter().copied())
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_offered_to(&self, agent: AgentId) -> bool {
+        let first = matches!(self.stage, Stage::Offered { agent: first, .. } if first == agent);
+        first || self.offers.also_offered.binary_search(&agent).is_ok()
+    }
+
+    /// Whose capacity it takes, each once: the offered or the owner, and who consults or confers.
+    pub(crate) fn occupants(&self) -> Vec<AgentId> {
+        let mut all: Vec<AgentId> = self.stage.occupies().into_iter().collect();
+        all.extend(self.offers.also_offered.iter().copied());
+        if let Some(rare) = &self.rare {
+            all.extend(
+                rare.participants
+                    .iter()
+                    .filter(|(_, role)| !role.supervises())
+                    .map(|(agent, _)| *agent),
+            );
+        }
+        all
+    }
+
+    /// Where the customer can be called back.
+    pub(crate) fn callback(&self) -> Option<&str> {
+        self.rare.as_ref().and_then(|rare| rare.callback.as_deref())
+    }
+
+    /// What few have, to be changed; [`Self::tidy`] takes it away again when it says nothing.
+    pub(crate) fn rare_mut(&mut self) -> &mut Rare {
+        self.rare.get_or_insert_default()
+    }
+
+    /// An empty [`Rare`] and none are the same: only none is kept, so that equal histories give equal bytes.
+    pub(crate) fn tidy(&mut self) {
+        if self.rare.as_deref() == Some(&Rare::default()) {
+            self.rare = None;
+        }
+    }
+
+    /// Gives back the memory that it does not need; what it says stays the same.
+    pub(crate) fn shrink(&mut self, shared: &Interned<Needs>) {
+        if Arc::strong_count(&self.needs) == 1 {
+            self.needs = shared.share(self.needs.clone());
+        }
+        self.alarms.shrink_to_fit();
+        self.offers.tidy();
+        self.notes.tidy();
+        self.service.tidy();
+    }
+
+    /// Whether a desk or a widget would show it otherwise than `before` (entries and cursors have events of their own).
+    pub(crate) fn shows_change(&self, before: &Self) -> bool {
+        self.stage.phase() != before.stage.phase()
+            || self.stage.agent() != before.stage.agent()
+            || self.stage.deadline_ms() != before.stage.deadline_ms()
+            || self.queue != before.queue
+            || self.priority != before.priority
+            || self.epoch != before.epoch
+            || self.left_at_ms != before.left_at_ms
+            || self.since_ms != before.since_ms
+            || self.notes.disposition != before.notes.disposition
+            || self.offers.also_offered != before.offers.also_offered
+            || self.relaxed != before.relaxed
+            || self.rare != before.rare
+            || !Arc::ptr_eq(&self.attributes, &before.attributes)
+            || !Arc::ptr_eq(&self.customer, &before.customer)
+    }
+}

@@ -1,0 +1,279 @@
+//! Validation shared by several commands. Each check returns the rejection that describes the problem.
+
+use std::collections::BTreeMap;
+
+use super::draft::Draft;
+use super::rows::conversation::{Conversation, Stage};
+use crate::command::{Body, Explanation, Principal, Value};
+use crate::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
+use crate::known_bugs;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::settings::{Classification, Requirement, Selector, SelectorTest};
+
+/// What settings may name.
+pub(crate) trait Known {
+    fn skill(&self, skill: &SkillName) -> Result<(), Rejection>;
+    fn queue(&self, queue: QueueId) -> Result<(), Rejection>;
+    fn calendar(&self, calendar: CalendarId) -> Result<(), Rejection>;
+}
+
+impl Known for Draft<'_> {
+    fn skill(&self, skill: &SkillName) -> Result<(), Rejection> {
+        match self.skills().contains_key(skill) {
+            true => Ok(()),
+            false => Err(Rejection::UnknownSkill(skill.0.clone())),
+        }
+    }
+
+    fn queue(&self, queue: QueueId) -> Result<(), Rejection> {
+        Draft::queue(self, queue).map(drop)
+    }
+
+    fn calendar(&self, calendar: CalendarId) -> Result<(), Rejection> {
+        Draft::calendar(self, calendar).map(drop)
+    }
+}
+
+/// Whatever is named is there: for settings that are looked at by themselves.
+pub(crate) struct AllKnown;
+
+impl Known for AllKnown {
+    fn skill(&self, _: &SkillName) -> Result<(), Rejection> {
+        Ok(())
+    }
+
+    fn queue(&self, _: QueueId) -> Result<(), Rejection> {
+        Ok(())
+    }
+
+    fn calendar(&self, _: CalendarId) -> Result<(), Rejection> {
+        Ok(())
+    }
+}
+
+pub(crate) fn invalid(what: &str, why: impl Into<String>) -> Rejection {
+    Rejection::Invalid {
+        what: what.to_owned(),
+        why: why.into(),
+    }
+}
+
+pub(crate) fn wrong_state(row: &Conversation, needs: &str) -> Rejection {
+    Rejection::WrongState {
+        is: row.stage.word().to_owned(),
+        needs: needs.to_owned(),
+    }
+}
+
+pub(crate) fn not_yours() -> Rejection {
+    Rejection::NotPermitted {
+        why: "the conversation is not the agent's".to_owned(),
+    }
+}
+
+/// Of lengths and numbers of things.
+pub(crate) fn at_most(what: &str, is: usize, max: usize) -> Result<(), Rejection> {
+    within(what, is as u64, max as u64)
+}
+
+pub(crate) fn within(what: &str, is: u64, max: u64) -> Result<(), Rejection> {
+    if is <= max {
+        return Ok(());
+    }
+    Err(Rejection::TooLarge {
+        what: what.to_owned(),
+        is,
+        max,
+    })
+}
+
+/// Something short that is not empty.
+pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
+    if text.is_empty() {
+        return Err(invalid(what, "empty"));
+    }
+    self::text(what, text)
+}
+
+/// Something short.
+pub(crate) fn text(what: &str, text: &str) -> Result<(), Rejection> {
+    at_most(what, text.len(), limits::NAME_MAX_BYTES)
+}
+
+pub(crate) fn duration(what: &str, ms: u64) -> Result<(), Rejection> {
+    within(what, ms, limits::DURATION_MAX_MS)
+}
+
+pub(crate) fn priority(priority: u8) -> Result<(), Rejection> {
+    at_most("priority", usize::from(priority), usize::from(limits::PRIORITY_MAX))
+}
+
+pub(crate) fn level(level: u8) -> Result<(), Rejection> {
+    if limits::SKILL_LEVELS.contains(&level) {
+        return Ok(());
+    }
+    Err(invalid("level", format!("{level} is not from 1 to 10")))
+}
+
+pub(crate) fn customer(customer: &CustomerId) -> Result<(), Rejection> {
+    if customer.0.is_empty() {
+        return Err(invalid("customer", "empty"));
+    }
+    at_most("customer", customer.0.len(), limits::CUSTOMER_MAX_BYTES)
+}
+
+pub(crate) fn channel(channel: &Channel) -> Result<(), Rejection> {
+    name("channel", &channel.0)
+}
+
+pub(crate) fn body(body: &Body) -> Result<(), Rejection> {
+    name("media type", &body.media_type)?;
+    at_most("body", body.text.len(), limits::BODY_MAX_BYTES)
+}
+
+pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rejection> {
+    at_most("number of attributes", attributes.len(), limits::ATTRIBUTES_MAX)?;
+    attributes
+        .iter()
+        .try_for_each(|(key, value)| attribute(key, Some(value)))
+}
+
+pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
+    at_most(
+        "candidates in the explanation",
+        why.best.len(),
+        limits::EXPLAINED_CANDIDATES,
+    )?;
+    at_most(
+        "predicates in the explanation",
+        why.removed.len(),
+        limits::EXPLAINED_PREDICATES,
+    )?;
+    for (predicate, _) in &why.removed {
+        at_most("predicate", predicate.len(), 2 * limits::NAME_MAX_BYTES)?;
+    }
+    at_most("tie-break", why.tie_break.len(), limits::EXPLANATION_WORDS_MAX_BYTES)
+}
+
+/// The parts that hold whenever it is used; whether its queues exist is asked by the caller.
+pub(crate) fn classification(d: &Draft<'_>, given: &Classification) -> Result<(), Rejection> {
+    if given.queues.is_empty() {
+        return Err(invalid("queues", "none is named"));
+    }
+    at_most("number of queues", given.queues.len(), limits::ADMISSION_QUEUES_MAX)?;
+    priority(given.priority)?;
+    at_most(
+        "number of skills asked for",
+        given.required.len() + given.preferred.len(),
+        limits::REQUIREMENTS_MAX,
+    )?;
+    requirements(d, &given.required)?;
+    requirements(d, &given.preferred)?;
+    given
+        .preferred_agent
+        .as_ref()
+        .map(|p| duration("wait_ms", p.wait_ms))
+        .transpose()?;
+    given.rule.as_deref().map(|rule| text("rule", rule)).transpose()?;
+    selectors(&given.selectors)?;
+    Ok(())
+}
+
+/// Those that may be asked for.
+fn selectors(given: &[Selector]) -> Result<(), Rejection> {
+    at_most("number of selectors", given.len(), limits::SELECTORS_MAX)?;
+    for selector in given {
+        let values = match &selector.test {
+            SelectorTest::Equals(value) | SelectorTest::NotEquals(value) => std::slice::from_ref(value),
+            SelectorTest::In(values) | SelectorTest::NotIn(values) => values.as_slice(),
+            SelectorTest::Below(_) | SelectorTest::AtMost(_) | SelectorTest::Above(_) | SelectorTest::AtLeast(_) => &[],
+            SelectorTest::Limit(_, limit) => {
+                attribute(&selector.attribute, Some(&Value::Decimal(*limit)))?;
+                &[]
+            }
+        };
+        at_most("values of a selector", values.len(), limits::SELECTORS_MAX)?;
+        attribute(&selector.attribute, None)?;
+        values
+            .iter()
+            .try_for_each(|value| attribute(&selector.attribute, Some(value)))?;
+    }
+    Ok(())
+}
+
+pub(crate) fn attribute(key: &str, value: Option<&Value>) -> Result<(), Rejection> {
+    if key.is_empty() {
+        return Err(invalid("attribute key", "empty"));
+    }
+    at_most("attribute key", key.len(), limits::ATTRIBUTE_KEY_MAX_BYTES)?;
+    match value {
+        Some(Value::Text(text)) => at_most("attribute value", text.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES),
+        Some(Value::Decimal(decimal)) if !decimal.is_normal() => {
+            Err(invalid("attribute value", "a decimal in no form that this log has"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// An agent's own.
+pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rejection> {
+    at_most("number of attributes", attributes.len(), limits::AGENT_ATTRIBUTES_MAX)?;
+    attributes
+        .iter()
+        .try_for_each(|(key, value)| attribute(key, Some(value)))
+}
+
+/// Skills that a conversation is to ask for, by hand or as it waits.
+pub(crate) fn asked(d: &impl Known, required: &[Requirement], preferred: &[Requirement]) -> Result<(), Rejection> {
+    let number = required.len() + preferred.len();
+    at_most("number of skills asked for", number, limits::REQUIREMENTS_MAX)?;
+    requirements(d, required)?;
+    requirements(d, preferred)
+}
+
+pub(crate) fn requirements(d: &impl Known, asked: &[Requirement]) -> Result<(), Rejection> {
+    for (at, one) in asked.iter().enumerate() {
+        level(one.level)?;
+        d.skill(&one.skill)?;
+        if asked[..at].iter().any(|earlier| earlier.skill == one.skill) {
+            return Err(invalid("skill asked for", format!("{} is named twice", one.skill.0)));
+        }
+    }
+    Ok(())
+}
+
+/// A supervisor, or an administrator.
+pub(crate) fn supervisor(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection> {
+    match by {
+        Principal::Admin(_) => Ok(()),
+        Principal::Agent(agent) if d.agent(*agent)?.settings.supervisor => Ok(()),
+        Principal::Agent(_) | Principal::Customer(_) => Err(Rejection::NotPermitted {
+            why: "only a supervisor or an administrator may".to_owned(),
+        }),
+    }
+}
+
+/// What acts under an old epoch is refused.
+pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection> {
+    // A known bug, for the tests of the tests.
+    if epoch == row.epoch || known_bugs::put_in("routing::epoch_unchecked") {
+        return Ok(());
+    }
+    Err(Rejection::StaleEpoch {
+        given: epoch,
+        current: row.epoch,
+    })
+}
+
+/// The agent owns it (assigned or paused), under this epoch.
+pub(crate) fn owner(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<Stage, Rejection> {
+    d.agent(agent)?;
+    let row = d.conversation(id)?;
+    current(row, epoch)?;
+    match row.stage {
+        Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent => Ok(row.stage),
+        Stage::Assigned { .. } | Stage::Paused { .. } => Err(not_yours()),
+        _ => Err(wrong_state(row, "assigned")),
+    }
+}

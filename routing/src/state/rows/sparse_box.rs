@@ -12,7 +12,7 @@ pub(crate) trait Usual: Clone + PartialEq + 'static {
 /// Most rows have the default of these.
 macro_rules! usually_default {
     ($($part:ty),+) => {$(
-        impl $Usual for $part {
+        impl $crate::state::rows::sparse_box::Usual for $part {
             fn usual() -> &'static Self {
                 static USUAL: std::sync::LazyLock<$part> = std::sync::LazyLock::new(<$part>::default);
                 &USUAL

@@ -5,7 +5,7 @@ mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{BufReader, BufWriter, Read, Seek};
+use std::io::{self, BufReader, BufWriter, Read, Seek};
 use std::path::PathBuf;
 use std::sync::Arc;
 

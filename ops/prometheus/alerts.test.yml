@@ -43,6 +43,30 @@ tests:
               runbook: docs/runbooks.md#kaiwaactorsrestart
       - { eval_time: 9m, alertname: KaiwaStorageFails }
 
+  - name: a worker keeps failing, quickly or slowly, and a single restart is no alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_workers_failing{instance="a", worker="placement"}', values: '0x2 1x5 0x60' }
+      - { series: 'kaiwa_worker_restarts_total{instance="a", worker="imap"}', values: '0x9 1x9 2x9 3x9 4x9 5x9 6x9' }
+      - { series: 'kaiwa_worker_restarts_total{instance="a", worker="announce"}', values: '0x9 1x59' }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: KaiwaWorkerFailing }
+      - eval_time: 6m
+        alertname: KaiwaWorkerFailing
+        exp_alerts:
+          - exp_labels: { instance: a, worker: placement, severity: page }
+            exp_annotations:
+              summary: Worker placement keeps failing on a
+              runbook: docs/runbooks.md#kaiwaworkerfailing
+      - { eval_time: 15m, alertname: KaiwaWorkerFailing }
+      - eval_time: 55m
+        alertname: KaiwaWorkerFailing
+        exp_alerts:
+          - exp_labels: { instance: a, worker: imap, severity: page }
+            exp_annotations:
+              summary: Worker imap keeps failing on a
+              runbook: docs/runbooks.md#kaiwaworkerfailing
+
   - name: a queue waits beside free agents
     interval: 30s
     input_series:

@@ -136,6 +136,13 @@ groups:
         annotations:
           summary: '{{ $labels.actor_type }} fails again and again on {{ $labels.instance }}'
           runbook: docs/runbooks.md#kaiwaactorsrestart
+      - alert: KaiwaWorkerFailing
+        expr: 'sum by (instance, worker) (kaiwa_workers_failing) > 0 or sum by (instance, worker) (increase(kaiwa_worker_restarts_total[1h])) > 4'
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: 'Worker {{ $labels.worker }} keeps failing on {{ $labels.instance }}'
+          runbook: docs/runbooks.md#kaiwaworkerfailing
       - alert: KaiwaClientsCutOff
         expr: 'sum by (instance) (rate(kaiwa_slow_consumer_disconnects_total[5m])) > 1'
         for: 5m

@@ -45,6 +45,7 @@ use crate::replicas::{DIRECTORY, Replicas};
 use crate::rosters::{Agents, Rosters};
 use crate::stored::{AUDIT, FEED, feed_key};
 use crate::traces;
+use crate::workers::Workers;
 use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
 use protocol::token::TenantKey;
 
@@ -620,6 +621,11 @@ impl Engine {
     /// The cluster beneath: status, membership, bootstrap.
     pub fn shards(&self) -> &Shards {
         &self.inner.shards
+    }
+
+    /// Returns the background workers that stop with the node.
+    pub fn workers(&self) -> &Workers {
+        self.inner.replicas.workers()
     }
 
     /// Where sockets learn what happens.

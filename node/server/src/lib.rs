@@ -63,3 +63,4 @@ pub mod traces;
 pub mod wall_clock;
 pub mod webhooks;
 pub mod websocket;
+pub mod workers;

@@ -410,6 +410,21 @@ pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
 }
 
+/// Counts restarts of a background worker. Zero creates the series, so that alerts see the first restart.
+pub fn worker_restarts(worker: &'static str, restarts: u64) {
+    counter!("kaiwa_worker_restarts_total", "worker" => worker).increment(restarts);
+}
+
+/// Changes the number of running workers with this name.
+pub fn workers_running(worker: &'static str, change: f64) {
+    gauge!("kaiwa_workers_running", "worker" => worker).increment(change);
+}
+
+/// Changes the number of workers with this name that keep failing.
+pub fn workers_failing(worker: &'static str, change: f64) {
+    gauge!("kaiwa_workers_failing", "worker" => worker).increment(change);
+}
+
 // ---- edge
 
 /// A client's connection opened.

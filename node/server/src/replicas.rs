@@ -16,6 +16,7 @@ use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
 use crate::directory::{DirectoryHost, SharedDirectory};
 use crate::gateway::hub::Hub;
 use crate::shard_host::{ShardHost, SharedState};
+use crate::workers::Workers;
 use protocol::access::RightsVersion;
 
 /// The directory's shard.
@@ -30,6 +31,7 @@ pub struct Replicas {
 struct Inner {
     directory: SharedDirectory,
     rights: RightsVersion,
+    workers: Workers,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
     opened: mpsc::UnboundedSender<ShardId>,
 }
@@ -51,6 +53,7 @@ impl Replicas {
         let inner = Inner {
             directory,
             rights: RightsVersion::default(),
+            workers: Workers::default(),
             parts: RwLock::default(),
             opened,
         };
@@ -100,6 +103,7 @@ impl Replicas {
                 feed: replica.feed,
                 directory: self.inner.directory.clone(),
                 figures: figures.clone(),
+                workers: self.inner.workers.clone(),
             };
             let replicas = self.clone();
             tokio::spawn(supervisor.run(move |mailbox| {
@@ -136,6 +140,11 @@ impl Replicas {
     /// Grows with what is applied here of agents and keys.
     pub fn rights(&self) -> &RightsVersion {
         &self.inner.rights
+    }
+
+    /// Returns the node's background workers.
+    pub fn workers(&self) -> &Workers {
+        &self.inner.workers
     }
 
     /// The applied directory.

@@ -199,6 +199,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         .chain(&mail)
         .chain([&fetching])
         .for_each(tokio::task::JoinHandle::abort);
+    engine.workers().stop();
     engine.shards().stop().await;
     tracing::info!("stopped");
     Ok(())

@@ -34,6 +34,7 @@ use crate::directory::SharedDirectory;
 use crate::gateway::hub::Hub;
 use crate::limits::LISTENER_SILENCE;
 use crate::shard_host::SharedState;
+use crate::workers::Workers;
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "supervisor";
@@ -81,6 +82,8 @@ pub struct ShardSupervisor {
     pub directory: SharedDirectory,
     /// Figures of all shards together.
     pub figures: ActorFigures,
+    /// The node's background workers.
+    pub workers: Workers,
 }
 
 /// State of the actor.
@@ -117,6 +120,7 @@ impl ShardSupervisor {
             feed: self.feed.clone(),
             fan_out: FanOut::new(self.shards.clone(), self.hub.clone(), self.shard, term),
             ended: CancellationToken::new(),
+            workers: self.workers.child(),
             directory: self.directory.clone(),
         });
         let (tenants, signed_in, measures) = {

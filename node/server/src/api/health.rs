@@ -41,7 +41,8 @@ pub async fn livez() -> axum::Json<Health> {
 }
 
 /// Whether this node should be sent traffic: every shard with a replica here has a leader that its quorum confirms, this
-/// replica is caught up with it, there is room on the disk, and the node does not drain. 503 otherwise.
+/// replica is caught up with it, there is room on the disk, no background worker keeps failing, and the node does not drain.
+/// 503 otherwise.
 #[utoipa::path(get, path = "/readyz", tag = "health", responses((status = 200, body = Health)))]
 pub async fn readyz(State(state): State<ApiState>) -> Result<axum::Json<Health>, Problem> {
     let Readiness { reasons } = (state.readiness)().await;
@@ -75,6 +76,8 @@ pub async fn probe(engine: &Engine) -> Readiness {
     if engine.draining() {
         reasons.push("the node drains".to_owned());
     }
+    let failing = engine.workers().failing();
+    reasons.extend(failing.iter().map(|name| format!("worker {name} keeps failing")));
     let shards = engine.shards();
     if shards.disk_low() {
         reasons.push("the disk is nearly full".to_owned());

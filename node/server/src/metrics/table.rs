@@ -234,6 +234,18 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_actor_mailbox_rejected_total",
         "Messages refused because the mailbox was full.",
     ),
+    counter(
+        "kaiwa_worker_restarts_total",
+        "Restarts of background workers after a failure, by worker.",
+    ),
+    gauge(
+        "kaiwa_workers_running",
+        "Background workers that are running, by worker.",
+    ),
+    gauge(
+        "kaiwa_workers_failing",
+        "Background workers that failed three times in a row and have not yet run for 10 seconds, by worker.",
+    ),
     gauge("kaiwa_connections", "Clients' connections, by role and transport."),
     counter("kaiwa_connections_opened_total", "Clients' connections opened."),
     counter(

@@ -40,6 +40,9 @@ fn report_everything() {
     actor_message_duration("conversation", ms);
     actor_restart("conversation", "panic");
     actor_mailbox_rejected("conversation");
+    worker_restarts("announce", 1);
+    workers_running("announce", 1.0);
+    workers_failing("announce", 1.0);
     connection_opened("agent", "websocket");
     connection_closed("agent", "websocket", "client");
     accepted_connections("api", 1.0);

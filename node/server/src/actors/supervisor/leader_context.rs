@@ -18,6 +18,7 @@ use crate::actors::feed::EventFeed;
 use crate::directory::SharedDirectory;
 use crate::log_format;
 use crate::shard_host::SharedState;
+use crate::workers::Workers;
 
 /// What a shard's actors need while this node leads it.
 pub struct LeaderContext {
@@ -35,6 +36,8 @@ pub struct LeaderContext {
     pub fan_out: FanOut,
     /// Cancelled when leadership is lost.
     pub ended: CancellationToken,
+    /// Background workers that stop when leadership is lost.
+    pub workers: Workers,
     pub(crate) directory: SharedDirectory,
 }
 

@@ -55,6 +55,7 @@ impl Drop for ShardActors {
     fn drop(&mut self) {
         self.leader.feed.close();
         self.leader.ended.cancel();
+        self.leader.workers.stop();
         let cells = (self.queue_managers.values().map(|m| m.actor().get_cell()))
             .chain(self.conversations.values().map(|m| m.actor().get_cell()))
             .chain(self.agents.values().map(|m| m.actor().get_cell()));

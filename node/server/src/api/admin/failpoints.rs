@@ -10,6 +10,7 @@ use crate::api::caller::Administrator;
 use crate::api::input::Given;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
+use crate::workers::failpoints_changed;
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -37,6 +38,7 @@ pub async fn put(
     Given(body): Given<FailpointBody>,
 ) -> Reply<FailpointBody> {
     fail::cfg(name.as_str(), &body.actions).map_err(|why| Problem::invalid("invalid_failpoint", "/actions", why))?;
+    failpoints_changed();
     tracing::warn!(name, actions = body.actions, "a fail point is set");
     Ok(axum::Json(body))
 }

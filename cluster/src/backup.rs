@@ -43,13 +43,13 @@ const ROWS: u8 = 2;
 const STATE: u8 = 3;
 const END: u8 = 4;
 /// A piece is a chunk, or a page of rows, which may be one row longer.
-const PIECE_MAX_BYTES: usize = 64 << 20;
+const CHUNK_MAX_BYTES: usize = 64 << 20;
 /// For everything that was acknowledged to be applied here.
 const BARRIER: Duration = Duration::from_secs(30);
 
 /// What a stream holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct About {
+pub struct BackupInfo {
     /// The cluster that it is of.
     pub cluster: ClusterId,
     /// The shard.
@@ -92,18 +92,18 @@ impl Shards {
         &self,
         shard: ShardId,
         after: u64,
-    ) -> Result<(About, mpsc::Receiver<io::Result<Bytes>>), BackupError> {
+    ) -> Result<(BackupInfo, mpsc::Receiver<io::Result<Bytes>>), BackupError> {
         let replica = self.replica(shard).ok_or(BackupError::NoReplica(shard))?;
         let cluster = self.cluster_id().ok_or(BackupError::NoReplica(shard))?;
         let acknowledged = self.read_barrier(shard, BARRIER).await?;
         let no_snapshot = |why: String| BackupError::NoSnapshot(shard, why);
-        let snapshot = replica.snapshot_of_now(acknowledged).await.map_err(no_snapshot)?;
+        let snapshot = replica.fresh_snapshot(acknowledged).await.map_err(no_snapshot)?;
         let SnapshotFile::Stored { position } = snapshot.snapshot else {
             return Err(no_snapshot("it is not published".to_owned()));
         };
         let content = replica.links.snapshots.open(position);
         let content = content.map_err(|error| no_snapshot(error.to_string()))?;
-        let about = About {
+        let about = BackupInfo {
             cluster,
             shard,
             after,
@@ -130,7 +130,7 @@ impl Shards {
 fn write_all(
     rows: &dyn RowStore,
     format: u16,
-    about: &About,
+    about: &BackupInfo,
     mut content: Box<dyn Read + Send>,
     give: &mut dyn FnMut(Bytes) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -173,13 +173,13 @@ fn cut(error: io::Error) -> io::Error {
 }
 
 /// The pieces of a stream after its head, each checked.
-struct Pieces<R> {
+struct ChunkReader<R> {
     from: R,
     is_over: bool,
 }
 
-impl<R: Read> Pieces<R> {
-    fn begin(mut from: R, format: u16) -> io::Result<(About, Self)> {
+impl<R: Read> ChunkReader<R> {
+    fn begin(mut from: R, format: u16) -> io::Result<(BackupInfo, Self)> {
         let mut magic = [0; 8];
         from.read_exact(&mut magic).map_err(cut)?;
         if magic != *MAGIC {
@@ -199,7 +199,7 @@ impl<R: Read> Pieces<R> {
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
-        let (_, about): (u16, About) = codec::decode(&head, PIECE_MAX_BYTES).map_err(malformed)?;
+        let (_, about): (u16, BackupInfo) = codec::decode(&head, CHUNK_MAX_BYTES).map_err(malformed)?;
         Ok((about, pieces))
     }
 
@@ -211,7 +211,7 @@ impl<R: Read> Pieces<R> {
         let mut piece = vec![0; 5];
         self.from.read_exact(&mut piece).map_err(cut)?;
         let length = u32::from_le_bytes([piece[1], piece[2], piece[3], piece[4]]) as usize;
-        if length > PIECE_MAX_BYTES {
+        if length > CHUNK_MAX_BYTES {
             return Err(damaged("a piece is too long"));
         }
         piece.resize(5 + length, 0);
@@ -235,7 +235,7 @@ impl<R: Read> Pieces<R> {
 /// # Errors
 /// As for [`verify`].
 pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec<u8>> {
-    let (_, mut pieces) = Pieces::begin(from, format)?;
+    let (_, mut pieces) = ChunkReader::begin(from, format)?;
     let mut state = Vec::new();
     while let Some((kind, body)) = pieces.read()? {
         if kind == STATE {
@@ -251,8 +251,8 @@ pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec
 ///
 /// # Errors
 /// It cannot be read, is damaged, or is cut short. [`io::ErrorKind::Unsupported`] if its data format is not `format`.
-pub fn verify(from: impl Read, format: u16) -> io::Result<About> {
-    let (about, mut pieces) = Pieces::begin(from, format)?;
+pub fn verify(from: impl Read, format: u16) -> io::Result<BackupInfo> {
+    let (about, mut pieces) = ChunkReader::begin(from, format)?;
     while pieces.read()?.is_some() {}
     Ok(about)
 }
@@ -281,7 +281,7 @@ pub enum RestoreError {
     NotEmpty,
     /// Nodes and streams do not fit.
     #[error("{0}")]
-    Unfit(String),
+    Invalid(String),
     /// A stream or the disk.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -299,20 +299,22 @@ pub fn restore(
     part: Option<Arc<dyn Part>>,
 ) -> Result<ClusterId, RestoreError> {
     if !nodes.contains_key(&config.node) {
-        return Err(RestoreError::Unfit(format!(
+        return Err(RestoreError::Invalid(format!(
             "node {} is not among the nodes",
             config.node
         )));
     }
     if !streams.contains_key(&ShardId(0)) {
-        return Err(RestoreError::Unfit(
+        return Err(RestoreError::Invalid(
             "the directory, shard 0, is not in the backup".to_owned(),
         ));
     }
     // A backup with another format is refused before the data directory is created.
     let mut begun = BTreeMap::new();
     for (shard, streams) in streams {
-        let streams = streams.into_iter().map(|stream| Pieces::begin(stream, config.format));
+        let streams = streams
+            .into_iter()
+            .map(|stream| ChunkReader::begin(stream, config.format));
         begun.insert(shard, streams.collect::<io::Result<Vec<_>>>()?);
     }
     let environment = Environment::open(config)?;
@@ -350,11 +352,11 @@ fn restore_shard(
     environment: &Environment,
     shard: ShardId,
     nodes: &BTreeMap<NodeId, PeerAddress>,
-    streams: Vec<(About, Pieces<impl Read>)>,
+    streams: Vec<(BackupInfo, ChunkReader<impl Read>)>,
     part: Option<Arc<dyn Part>>,
-) -> Result<About, RestoreError> {
+) -> Result<BackupInfo, RestoreError> {
     let (rows, snapshots) = (&environment.rows, (environment.open_snapshots)(shard)?);
-    let mut found: Option<(About, _)> = None;
+    let mut found: Option<(BackupInfo, _)> = None;
     for (about, mut pieces) in streams {
         let before = found.as_ref().map_or(0, |(before, _)| before.index);
         let follows = about.shard == shard && about.after <= before && about.index >= before;
@@ -366,7 +368,7 @@ fn restore_shard(
             let (after, index) = (about.after, about.index);
             let why =
                 format!("shard {shard}: a backup of {after} to {index} does not follow on one that ends at {before}");
-            return Err(RestoreError::Unfit(why));
+            return Err(RestoreError::Invalid(why));
         }
         let mut state = snapshots.spool()?;
         while let Some((kind, body)) = pieces.read()? {
@@ -385,7 +387,7 @@ fn restore_shard(
         found = Some((about, state));
     }
     let Some((about, mut state)) = found else {
-        return Err(RestoreError::Unfit(format!("shard {shard} has no backup")));
+        return Err(RestoreError::Invalid(format!("shard {shard} has no backup")));
     };
     rows.barrier(shard, about.index)?;
     let (version, meta, at_ms) = read_head(&mut *state.read()?, config.reads)?;

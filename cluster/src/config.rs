@@ -10,7 +10,7 @@ use crate::version::Versions;
 
 /// Times of the Raft protocol, milliseconds. All nodes should share them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RaftTimes {
+pub struct RaftTimeouts {
     /// Between heartbeats.
     pub heartbeat_ms: u64,
     /// Election timeout, lower end.
@@ -19,7 +19,7 @@ pub struct RaftTimes {
     pub election_max_ms: u64,
 }
 
-impl Default for RaftTimes {
+impl Default for RaftTimeouts {
     fn default() -> Self {
         Self {
             heartbeat_ms: 100,
@@ -52,24 +52,24 @@ pub struct Config {
     /// Where the other nodes reach this one. They are told when the cluster has another address for it.
     pub advertise: PeerAddress,
     /// Where to look for other nodes, beside what the cluster has: for one all of whose addresses changed at once.
-    pub look_at: BTreeMap<NodeId, PeerAddress>,
+    pub peer_addresses: BTreeMap<NodeId, PeerAddress>,
     /// Mutual TLS; `None` only where the operator said so in as many words.
     pub tls: Option<TlsFiles>,
     /// Times of the Raft protocol.
-    pub raft: RaftTimes,
+    pub raft: RaftTimeouts,
     /// Take a snapshot after so many entries since the last.
     pub snapshot_entries: u64,
     /// Entries kept behind the snapshot before the newest, for followers that lag a little.
-    pub keep_entries: u64,
+    pub retained_log_entries: u64,
     /// The data format of this build; see [`crate::format`].
     pub format: u16,
     /// Versions that this build reads; see [`crate::version`].
     pub reads: Versions,
     /// A version is switched on by itself when all nodes have run builds that read it for so long; `None`: only an operator
     /// does it.
-    pub switch_after: Option<Duration>,
+    pub auto_upgrade_after: Option<Duration>,
     /// Between two checkpoints, at which the replicas of a shard compare their whole states; `None`: there are none.
-    pub checkpoint_every: Option<Duration>,
+    pub consistency_check_interval: Option<Duration>,
     /// What the state has forgotten is gone from logs and snapshots after so long; `None`: some day.
-    pub forgotten_within: Option<Duration>,
+    pub erasure_deadline: Option<Duration>,
 }

@@ -3,7 +3,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Most that are kept from clients. A node with more files than that open is safe as well: half of these are free at all times.
-const KEPT_MAX: u64 = 1_024;
+const RESERVED_MAX: u64 = 1_024;
 
 /// How many there are.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +14,7 @@ pub struct Descriptors {
 
 impl Descriptors {
     /// No bound that anybody would meet.
-    pub const PLENTY: Self = Self { limit: u64::MAX };
+    pub const UNLIMITED: Self = Self { limit: u64::MAX };
 
     /// Raises the soft limit to the hard one: the soft one is low for the sake of old programs that call `select`.
     pub fn raise() -> Self {
@@ -36,12 +36,12 @@ impl Descriptors {
     }
 
     fn of(limit: Option<u64>) -> Self {
-        limit.map_or(Self::PLENTY, |limit| Self { limit })
+        limit.map_or(Self::UNLIMITED, |limit| Self { limit })
     }
 
     /// Those that no client of the public listener gets: for logs, snapshots, rows, links between nodes, and administration.
     fn kept(self) -> u64 {
-        (self.limit / 4).min(KEPT_MAX)
+        (self.limit / 4).min(RESERVED_MAX)
     }
 
     /// Connections of clients that there is room for.
@@ -50,7 +50,7 @@ impl Descriptors {
     }
 
     /// A client's connection that gets this number is not taken: all below are in use.
-    pub fn end_for_clients(self) -> u64 {
+    pub fn client_fd_ceiling(self) -> u64 {
         self.limit - self.kept() / 2
     }
 
@@ -59,8 +59,8 @@ impl Descriptors {
         (self.limit / 16).max(1)
     }
 
-    /// See [`Self::end_for_clients`].
-    pub fn end_for_admins(self) -> u64 {
+    /// See [`Self::client_fd_ceiling`].
+    pub fn admin_fd_ceiling(self) -> u64 {
         self.limit - self.kept() / 4
     }
 }

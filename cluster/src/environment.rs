@@ -33,7 +33,7 @@ pub trait SnapshotFiles: Send + Sync + 'static {
         Ok(())
     }
     /// Sets all snapshots aside and notes, durably, that the replica must be filled anew.
-    fn await_refill(&self, _what: Refill) -> io::Result<()> {
+    fn mark_resync_pending(&self, _what: Resync) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
     /// Removes all of them, durably: others hold the shard.
@@ -41,18 +41,18 @@ pub trait SnapshotFiles: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
     /// It was filled, durably.
-    fn refilled(&self) -> io::Result<()> {
+    fn mark_resynced(&self) -> io::Result<()> {
         Ok(())
     }
     /// What it must be filled with, if it must.
-    fn awaits_refill(&self) -> io::Result<Option<Refill>> {
+    fn is_resync_pending(&self) -> io::Result<Option<Resync>> {
         Ok(None)
     }
 }
 
 /// What a replica is filled with anew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refill {
+pub enum Resync {
     /// The state alone: what it told was right so far, and so are its rows.
     State,
     /// And all rows.
@@ -91,7 +91,7 @@ pub trait Links: Send + Sync + 'static {
         Ok(())
     }
     /// When this node's certificate ends, seconds since 1970; `None` without one.
-    fn certificate_ends_unix(&self) -> Option<i64> {
+    fn certificate_expiry_unix(&self) -> Option<i64> {
         None
     }
     /// Says goodbye on every link and ends.
@@ -117,7 +117,7 @@ impl Blocking {
     }
 
     /// Runs `work` behind everything else, on a thread of its own; for what takes seconds of a core. Fails as [`Self::run`].
-    pub(crate) async fn run_behind<T: Send + 'static>(
+    pub(crate) async fn run_in_background<T: Send + 'static>(
         self,
         name: &str,
         nice: i32,
@@ -127,7 +127,7 @@ impl Blocking {
             Self::Threads => {
                 let (done, result) = oneshot::channel();
                 let act = move || {
-                    give_way(nice);
+                    yield_to_foreground(nice);
                     // Who stopped waiting is no error.
                     let _ = done.send(work());
                 };
@@ -140,7 +140,7 @@ impl Blocking {
 }
 
 /// Lowers the priority of this thread alone, and of those that it starts. For good: few may raise it again.
-pub(crate) fn give_way(nice: i32) {
+pub(crate) fn yield_to_foreground(nice: i32) {
     // To Linux a thread is a process of this kind, and 0 the caller.
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
         tracing::debug!(%error, "a thread keeps its priority");

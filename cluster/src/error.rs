@@ -38,7 +38,7 @@ pub enum StartError {
     Unreadable(Unreadable),
     /// A replica must be filled anew before it opens.
     #[error("the replica must be filled anew first")]
-    AwaitsRefill,
+    ResyncPending,
     /// The Raft core of a shard did not start.
     #[error("shard {shard} did not start: {reason}")]
     Raft {
@@ -109,7 +109,7 @@ pub enum InvalidCommand {
     Undecodable(String),
     /// The command belongs to a version that the leader has not switched on.
     #[error("the command needs version {needs}, and version {on} is on")]
-    VersionNotOn {
+    VersionNotEnabled {
         /// The first version that has the command.
         needs: u16,
         /// The version in force on the leader.

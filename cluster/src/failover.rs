@@ -62,7 +62,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<Lin
                 peer,
                 purpose: Purpose::Raft,
                 ..
-            }) if leads_something(&inner, peer) => {
+            }) if leads_any_shard(&inner, peer) => {
                 let (inner, peers) = (inner.clone(), peers.clone());
                 inner.tasks.clone().spawn(async move {
                     let gone = match inner.transport.probe(peer).await {
@@ -88,26 +88,26 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<Lin
     }
 }
 
-fn leads_something(inner: &Inner, peer: NodeId) -> bool {
+fn leads_any_shard(inner: &Inner, peer: NodeId) -> bool {
     inner.replicas().iter().any(|replica| replica.leader() == Some(peer))
 }
 
 fn leader_is_gone(inner: &Arc<Inner>, dead: NodeId) {
     for replica in inner.replicas() {
-        stand_against(inner, replica, dead);
+        campaign_against(inner, replica, dead);
     }
 }
 
 /// Stands for election, if `dead` leads this shard.
-pub(crate) fn stand_against(inner: &Inner, replica: Arc<Replica>, dead: NodeId) {
+pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeId) {
     if replica.leader() == Some(dead) && replica.is_member() {
         let low = inner.disk_low.load(Ordering::Relaxed);
-        inner.tasks.spawn(stand(replica, inner.node, dead, low));
+        inner.tasks.spawn(campaign(replica, inner.node, dead, low));
     }
 }
 
 /// Drops the lease of a dead leader and stands for election until somebody else leads.
-async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
+async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
     let (vote, rank) = {
         let metrics = replica.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -121,7 +121,7 @@ async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
         (metrics.vote, voters.count() as u32)
     };
     // Several events tell of one death; one of them is enough.
-    if replica.stood_against.swap(vote.leader_id.term, Ordering::Relaxed) == vote.leader_id.term {
+    if replica.campaigned_against.swap(vote.leader_id.term, Ordering::Relaxed) == vote.leader_id.term {
         return;
     }
     // Not to this node: only the lease is dropped, and the votes of the others are asked for in the usual way.
@@ -149,6 +149,6 @@ async fn stand(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
     }
     // A leader that was silent may have woken in time, and die later in the same term.
     let _ = replica
-        .stood_against
+        .campaigned_against
         .compare_exchange(vote.leader_id.term, 0, Ordering::Relaxed, Ordering::Relaxed);
 }

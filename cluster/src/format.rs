@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::StartError;
 use crate::raft::frames;
-use crate::storage::durable_file::{patiently, sync_folder};
+use crate::storage::durable_file::{retry_on_fd_exhaustion, sync_dir};
 
 /// The format of builds from before formats were recorded. Their backups and handshakes contain this number.
 pub(crate) const UNRECORDED: u16 = 1;
@@ -60,11 +60,11 @@ pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError
     if !file.exists() {
         fs::create_dir_all(dir)?;
         let partial = file.with_extension("partial");
-        let mut out = patiently(|| File::create(&partial))?;
+        let mut out = retry_on_fd_exhaustion(|| File::create(&partial))?;
         writeln!(out, "{format}")?;
         out.sync_all()?;
         fs::rename(&partial, &file)?;
-        sync_folder(dir)?;
+        sync_dir(dir)?;
     }
     Ok(())
 }
@@ -79,21 +79,21 @@ pub trait TypeVisitor {
 ///
 /// Types that belong to openraft are not listed.
 pub fn visit_types(visitor: &mut impl TypeVisitor) {
-    visitor.visit::<crate::backup::About>();
+    visitor.visit::<crate::backup::BackupInfo>();
     visitor.visit::<crate::identity::Membership>();
     visitor.visit::<crate::storage::LogPosition>();
     visitor.visit::<crate::version::Versions>();
-    visitor.visit::<frames::ChangeAnswer>();
+    visitor.visit::<frames::ChangeResponse>();
     visitor.visit::<frames::ChangeFrame>();
-    visitor.visit::<frames::DigestsAnswer>();
-    visitor.visit::<frames::FlushesAnswer>();
-    visitor.visit::<frames::HeldAnswer>();
-    visitor.visit::<frames::OpenAnswer>();
+    visitor.visit::<frames::DigestsResponse>();
+    visitor.visit::<frames::FlushesResponse>();
+    visitor.visit::<frames::HostedShardsResponse>();
+    visitor.visit::<frames::OpenResponse>();
     visitor.visit::<frames::OpenFrame>();
-    visitor.visit::<frames::PlaceFrame>();
-    visitor.visit::<frames::ProposeAnswer>();
+    visitor.visit::<frames::PlacementFrame>();
+    visitor.visit::<frames::ProposeResponse>();
     visitor.visit::<frames::ProposeFrame>();
-    visitor.visit::<frames::ReadAnswer>();
+    visitor.visit::<frames::ReadResponse>();
 }
 
 #[cfg(test)]

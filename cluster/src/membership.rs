@@ -12,9 +12,9 @@ use openraft::{ChangeMembers, Instant as _};
 use tokio::time::Instant;
 
 use crate::raft::entry::CommandBatch;
-use crate::raft::frames::{ChangeAnswer, ChangeFrame};
+use crate::raft::frames::{ChangeFrame, ChangeResponse};
 use crate::raft::{TypeConfig, node_at};
-use crate::shard::{HandOver, Replica};
+use crate::shard::{Replica, TransferReason};
 use crate::transport::{NodeId, PeerAddress};
 
 /// A learner that lacks no more entries than this has caught up: it gets the rest while it becomes a voter.
@@ -26,52 +26,52 @@ const SAFE_VOTERS: usize = 3;
 
 impl Replica {
     /// One step, on the shard's leader.
-    pub(crate) async fn change(&self, node: NodeId, step: ChangeFrame) -> ChangeAnswer {
+    pub(crate) async fn change(&self, node: NodeId, step: ChangeFrame) -> ChangeResponse {
         let leader = self.leader();
         if leader != Some(node) {
-            return ChangeAnswer::NotLeader(leader);
+            return ChangeResponse::NotLeader(leader);
         }
         // openraft follows a membership before it is committed: what seems to be done already may yet be undone.
         if !self.membership_is_committed() && !matches!(step, ChangeFrame::Transfer(_)) {
-            return ChangeAnswer::Failed("another change is on its way".into());
+            return ChangeResponse::Failed("another change is on its way".into());
         }
         let change = async {
             if !matches!(step, ChangeFrame::Transfer(_)) {
                 match self.leave_joint().await {
-                    ChangeAnswer::Done => {}
+                    ChangeResponse::Done => {}
                     unfinished => return unfinished,
                 }
             }
             match step {
                 ChangeFrame::AddLearner(new, address) => self.add_learner(new, address).await,
                 ChangeFrame::Promote(learner) => self.promote(learner).await,
-                ChangeFrame::Remove(old) if old == node => self.leave_leadership(old).await,
+                ChangeFrame::Remove(old) if old == node => self.step_down(old).await,
                 ChangeFrame::Remove(old) => self.remove(old).await,
                 ChangeFrame::Transfer(to) => self.transfer(node, to).await,
                 ChangeFrame::Move(moved, address) => self.relocate(moved, &address).await,
                 ChangeFrame::Switch(to) => self.checkpoint(to).await,
             }
         };
-        let failed = ChangeAnswer::Failed("not committed in time".into());
+        let failed = ChangeResponse::Failed("not committed in time".into());
         tokio::time::timeout(STEP, change).await.unwrap_or(failed)
     }
 
     /// Writes an entry without commands, of this version, and waits until it is applied here.
-    pub(crate) async fn checkpoint(&self, version: u16) -> ChangeAnswer {
+    pub(crate) async fn checkpoint(&self, version: u16) -> ChangeResponse {
         let entry = CommandBatch::new(version, self.clock.now_ms(), std::iter::empty());
         done(self.raft.client_write(entry).await.map(drop))
     }
 
     /// Ends a change of voters that a leader before this one began: until then a quorum of the old voters is needed beside one
     /// of the new, so that a single failure may stop the shard.
-    async fn leave_joint(&self) -> ChangeAnswer {
+    async fn leave_joint(&self) -> ChangeResponse {
         let is_joint = {
             let metrics = self.raft.server_metrics();
             let metrics = metrics.borrow_watched();
             metrics.membership_config.membership().get_joint_config().len() > 1
         };
         if !is_joint {
-            return ChangeAnswer::Done;
+            return ChangeResponse::Done;
         }
         let no_more = ChangeMembers::AddVoterIds(BTreeSet::new());
         done(self.raft.change_membership(no_more, true).await.map(drop))
@@ -90,31 +90,31 @@ impl Replica {
         (members, metrics.membership_config.voter_ids().collect())
     }
 
-    async fn add_learner(&self, new: NodeId, address: PeerAddress) -> ChangeAnswer {
+    async fn add_learner(&self, new: NodeId, address: PeerAddress) -> ChangeResponse {
         if self.member_sets().0.contains(&new.0) {
-            return ChangeAnswer::Done;
+            return ChangeResponse::Done;
         }
         done(self.raft.add_learner(new.0, node_at(&address), false).await.map(drop))
     }
 
     /// Who answers there has proved its name: see `shards/maintenance/address_change.rs`.
-    async fn relocate(&self, moved: NodeId, address: &PeerAddress) -> ChangeAnswer {
+    async fn relocate(&self, moved: NodeId, address: &PeerAddress) -> ChangeResponse {
         match self.members().get(&moved) {
-            None => return ChangeAnswer::Unknown,
-            Some(known) if known == address => return ChangeAnswer::Done,
+            None => return ChangeResponse::Unknown,
+            Some(known) if known == address => return ChangeResponse::Done,
             Some(_) => {}
         }
         let change = ChangeMembers::SetNodes(BTreeMap::from([(moved.0, node_at(address))]));
         done(self.raft.change_membership(change, true).await.map(drop))
     }
 
-    async fn promote(&self, learner: NodeId) -> ChangeAnswer {
+    async fn promote(&self, learner: NodeId) -> ChangeResponse {
         let (members, voters) = self.member_sets();
         if voters.contains(&learner.0) {
-            return ChangeAnswer::Done;
+            return ChangeResponse::Done;
         }
         if !members.contains(&learner.0) {
-            return ChangeAnswer::Unknown;
+            return ChangeResponse::Unknown;
         }
         let lag = {
             let metrics = self.raft.metrics();
@@ -130,37 +130,37 @@ impl Replica {
                 let change = ChangeMembers::AddVoterIds(BTreeSet::from([learner.0]));
                 done(self.raft.change_membership(change, true).await.map(drop))
             }
-            Some(lag) => ChangeAnswer::Lagging(lag),
-            None => ChangeAnswer::Lagging(u64::MAX),
+            Some(lag) => ChangeResponse::Lagging(lag),
+            None => ChangeResponse::Lagging(u64::MAX),
         }
     }
 
-    async fn remove(&self, old: NodeId) -> ChangeAnswer {
+    async fn remove(&self, old: NodeId) -> ChangeResponse {
         let (members, voters) = self.member_sets();
         if !members.contains(&old.0) {
-            return ChangeAnswer::Done;
+            return ChangeResponse::Done;
         }
         if !voters.contains(&old.0) {
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([old.0]));
             return done(self.raft.change_membership(change, false).await.map(drop));
         }
-        let answering = self.answering_voters();
+        let answering = self.responsive_voters();
         let left: BTreeSet<u64> = voters.iter().copied().filter(|&voter| voter != old.0).collect();
         let left_answering = left.iter().filter(|voter| answering.contains(voter)).count();
         if left_answering < left.len() / 2 + 1 {
             let reason = format!("of the {} voters left only {left_answering} answer", left.len());
-            return ChangeAnswer::QuorumAtRisk(reason);
+            return ChangeResponse::QuorumAtRisk(reason);
         }
         if left.len() < SAFE_VOTERS && answering.contains(&old.0) {
             let reason = format!("{} voters would be left, fewer than {SAFE_VOTERS}", left.len());
-            return ChangeAnswer::QuorumAtRisk(reason);
+            return ChangeResponse::QuorumAtRisk(reason);
         }
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([old.0]));
         done(self.raft.change_membership(change, false).await.map(drop))
     }
 
     /// Voters that answered a moment ago, this node included.
-    fn answering_voters(&self) -> BTreeSet<u64> {
+    fn responsive_voters(&self) -> BTreeSet<u64> {
         let recent = Duration::from_millis(3 * self.raft.config().election_timeout_max);
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -176,47 +176,50 @@ impl Replica {
             .collect()
     }
 
-    async fn transfer(&self, node: NodeId, to: NodeId) -> ChangeAnswer {
+    async fn transfer(&self, node: NodeId, to: NodeId) -> ChangeResponse {
         if to == node {
-            return ChangeAnswer::Done;
+            return ChangeResponse::Done;
         }
         if !self.member_sets().1.contains(&to.0) {
-            return ChangeAnswer::Unknown;
+            return ChangeResponse::Unknown;
         }
-        if !self.answering_voters().contains(&to.0) {
-            return ChangeAnswer::Failed(format!("node {to} does not answer"));
+        if !self.responsive_voters().contains(&to.0) {
+            return ChangeResponse::Failed(format!("node {to} does not answer"));
         }
-        match self.hand_over(to, HandOver::Asked, Instant::now() + STEP / 2).await {
-            true => ChangeAnswer::NotLeader(self.leader()),
-            false => ChangeAnswer::Failed(format!("node {to} did not take over")),
+        match self
+            .transfer_leadership(to, TransferReason::Asked, Instant::now() + STEP / 2)
+            .await
+        {
+            true => ChangeResponse::NotLeader(self.leader()),
+            false => ChangeResponse::Failed(format!("node {to} did not take over")),
         }
     }
 
     /// The node to be removed leads: somebody else must, first.
-    async fn leave_leadership(&self, old: NodeId) -> ChangeAnswer {
+    async fn step_down(&self, old: NodeId) -> ChangeResponse {
         let (_, voters) = self.member_sets();
         if voters.len() <= SAFE_VOTERS {
             let reason = format!("{} voters would be left, fewer than {SAFE_VOTERS}", voters.len() - 1);
-            return ChangeAnswer::QuorumAtRisk(reason);
+            return ChangeResponse::QuorumAtRisk(reason);
         }
-        let answering = self.answering_voters();
+        let answering = self.responsive_voters();
         let successor = self
             .successors()
             .into_iter()
             .find(|voter| *voter != old && answering.contains(&voter.0));
         match successor {
             Some(to) => self.transfer(old, to).await,
-            None => ChangeAnswer::QuorumAtRisk("no other voter answers".into()),
+            None => ChangeResponse::QuorumAtRisk("no other voter answers".into()),
         }
     }
 }
 
-fn done(result: Result<(), RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> ChangeAnswer {
+fn done(result: Result<(), RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> ChangeResponse {
     match result {
-        Ok(()) => ChangeAnswer::Done,
+        Ok(()) => ChangeResponse::Done,
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-            ChangeAnswer::NotLeader(to.leader_id.map(NodeId))
+            ChangeResponse::NotLeader(to.leader_id.map(NodeId))
         }
-        Err(error) => ChangeAnswer::Failed(error.to_string()),
+        Err(error) => ChangeResponse::Failed(error.to_string()),
     }
 }

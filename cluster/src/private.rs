@@ -21,7 +21,7 @@ const FILE: u32 = 0o600;
 const OTHERS: u32 = 0o007;
 
 /// From now on this process, and those that it starts, write for their own user alone. Call it before there are threads.
-pub fn from_now_on() {
+pub fn restrict_umask() {
     let before = umask(Mode::RWXG | Mode::RWXO);
     if before.contains(Mode::RWXO) {
         umask(before);
@@ -68,7 +68,7 @@ pub fn close(folder: &Path) -> Result<(), String> {
 }
 
 /// Whether everybody can read a file that holds one of `secrets`.
-pub fn tells_everybody<'a>(file: &Path, secrets: impl IntoIterator<Item = &'a str>) -> bool {
+pub fn is_world_readable<'a>(file: &Path, secrets: impl IntoIterator<Item = &'a str>) -> bool {
     let is_open = allows(file, 0o004) && fs::canonicalize(file).is_ok_and(|file| is_reached(&file));
     let text = is_open.then(|| fs::read_to_string(file).unwrap_or_default());
     text.is_some_and(|text| secrets.into_iter().any(|secret| text.contains(secret)))
@@ -122,12 +122,15 @@ mod tests {
         fs::write(&file, "key = \"0123456789abcdef\"").unwrap();
         chmod(&file, 0o644);
         // Where temporary files are a user's own, nobody gets there anyway.
-        assert_eq!(tells_everybody(&file, ["0123456789abcdef"]), is_reached(&file));
-        assert!(!tells_everybody(&file, ["from the environment"]));
+        assert_eq!(is_world_readable(&file, ["0123456789abcdef"]), is_reached(&file));
+        assert!(!is_world_readable(&file, ["from the environment"]));
         chmod(dir.path(), 0o700);
-        assert!(!tells_everybody(&file, ["0123456789abcdef"]), "nobody else gets there");
+        assert!(
+            !is_world_readable(&file, ["0123456789abcdef"]),
+            "nobody else gets there"
+        );
         chmod(dir.path(), 0o755);
         chmod(&file, 0o640);
-        assert!(!tells_everybody(&file, ["0123456789abcdef"]));
+        assert!(!is_world_readable(&file, ["0123456789abcdef"]));
     }
 }

@@ -20,16 +20,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::ShardClock;
 use crate::limits::{
-    BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, BATCH_WORTH_IT, COMMAND_MAX_BYTES, PROPOSER_QUEUE, PROPOSER_QUEUE_BYTES,
+    BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, BATCH_MIN_COMMANDS, COMMAND_MAX_BYTES, PROPOSER_QUEUE, PROPOSER_QUEUE_BYTES,
     PROPOSER_RESERVED,
 };
 use crate::raft::Raft;
 use crate::raft::entry::CommandBatch;
-use crate::raft::frames::{ProposeAnswer, pack};
+use crate::raft::frames::{ProposeResponse, pack};
 use crate::raft::machine::AppliedMark;
+use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Reply};
-use crate::turns::behind_the_ready;
 
 /// What a caller at the bound is told to wait.
 const RETRY_AFTER_MS: u64 = 100;
@@ -61,19 +61,19 @@ struct Waiting {
 /// Who waits for an answer. When it is dropped they read "outcome unknown".
 pub(crate) enum Answer {
     /// Somebody on this node.
-    Here(oneshot::Sender<ProposeAnswer>),
+    Here(oneshot::Sender<ProposeResponse>),
     /// Another node, for the command at this position of its bundle. That node keeps the deadline, so no task waits here.
-    InBundle(Arc<BundleAnswers>, usize),
+    InBundle(Arc<BundleReplies>, usize),
 }
 
 /// The answers to a bundle; they are sent when no command of it waits any more.
-pub(crate) struct BundleAnswers {
+pub(crate) struct BundleReplies {
     shard: ShardId,
-    answers: Mutex<Vec<ProposeAnswer>>,
+    answers: Mutex<Vec<ProposeResponse>>,
     reply: Option<Reply>,
 }
 
-impl Drop for BundleAnswers {
+impl Drop for BundleReplies {
     fn drop(&mut self) {
         if let Some(reply) = self.reply.take() {
             reply.send(pack(self.shard, self.answers.get_mut()));
@@ -82,25 +82,25 @@ impl Drop for BundleAnswers {
 }
 
 /// What [`Answer::Here`] is told in time.
-pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver<ProposeAnswer>) -> ProposeAnswer {
+pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver<ProposeResponse>) -> ProposeResponse {
     match tokio::time::timeout_at(deadline, answered).await {
         Ok(Ok(answer)) => answer,
-        Ok(Err(_)) | Err(_) => ProposeAnswer::Unknown,
+        Ok(Err(_)) | Err(_) => ProposeResponse::Unknown,
     }
 }
 
 impl Answer {
     /// One for each command of a bundle.
     pub(crate) fn of_bundle(shard: ShardId, commands: usize, reply: Reply) -> impl Iterator<Item = Self> {
-        let all = Arc::new(BundleAnswers {
+        let all = Arc::new(BundleReplies {
             shard,
-            answers: Mutex::new(vec![ProposeAnswer::Unknown; commands]),
+            answers: Mutex::new(vec![ProposeResponse::Unknown; commands]),
             reply: Some(reply),
         });
         (0..commands).map(move |place| Self::InBundle(all.clone(), place))
     }
 
-    pub(crate) fn send(self, answer: ProposeAnswer) {
+    pub(crate) fn send(self, answer: ProposeResponse) {
         match self {
             // A caller that stopped waiting is no error.
             Self::Here(to) => _ = to.send(answer),
@@ -175,7 +175,7 @@ impl Queues {
             };
             self.took(&waiting);
             if waiting.deadline <= now {
-                waiting.answer.send(ProposeAnswer::Overloaded {
+                waiting.answer.send(ProposeResponse::Overloaded {
                     retry_after_ms: RETRY_AFTER_MS,
                 });
                 continue;
@@ -214,7 +214,7 @@ impl Proposer {
     /// Queues a command; the answer comes when it is applied or refused, or at once when there is no room for it.
     pub(crate) fn offer(&self, group: u64, lane: Lane, command: Bytes, deadline: Instant, answer: Answer) {
         if command.len() > COMMAND_MAX_BYTES {
-            return answer.send(ProposeAnswer::TooLarge);
+            return answer.send(ProposeResponse::TooLarge);
         }
         let mut queues = self.queues.lock();
         let most = match lane {
@@ -222,9 +222,9 @@ impl Proposer {
             Lane::Decision => PROPOSER_QUEUE,
         };
         let refused = if queues.closed {
-            ProposeAnswer::NotLeader(None)
+            ProposeResponse::NotLeader(None)
         } else if queues.commands >= most || queues.bytes + command.len() > PROPOSER_QUEUE_BYTES {
-            ProposeAnswer::Overloaded {
+            ProposeResponse::Overloaded {
                 retry_after_ms: RETRY_AFTER_MS,
             }
         } else {
@@ -251,7 +251,7 @@ impl Proposer {
     pub(crate) fn refuse_all(&self, leader: Option<NodeId>) {
         let all = self.queues.lock().take_all();
         for waiting in all {
-            waiting.answer.send(ProposeAnswer::NotLeader(leader));
+            waiting.answer.send(ProposeResponse::NotLeader(leader));
         }
     }
 
@@ -263,7 +263,7 @@ impl Proposer {
         mark: watch::Receiver<AppliedMark>,
         stop: CancellationToken,
     ) {
-        let measures = Measures::new(self.shard);
+        let instruments = Instruments::new(self.shard);
         let mut in_flight = FuturesUnordered::new();
         loop {
             while self.may_propose(in_flight.len()) {
@@ -272,13 +272,13 @@ impl Proposer {
                     break;
                 }
                 let stamp = (mark.borrow().version, clock.now_ms());
-                in_flight.push(propose(&raft, stamp, batch, &measures).await);
+                in_flight.push(propose(&raft, stamp, batch, &instruments).await);
             }
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 Some(_) = in_flight.next() => {}
-                () = self.arrived.notified(), if in_flight.len() < BATCH_WORTH_IT.len() => behind_the_ready().await,
+                () = self.arrived.notified(), if in_flight.len() < BATCH_MIN_COMMANDS.len() => yield_now().await,
             }
         }
         self.queues.lock().closed = true;
@@ -288,19 +288,19 @@ impl Proposer {
 
     /// Whether another batch may go out while so many are on their way.
     fn may_propose(&self, in_flight: usize) -> bool {
-        BATCH_WORTH_IT
+        BATCH_MIN_COMMANDS
             .get(in_flight)
             .is_some_and(|&least| self.pending() >= least)
     }
 }
 
-struct Measures {
+struct Instruments {
     commands: metrics::Histogram,
     seconds: metrics::Histogram,
     results: BTreeMap<&'static str, metrics::Counter>,
 }
 
-impl Measures {
+impl Instruments {
     fn new(shard: ShardId) -> Self {
         let shard = || shard.to_string();
         let counter = |result| metrics::counter!("kaiwa_raft_proposals_total", "shard" => shard(), "result" => result);
@@ -317,10 +317,10 @@ async fn propose(
     raft: &Raft,
     (version, at_ms): (u16, u64),
     batch: Vec<Waiting>,
-    measures: &Measures,
+    instruments: &Instruments,
 ) -> impl Future<Output = ()> {
     let entry = CommandBatch::new(version, at_ms, batch.iter().map(|waiting| &waiting.command));
-    measures.commands.record(batch.len() as f64);
+    instruments.commands.record(batch.len() as f64);
     let started = Instant::now();
     let (responder, outcome) = ProgressResponder::complete_only();
     let sent = raft.client_write_ff(entry, Some(responder)).await;
@@ -329,8 +329,8 @@ async fn propose(
             Ok(()) => outcome.await.ok(),
             Err(_) => None,
         };
-        measures.results[answer_all(batch, outcome)].increment(1);
-        measures.seconds.record(started.elapsed().as_secs_f64());
+        instruments.results[answer_all(batch, outcome)].increment(1);
+        instruments.seconds.record(started.elapsed().as_secs_f64());
     }
 }
 
@@ -344,15 +344,15 @@ fn answer_all(batch: Vec<Waiting>, outcome: Option<Outcome>) -> &'static str {
         Some(Ok(written)) => {
             let index = written.log_id.index;
             for (waiting, reply) in batch.into_iter().zip(written.data.0) {
-                waiting.answer.send(ProposeAnswer::Done(Proposed { index, reply }));
+                waiting.answer.send(ProposeResponse::Done(Proposed { index, reply }));
             }
             return "applied";
         }
         // openraft says so before it appends anything.
         Some(Err(ClientWriteError::ForwardToLeader(to))) => {
-            (ProposeAnswer::NotLeader(to.leader_id.map(NodeId)), "not_leader")
+            (ProposeResponse::NotLeader(to.leader_id.map(NodeId)), "not_leader")
         }
-        Some(Err(_)) | None => (ProposeAnswer::Unknown, "unknown"),
+        Some(Err(_)) | None => (ProposeResponse::Unknown, "unknown"),
     };
     for waiting in batch {
         waiting.answer.send(answer.clone());
@@ -364,7 +364,7 @@ fn answer_all(batch: Vec<Waiting>, outcome: Option<Outcome>) -> &'static str {
 mod tests {
     use super::*;
 
-    type Answers = Vec<oneshot::Receiver<ProposeAnswer>>;
+    type Answers = Vec<oneshot::Receiver<ProposeResponse>>;
 
     fn filled(commands: &[(u64, Lane, &'static [u8])]) -> (Proposer, Answers) {
         let proposer = Proposer::new(ShardId(1));
@@ -380,7 +380,7 @@ mod tests {
         lane: Lane,
         command: &'static [u8],
         deadline: Instant,
-    ) -> oneshot::Receiver<ProposeAnswer> {
+    ) -> oneshot::Receiver<ProposeResponse> {
         let (answer, answered) = oneshot::channel();
         proposer.offer(group, lane, Bytes::from_static(command), deadline, Answer::Here(answer));
         answered
@@ -428,7 +428,7 @@ mod tests {
         let (proposer, _answers) = filled(&commands);
         let later = Instant::now() + std::time::Duration::from_secs(60);
         let refused = |lane| offer(&proposer, 2, lane, b"x", later).try_recv().ok();
-        let overloaded = Some(ProposeAnswer::Overloaded { retry_after_ms: 100 });
+        let overloaded = Some(ProposeResponse::Overloaded { retry_after_ms: 100 });
         assert_eq!(refused(Lane::Client), overloaded);
         for _ in 0..PROPOSER_RESERVED {
             // Nothing yet; its other end is let go, which is no matter here.
@@ -446,8 +446,11 @@ mod tests {
             [true, true, false, false, false, false, false, false, false, false]
         );
         let (proposer, _answers) = filled(&[(1, Lane::Client, &b"c"[..]); 256]);
-        assert!((0..BATCH_WORTH_IT.len()).all(|in_flight| proposer.may_propose(in_flight)));
-        assert!(!proposer.may_propose(BATCH_WORTH_IT.len()), "as many as there may be");
+        assert!((0..BATCH_MIN_COMMANDS.len()).all(|in_flight| proposer.may_propose(in_flight)));
+        assert!(
+            !proposer.may_propose(BATCH_MIN_COMMANDS.len()),
+            "as many as there may be"
+        );
         assert!(!Proposer::new(ShardId(1)).may_propose(0), "of nothing");
     }
 
@@ -460,7 +463,7 @@ mod tests {
         let later = Instant::now() + std::time::Duration::from_secs(60);
         let too_large: &'static [u8] = &[0; COMMAND_MAX_BYTES + 1];
         let refused = offer(&proposer, 2, Lane::Client, too_large, later).await;
-        assert_eq!(refused, Ok(ProposeAnswer::TooLarge));
+        assert_eq!(refused, Ok(ProposeResponse::TooLarge));
     }
 
     #[tokio::test]
@@ -468,6 +471,6 @@ mod tests {
         let proposer = Proposer::new(ShardId(1));
         let answer = offer(&proposer, 1, Lane::Client, b"x", Instant::now());
         assert!(batch(&proposer).is_empty());
-        assert!(matches!(answer.await, Ok(ProposeAnswer::Overloaded { .. })));
+        assert!(matches!(answer.await, Ok(ProposeResponse::Overloaded { .. })));
     }
 }

@@ -11,6 +11,7 @@
 pub(crate) mod commits;
 pub(crate) mod digests;
 pub(crate) mod entry;
+pub(crate) mod failure;
 pub(crate) mod frames;
 pub(crate) mod inbound;
 pub(crate) mod log;
@@ -18,7 +19,6 @@ pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod runtime;
 pub(crate) mod transfer;
-pub(crate) mod trouble;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -90,10 +90,10 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
         replication_lag_threshold: config
             .snapshot_entries
             .saturating_mul(2)
-            .saturating_add(config.keep_entries),
+            .saturating_add(config.retained_log_entries),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_entries),
         // Back to the snapshot before the newest, which is kept in case the newest turns out to be damaged.
-        max_in_snapshot_log_to_keep: config.keep_entries.saturating_add(config.snapshot_entries),
+        max_in_snapshot_log_to_keep: config.retained_log_entries.saturating_add(config.snapshot_entries),
         purge_batch_size: 64,
         enable_pre_vote: Some(true),
         removed_leader_step_down: StepDownPolicy::After(150),

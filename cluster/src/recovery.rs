@@ -38,7 +38,7 @@ pub enum RecoveryError {
 
 /// Where a shard's log on this node ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Left {
+pub struct SurvivingLog {
     /// Last entry.
     pub last_index: u64,
     /// Last entry that is known to be at a majority; later ones may have been acknowledged or not.
@@ -46,14 +46,14 @@ pub struct Left {
 }
 
 /// What this node has, by shard: of several that are left, the one with the highest indexes goes on. Changes nothing.
-pub fn look(config: &Config) -> Result<BTreeMap<ShardId, Left>, RecoveryError> {
+pub fn inspect(config: &Config) -> Result<BTreeMap<ShardId, SurvivingLog>, RecoveryError> {
     let environment = Environment::open(config)?;
     let known = Identity::load(environment.identity.clone())?.get();
     let known = known.ok_or(RecoveryError::NoCluster)?;
     let left = known.held().map(|shard| {
         let state = (environment.open_log)(shard)?.state()?;
         let index = |at: Option<LogPosition>| at.map_or(0, |at| at.index);
-        let left = Left {
+        let left = SurvivingLog {
             last_index: index(state.last),
             committed_index: index(state.committed),
         };
@@ -63,7 +63,7 @@ pub fn look(config: &Config) -> Result<BTreeMap<ShardId, Left>, RecoveryError> {
 }
 
 /// Makes this node the only member of all its shards, in a cluster of its own. May be repeated when it was cut short.
-pub fn go_on_alone(config: &Config) -> Result<ClusterId, RecoveryError> {
+pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
     let environment = Environment::open(config)?;
     let identity = Identity::load(environment.identity.clone())?;
     let known = identity.get().ok_or(RecoveryError::NoCluster)?;

@@ -18,13 +18,13 @@ use crate::error::{InvalidCommand, StartError};
 use crate::limits::COMMAND_MAX_BYTES;
 use crate::proposer::{Answer, Lane, Proposer, answer_within};
 use crate::raft::digests::Digests;
-use crate::raft::frames::ProposeAnswer;
+use crate::raft::failure::{FailureCause, FailureSlot};
+use crate::raft::frames::ProposeResponse;
 use crate::raft::inbound::Inbound;
 use crate::raft::log::{LogStore, Promised};
 use crate::raft::machine::{AppliedMark, Machine, Stores};
 use crate::raft::network::Links;
 use crate::raft::transfer::Receiver;
-use crate::raft::trouble::{Cause, Trouble};
 use crate::raft::{Raft, StoredMembership};
 use crate::shards::Rounds;
 use crate::state_machine::{ShardId, StateMachine, Validator};
@@ -36,13 +36,13 @@ use crate::version::Versions;
 
 /// Why leadership is handed over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HandOver {
+pub(crate) enum TransferReason {
     /// An operator, a membership change or an actor that fails asked for it.
     Asked,
     /// The node drains.
     Drain,
     /// Its disk is nearly full.
-    NoRoom,
+    NoSpace,
     /// Its disk is slow.
     SlowDisk,
     /// Its clock is off.
@@ -53,13 +53,13 @@ pub(crate) enum HandOver {
     Spread,
 }
 
-impl HandOver {
+impl TransferReason {
     /// As metrics call it.
     fn label(self) -> &'static str {
         match self {
             Self::Asked => "asked",
             Self::Drain => "drain",
-            Self::NoRoom => "no_room",
+            Self::NoSpace => "no_room",
             Self::SlowDisk => "slow_disk",
             Self::Clock => "clock",
             Self::Diverged => "diverged",
@@ -102,9 +102,9 @@ pub(crate) struct Replica {
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) mark: watch::Sender<AppliedMark>,
     /// Term of the last leader whose process was found gone.
-    pub(crate) stood_against: AtomicU64,
+    pub(crate) campaigned_against: AtomicU64,
     /// What the storage told openraft.
-    pub(crate) trouble: Trouble,
+    pub(crate) failure: FailureSlot,
     /// How long the log takes for its flushes.
     pub(crate) flush_times: FlushTimes,
     pub(crate) promised: Promised,
@@ -141,13 +141,13 @@ impl Replica {
             rows: parts.rows.clone(),
             snapshots: parts.snapshots.clone(),
             blocking: parts.blocking,
-            trouble: Trouble::default(),
+            failure: FailureSlot::default(),
             reads: parts.reads,
             digests: Digests::default(),
             in_use: Arc::default(),
         };
         let in_use = Arc::downgrade(&stores.in_use);
-        let (trouble, digests) = (stores.trouble.clone(), stores.digests.clone());
+        let (failure, digests) = (stores.failure.clone(), stores.digests.clone());
         let flush_times = FlushTimes::default();
         let links = Links {
             shard,
@@ -159,14 +159,14 @@ impl Replica {
             awaited: Default::default(),
         };
         let log_engine = Arc::downgrade(&parts.engine);
-        let log = LogStore::new(parts.engine, trouble.clone(), flush_times.clone())?;
+        let log = LogStore::new(parts.engine, failure.clone(), flush_times.clone())?;
         let promised = log.promised();
         let validator = parts.user.validator();
         let machine = Machine::new(stores, parts.user, mark.clone());
         let raft = Raft::new(node.0, parts.settings, links.clone(), log, machine)
             .await
-            .map_err(|fatal| match trouble.cause() {
-                Some(Cause::Unreadable(unreadable)) => StartError::Unreadable(unreadable),
+            .map_err(|fatal| match failure.cause() {
+                Some(FailureCause::Unreadable(unreadable)) => StartError::Unreadable(unreadable),
                 _ => StartError::Raft {
                     shard,
                     reason: fatal.to_string(),
@@ -182,8 +182,8 @@ impl Replica {
             clock: Arc::new(ShardClock::new(parts.wall_clock)),
             leadership: parts.leadership,
             mark,
-            stood_against: AtomicU64::new(0),
-            trouble,
+            campaigned_against: AtomicU64::new(0),
+            failure,
             flush_times,
             promised,
             rounds: Rounds::default(),
@@ -257,7 +257,7 @@ impl Replica {
         let by_itself = !stop.is_cancelled();
         if by_itself {
             // Fail-stop: a storage error or a bug ended it. What comes of it is decided in `shards/maintenance/replica_recovery.rs`.
-            tracing::error!(shard = %self.shard, cause = ?self.trouble.cause(), "the raft core ended by itself");
+            tracing::error!(shard = %self.shard, cause = ?self.failure.cause(), "the raft core ended by itself");
             self.ended.store(true, Ordering::Relaxed);
         }
         let last = *self.leadership.borrow();
@@ -320,7 +320,7 @@ impl Replica {
         lane: Lane,
         command: bytes::Bytes,
         deadline: Instant,
-    ) -> ProposeAnswer {
+    ) -> ProposeResponse {
         let (answer, answered) = oneshot::channel();
         self.offer(group, lane, command, deadline, Answer::Here(answer));
         answer_within(deadline, answered).await
@@ -330,14 +330,14 @@ impl Replica {
     pub(crate) fn offer(&self, group: u64, lane: Lane, command: bytes::Bytes, deadline: Instant, answer: Answer) {
         let leader = self.leader();
         if leader == Some(self.node) && lane == Lane::Client && self.refuses_clients.load(Ordering::Relaxed) {
-            answer.send(ProposeAnswer::DiskFull);
+            answer.send(ProposeResponse::DiskFull);
         } else if leader == Some(self.node) {
             match self.validate(&command) {
                 Ok(()) => self.proposer.offer(group, lane, command, deadline, answer),
-                Err(why) => answer.send(ProposeAnswer::Invalid(why)),
+                Err(why) => answer.send(ProposeResponse::Invalid(why)),
             }
         } else {
-            answer.send(ProposeAnswer::NotLeader(leader));
+            answer.send(ProposeResponse::NotLeader(leader));
         }
     }
 
@@ -354,7 +354,7 @@ impl Replica {
         // The version never decreases, so the entry that will hold the command has at least this one.
         let on = self.version();
         if needs > on {
-            return Err(InvalidCommand::VersionNotOn { needs, on });
+            return Err(InvalidCommand::VersionNotEnabled { needs, on });
         }
         Ok(())
     }
@@ -417,7 +417,7 @@ impl Replica {
     }
 
     /// Hands leadership to `to` and waits until this node does not lead any more.
-    pub(crate) async fn hand_over(&self, to: NodeId, why: HandOver, deadline: Instant) -> bool {
+    pub(crate) async fn transfer_leadership(&self, to: NodeId, why: TransferReason, deadline: Instant) -> bool {
         let mut leadership = self.leadership.subscribe();
         while leadership.borrow_and_update().leader == Some(self.node) {
             if Instant::now() >= deadline || self.raft.trigger().transfer_leader(to.0).await.is_err() {
@@ -436,9 +436,9 @@ impl Replica {
     }
 
     /// Hands leadership to the first of [`Self::successors`] that takes it.
-    pub(crate) async fn hand_over_to_any(&self, why: HandOver, deadline: Instant) -> bool {
+    pub(crate) async fn transfer_leadership_to_any(&self, why: TransferReason, deadline: Instant) -> bool {
         for to in self.successors() {
-            if self.hand_over(to, why, deadline).await {
+            if self.transfer_leadership(to, why, deadline).await {
                 return true;
             }
             if Instant::now() >= deadline {

@@ -26,8 +26,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::maintenance::address_change::Addresses;
-pub use self::maintenance::placement::{Placer, Step, Wanted};
-use self::maintenance::resync::Refills;
+pub use self::maintenance::placement::{PlacementPolicy, Placer, Step};
+use self::maintenance::resync::Resyncs;
 use self::maintenance::{
     address_change, compaction, consistency_check, disk_space, failure_detector, placement, rebalance,
     replica_recovery, slow_disk,
@@ -42,9 +42,9 @@ use crate::error::{InitError, MembershipError, ProposeError, ReadError, StartErr
 use crate::identity::Identity;
 use crate::known_bugs::put_in;
 pub use crate::proposer::{Lane, Proposed};
-use crate::raft::frames::{ChangeAnswer, ChangeFrame, ProposeAnswer, ProposeFrame, ReadAnswer};
+use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, ReadResponse};
 use crate::raft::settings;
-use crate::shard::{HandOver, Parts, Replica};
+use crate::shard::{Parts, Replica, TransferReason};
 use crate::state_machine::{ShardId, StateMachineFactory};
 use crate::status::{Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
 use crate::storage::RowStore;
@@ -55,11 +55,11 @@ use crate::version::Versions;
 /// Between two attempts while a shard has no leader.
 const RETRY: Duration = Duration::from_millis(20);
 /// For all steps of one shard's membership change, the learner's catching up included.
-const CHANGE_DEADLINE: Duration = Duration::from_secs(120);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// For the storage of replicas that were stopped.
-const STORAGE_LETS_GO: Duration = Duration::from_secs(10);
+const STORAGE_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// For handing over one leadership.
-const HAND_OVER_DEADLINE: Duration = Duration::from_secs(3);
+const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Takes the user's own frames from other nodes (and from this one). Kinds are 1000 and above.
 #[async_trait]
@@ -82,7 +82,7 @@ pub trait Service: Send + Sync + 'static {
 ///
 /// use async_trait::async_trait;
 /// use bytes::Bytes;
-/// use cluster::config::{Config, RaftTimes};
+/// use cluster::config::{Config, RaftTimeouts};
 /// use cluster::shards::{Lane, Service, Shards};
 /// use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine};
 /// use cluster::transport::{NodeId, PeerAddress};
@@ -134,16 +134,16 @@ pub trait Service: Send + Sync + 'static {
 ///     data_dir: folder.path().to_owned(),
 ///     listen: free,
 ///     advertise: free.into(),
-///     look_at: BTreeMap::new(),
+///     peer_addresses: BTreeMap::new(),
 ///     tls: None,
-///     raft: RaftTimes::default(),
+///     raft: RaftTimeouts::default(),
 ///     snapshot_entries: 1_000,
-///     keep_entries: 100,
+///     retained_log_entries: 100,
 ///     format: 2,
 ///     reads: Versions::up_to(1),
-///     switch_after: None,
-///     checkpoint_every: None,
-///     forgotten_within: None,
+///     auto_upgrade_after: None,
+///     consistency_check_interval: None,
+///     erasure_deadline: None,
 /// };
 /// let shards = Shards::start(config, Arc::new(|_| Box::new(Counter::default())), Arc::new(Nothing)).await?;
 /// shards.init(BTreeMap::from([(NodeId(1), free.into())]), 1).await?;
@@ -175,14 +175,14 @@ pub(crate) struct Inner {
     leaderships: Mutex<BTreeMap<ShardId, watch::Sender<Leadership>>>,
     /// Replicas that are closed, as they stood last; each says why.
     closed: Mutex<BTreeMap<ShardId, ShardStatus>>,
-    refills: Refills,
+    resyncs: Resyncs,
     bundles: bundles::Bundles,
-    silences: failure_detector::Silences,
+    silences: failure_detector::FailureDetector,
     /// See [`Config::format`].
     format: u16,
     versions: KnownVersions,
-    /// See [`Config::checkpoint_every`].
-    checkpoint_every: Option<Duration>,
+    /// See [`Config::consistency_check_interval`].
+    consistency_check_interval: Option<Duration>,
     /// Why this node must stop.
     broken: watch::Sender<Option<String>>,
     /// The disk is nearly full.
@@ -190,7 +190,7 @@ pub(crate) struct Inner {
     /// This node hands over what it leads, and takes nothing any more.
     leaves: AtomicBool,
     /// When this node handed a leadership over because its disk was slow.
-    slow_left: Mutex<BTreeMap<ShardId, Instant>>,
+    slow_disk_step_downs: Mutex<BTreeMap<ShardId, Instant>>,
     /// Nodes that are being added and are in no membership yet.
     joining: Mutex<BTreeMap<NodeId, PeerAddress>>,
     addresses: Addresses,
@@ -209,7 +209,7 @@ struct Opening {
     members_changed: Arc<Notify>,
     /// Numbers of the snapshots that are sent.
     streams: Arc<AtomicU64>,
-    one_at_a_time: tokio::sync::Mutex<()>,
+    open_lock: tokio::sync::Mutex<()>,
 }
 
 impl Inner {
@@ -218,7 +218,7 @@ impl Inner {
     }
 
     /// Runs a task until it ends or this node stops, whatever it waits for then.
-    fn look_after(&self, task: impl Future<Output = ()> + Send + 'static) {
+    fn spawn_maintenance(&self, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.child_token();
         self.tasks.spawn(async move {
             tokio::select! {
@@ -244,22 +244,22 @@ impl Inner {
     async fn open_or_close(self: &Arc<Self>, shard: ShardId) -> Result<(), StartError> {
         let why = match self.open(shard).await {
             Err(StartError::Unreadable(unreadable)) => Closed::Unreadable(unreadable),
-            Err(StartError::AwaitsRefill) => Closed::Refill,
+            Err(StartError::ResyncPending) => Closed::Resync,
             opened => return opened,
         };
         tracing::error!(%shard, %why, "the replica stays closed");
         self.leaderships.lock().entry(shard).or_default();
         let status = ShardStatus::closed(shard, why.clone());
         self.closed.lock().insert(shard, status);
-        if why == Closed::Refill {
-            self.fill_later(shard);
+        if why == Closed::Resync {
+            self.spawn_resync(shard);
         }
         Ok(())
     }
 
     /// Opens a replica of `shard` on this node, unless it is open.
     async fn open(&self, shard: ShardId) -> Result<(), StartError> {
-        let _one_at_a_time = self.opening.one_at_a_time.lock().await;
+        let _one_at_a_time = self.opening.open_lock.lock().await;
         if self.stop.is_cancelled() || self.replicas.read().contains_key(&shard) {
             return Ok(());
         }
@@ -269,8 +269,8 @@ impl Inner {
             .run(move || Ok::<_, std::io::Error>((open_log(shard)?, open_snapshots(shard)?)))
             .await?;
         let (engine, snapshots) = opened?;
-        if snapshots.awaits_refill()?.is_some() {
-            return Err(StartError::AwaitsRefill);
+        if snapshots.is_resync_pending()?.is_some() {
+            return Err(StartError::ResyncPending);
         }
         let leadership = self.leaderships.lock().entry(shard).or_default().clone();
         let replica = Replica::open(Parts {
@@ -304,9 +304,9 @@ impl Inner {
     }
 
     /// A membership step, if this node leads the shard.
-    async fn change_here(&self, shard: ShardId, step: ChangeFrame) -> ChangeAnswer {
+    async fn change_here(&self, shard: ShardId, step: ChangeFrame) -> ChangeResponse {
         let Some(replica) = self.replica(shard) else {
-            return ChangeAnswer::NotLeader(None);
+            return ChangeResponse::NotLeader(None);
         };
         let _one_at_a_time = match &step {
             ChangeFrame::AddLearner(..) | ChangeFrame::Switch(_) | ChangeFrame::Move(..) => {
@@ -325,7 +325,7 @@ impl Inner {
                 }
                 may
             }
-            ChangeFrame::Switch(to) => self.may_switch(&replica, *to).await,
+            ChangeFrame::Switch(to) => self.may_enable(&replica, *to).await,
             _ => Ok(()),
         };
         match may {
@@ -349,21 +349,21 @@ impl Shards {
             Some(false),
             "enable_leader_restore must be off"
         );
-        let (look_at, forgotten_within) = (config.look_at.clone(), config.forgotten_within);
+        let (peer_addresses, erasure_deadline) = (config.peer_addresses.clone(), config.erasure_deadline);
         let shards = Self::start_in(config, factory, service, environment).await?;
         let inner = &shards.inner;
         inner
             .tasks
             .spawn(disk_space::watch(inner.clone(), data, inner.stop.child_token()));
-        inner.look_after(replica_recovery::follow_leaders(inner.clone()));
-        inner.look_after(versions::watch(inner.clone()));
-        inner.look_after(consistency_check::watch(inner.clone()));
-        if let Some(within) = forgotten_within {
-            inner.look_after(compaction::watch(inner.clone(), within));
+        inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
+        inner.spawn_maintenance(versions::watch(inner.clone()));
+        inner.spawn_maintenance(consistency_check::watch(inner.clone()));
+        if let Some(within) = erasure_deadline {
+            inner.spawn_maintenance(compaction::watch(inner.clone(), within));
         }
-        inner.look_after(address_change::watch(inner.clone(), look_at));
-        inner.look_after(health::watch(shards.clone()));
-        inner.look_after(rebalance::watch(inner.clone()));
+        inner.spawn_maintenance(address_change::watch(inner.clone(), peer_addresses));
+        inner.spawn_maintenance(health::watch(shards.clone()));
+        inner.spawn_maintenance(rebalance::watch(inner.clone()));
         Ok(shards)
     }
 
@@ -400,7 +400,7 @@ impl Shards {
                 ended: Arc::default(),
                 members_changed: Arc::default(),
                 streams: Arc::default(),
-                one_at_a_time: tokio::sync::Mutex::default(),
+                open_lock: tokio::sync::Mutex::default(),
             },
             rows: environment.rows,
             clock: NodeClock::new(environment.wall_clock),
@@ -408,16 +408,16 @@ impl Shards {
             replicas: RwLock::default(),
             leaderships: Mutex::default(),
             closed: Mutex::default(),
-            refills: Refills::default(),
+            resyncs: Resyncs::default(),
             bundles: Default::default(),
             silences: Default::default(),
             format: config.format,
-            versions: KnownVersions::new(config.reads, config.switch_after),
-            checkpoint_every: config.checkpoint_every,
+            versions: KnownVersions::new(config.reads, config.auto_upgrade_after),
+            consistency_check_interval: config.consistency_check_interval,
             broken: watch::channel(None).0,
             disk_low: AtomicBool::new(false),
             leaves: AtomicBool::new(false),
-            slow_left: Mutex::default(),
+            slow_disk_step_downs: Mutex::default(),
             joining: Mutex::default(),
             addresses: Addresses::new(config.advertise),
             stop: CancellationToken::new(),
@@ -440,14 +440,15 @@ impl Shards {
         ));
         inner
             .tasks
-            .spawn(router::keep_peers(inner.clone(), inner.stop.child_token()));
+            .spawn(router::maintain_peers(inner.clone(), inner.stop.child_token()));
         inner
             .tasks
             .spawn(gauges::watch_skew(inner.clone(), inner.stop.child_token()));
-        inner
-            .tasks
-            .spawn(replica_recovery::mend(inner.clone(), inner.stop.child_token()));
-        inner.look_after(failure_detector::watch(inner.clone(), config.raft));
+        inner.tasks.spawn(replica_recovery::recover_replicas(
+            inner.clone(),
+            inner.stop.child_token(),
+        ));
+        inner.spawn_maintenance(failure_detector::watch(inner.clone(), config.raft));
         inner
             .tasks
             .spawn(slow_disk::watch(inner.clone(), inner.stop.child_token()));
@@ -472,7 +473,7 @@ impl Shards {
     /// Makes a cluster of `nodes` (this one included) with shards `0..=shard_count`, and waits until each has a
     /// leader. Idempotent: a call that was cut short may be repeated, with the same nodes.
     pub async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shard_count: u32) -> Result<ClusterId, InitError> {
-        self.inner.found(nodes, shard_count).await
+        self.inner.bootstrap(nodes, shard_count).await
     }
 
     pub(crate) fn replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
@@ -490,7 +491,7 @@ impl Shards {
 
     /// Who votes in each shard, as its leader has it; those without a leader are not in it.
     pub async fn voters(&self) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
-        let led = placement::led(&self.inner.all_held().await);
+        let led = placement::led(&self.inner.all_hosted().await);
         led.into_iter().map(|(shard, (_, led))| (shard, led.voters)).collect()
     }
 
@@ -529,20 +530,20 @@ impl Shards {
                     };
                     self.inner.propose_once(to, shard, frame, deadline).await
                 }
-                None => ProposeAnswer::NotLeader(None),
+                None => ProposeResponse::NotLeader(None),
             };
             match answer {
-                ProposeAnswer::Done(proposed) => return Ok(proposed),
-                ProposeAnswer::Overloaded { retry_after_ms } => {
+                ProposeResponse::Done(proposed) => return Ok(proposed),
+                ProposeResponse::Overloaded { retry_after_ms } => {
                     return Err(ProposeError::Overloaded { retry_after_ms });
                 }
-                ProposeAnswer::Unknown if put_in("cluster::unknown_called_failed") => break,
-                ProposeAnswer::Unknown => return Err(ProposeError::OutcomeUnknown),
-                ProposeAnswer::TooLarge => return Err(ProposeError::TooLarge),
-                ProposeAnswer::DiskFull => return Err(ProposeError::DiskFull),
-                ProposeAnswer::Invalid(why) => return Err(ProposeError::Invalid(why)),
+                ProposeResponse::Unknown if put_in("cluster::unknown_called_failed") => break,
+                ProposeResponse::Unknown => return Err(ProposeError::OutcomeUnknown),
+                ProposeResponse::TooLarge => return Err(ProposeError::TooLarge),
+                ProposeResponse::DiskFull => return Err(ProposeError::DiskFull),
+                ProposeResponse::Invalid(why) => return Err(ProposeError::Invalid(why)),
                 // Certainly not proposed: try again where the leader is, or when there is one.
-                ProposeAnswer::NotLeader(leader) => hint = leader,
+                ProposeResponse::NotLeader(leader) => hint = leader,
             }
             // Boxed: it is seldom needed, and would be copied with every command.
             Box::pin(self.inner.wait_for_leader(shard, deadline)).await;
@@ -565,12 +566,12 @@ impl Shards {
             }
             let answer = match self.inner.ask(shard, hint, attempt) {
                 Some(to) => self.inner.read_once(to, &replica, deadline).await,
-                None => ReadAnswer::NotLeader(None),
+                None => ReadResponse::NotLeader(None),
             };
             match answer {
-                ReadAnswer::Index(index) if replica.wait_applied(index, deadline).await => return Ok(index),
-                ReadAnswer::Index(_) => return Err(ReadError::Lagging(shard)),
-                ReadAnswer::NotLeader(leader) => hint = leader,
+                ReadResponse::Index(index) if replica.wait_applied(index, deadline).await => return Ok(index),
+                ReadResponse::Index(_) => return Err(ReadError::Lagging(shard)),
+                ReadResponse::NotLeader(leader) => hint = leader,
             }
             self.inner.wait_for_leader(shard, deadline).await;
         }
@@ -593,7 +594,7 @@ impl Shards {
 
     /// The time of day that the nodes agreed on last, Unix milliseconds, and when that was; `None` as long as too few nodes
     /// were there to say whose clock is wrong. Who goes on from it does not follow a clock that jumps between two looks.
-    pub fn agreed_time(&self) -> Option<(u64, std::time::Instant)> {
+    pub fn cluster_time(&self) -> Option<(u64, std::time::Instant)> {
         let agreed = self.inner.clock.agreed();
         agreed.map(|(ms, at)| (ms, at.into_std()))
     }
@@ -662,13 +663,13 @@ impl Shards {
 
     /// Switches a version on in all shards: the newest that this build reads, if none is given. Refused when another node does not
     /// read it. Gives what is on then; there is no way back. May be repeated when it was cut short.
-    pub async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
+    pub async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         let to = to.unwrap_or(self.inner.versions.reads.newest);
-        self.inner.switch_version(to).await?;
+        self.inner.enable_version(to).await?;
         let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
         for &shard in &here {
             // A replica that follows may not have it yet. What it then does not say is said by `to`.
-            let _ = self.read_barrier(shard, versions::SWITCH_DEADLINE).await;
+            let _ = self.read_barrier(shard, versions::UPGRADE_TIMEOUT).await;
         }
         let on = here.into_iter().map(|shard| self.version(shard)).min();
         Ok(on.unwrap_or(to).max(to))
@@ -704,8 +705,8 @@ impl Shards {
     }
 
     /// When this node's certificate ends, seconds since 1970; `None` with plaintext links.
-    pub fn certificate_ends_unix(&self) -> Option<i64> {
-        self.inner.links.certificate_ends_unix()
+    pub fn certificate_expiry_unix(&self) -> Option<i64> {
+        self.inner.links.certificate_expiry_unix()
     }
 
     /// Refreshes the gauges of the shards; call it now and then, and before a scrape.
@@ -720,7 +721,7 @@ impl Shards {
     }
 
     /// The same for a cluster whose shards are placed ([`Placer`]): a voter of shard 0, and of others as they are placed there.
-    pub async fn add_node_to_place(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
+    pub async fn add_node_for_placement(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
         self.inner.add_node(node, address, |shard| shard == ShardId(0)).await
     }
 
@@ -739,15 +740,17 @@ impl Shards {
     }
 
     /// Hands over every leadership that this node has, for a drain. Tries every shard; the last failure is told.
-    pub async fn hand_over_all(&self) -> Result<(), MembershipError> {
+    pub async fn transfer_all_leaderships(&self) -> Result<(), MembershipError> {
         self.inner.leaves.store(true, Ordering::Relaxed);
         let mut result = Ok(());
         for replica in self.inner.replicas() {
             if replica.leader() != Some(self.inner.node) {
                 continue;
             }
-            let deadline = Instant::now() + HAND_OVER_DEADLINE;
-            let done = replica.hand_over_to_any(HandOver::Drain, deadline).await;
+            let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+            let done = replica
+                .transfer_leadership_to_any(TransferReason::Drain, deadline)
+                .await;
             if !done {
                 result = Err(MembershipError::Timeout(replica.shard, "nobody took over".into()));
             }
@@ -761,7 +764,7 @@ impl Shards {
         let inner = &self.inner;
         inner.stop.cancel();
         inner.links.stop().await;
-        let _nothing_opens = inner.opening.one_at_a_time.lock().await;
+        let _nothing_opens = inner.opening.open_lock.lock().await;
         let replicas = std::mem::take(&mut *inner.replicas.write());
         for replica in replicas.values() {
             replica.stop().await;
@@ -788,7 +791,7 @@ impl Shards {
         }
         // openraft lets go of the storage in its own time: of the state machine's, and of the rows that its links to peers send
         // in snapshots. Whoever opens the folder next must find it free. A simulation opens nothing again at once.
-        let until = Instant::now() + STORAGE_LETS_GO;
+        let until = Instant::now() + STORAGE_RELEASE_TIMEOUT;
         let is_held = || in_use.iter().any(|in_use| in_use.strong_count() > 0) || Arc::strong_count(&inner.rows) > 1;
         while inner.blocking == Blocking::Threads && is_held() && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(5)).await;

@@ -71,13 +71,13 @@ pub enum Role {
 pub enum Closed {
     /// It opens again when there is room.
     #[error("there is no room on the disk, or too many files are open")]
-    NoRoom,
+    NoSpace,
     /// It opens again when a newer build runs.
     #[error(transparent)]
     Unreadable(Unreadable),
     /// It opens again when the leader has sent all of it.
     #[error("its state was not that of the other replicas; it is filled anew from the leader")]
-    Refill,
+    Resync,
     /// It opens again when the node is started again.
     #[error("a fault of this program ended its replica: start the node again, and tell us, with its log")]
     Fault,
@@ -90,9 +90,9 @@ impl Closed {
     /// As metrics have it.
     pub(crate) fn reason(&self) -> &'static str {
         match self {
-            Self::NoRoom => "no_room",
+            Self::NoSpace => "no_room",
             Self::Unreadable(_) => "unreadable",
-            Self::Refill => "refill",
+            Self::Resync => "refill",
             Self::Fault => "fault",
         }
     }

@@ -12,9 +12,9 @@
 
 pub(crate) mod durable_file;
 pub(crate) mod flush_times;
+mod instruments;
 pub mod log;
 mod log_codec;
-mod measures;
 pub mod rows;
 mod rows_codec;
 pub mod simulated;
@@ -33,7 +33,7 @@ use crate::limits;
 use crate::state_machine::{Row, ShardId};
 
 /// Rows that [`RowStore::count`] holds at a time.
-const COUNTED_AT_ONCE: usize = 1_000;
+const COUNT_PAGE_ROWS: usize = 1_000;
 
 /// Whether an operation failed only because there was no room for it: on the disk, or among the files that may be open.
 pub fn is_full(error: &io::Error) -> bool {
@@ -111,7 +111,7 @@ pub fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()>
 }
 
 /// A known bug (see [`crate::known_bugs`]): calls back before the flush.
-fn early_if_put_in(flushed: OnFlushed) -> OnFlushed {
+fn early_if_bug_enabled(flushed: OnFlushed) -> OnFlushed {
     if !put_in("cluster::ack_before_fsync") {
         return flushed;
     }
@@ -190,10 +190,10 @@ pub trait RowStore: Send + Sync + 'static {
         // No key is so long.
         let until = [prefix, &[u8::MAX; limits::ROW_KEY_MAX_BYTES]].concat();
         loop {
-            let page = self.scan(shard, table, &from, &until, COUNTED_AT_ONCE)?;
+            let page = self.scan(shard, table, &from, &until, COUNT_PAGE_ROWS)?;
             let sizes = page.iter().map(|(key, value)| (key.len() + value.len()) as u64);
             (count, bytes) = (count + page.len() as u64, bytes + sizes.sum::<u64>());
-            match page.into_iter().nth(COUNTED_AT_ONCE - 1) {
+            match page.into_iter().nth(COUNT_PAGE_ROWS - 1) {
                 // The next key that there can be.
                 Some((last, _)) => from = [&last[..], &[0]].concat(),
                 None => return Ok((count, bytes)),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::config::{Config, RaftTimes};
+use cluster::config::{Config, RaftTimeouts};
 use cluster::shards::{Lane, Shards};
 use cluster::state_machine::{ShardId, StateMachine};
 use cluster::transport::NodeId;
@@ -28,16 +28,16 @@ fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
         data_dir: data.join(node.to_string()),
         listen: address,
         advertise: address.into(),
-        look_at: BTreeMap::new(),
+        peer_addresses: BTreeMap::new(),
         tls: None,
-        raft: RaftTimes::default(),
+        raft: RaftTimeouts::default(),
         snapshot_entries: 1_000,
-        keep_entries: 100,
+        retained_log_entries: 100,
         format: 2,
         reads: Versions::up_to(1),
-        switch_after: None,
-        checkpoint_every: None,
-        forgotten_within: None,
+        auto_upgrade_after: None,
+        consistency_check_interval: None,
+        erasure_deadline: None,
     }
 }
 
@@ -153,7 +153,7 @@ async fn a_killed_leader_is_replaced_before_the_election_timeout() {
     eprintln!("kill -9 of the leader to the next acknowledged write: {outages:?}");
     shards.stop().await;
     // The timeouts alone need election_max (the lease) and then at least election_min.
-    let times = RaftTimes::default();
+    let times = RaftTimeouts::default();
     let by_timeout = Duration::from_millis(times.election_max_ms + times.election_min_ms);
     assert!(
         outages[0] < by_timeout,

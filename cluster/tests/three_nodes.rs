@@ -132,7 +132,7 @@ async fn leadership_is_handed_over() {
         assert_eq!(cluster.leader(SHARD).await, to);
         propose(&cluster.shards(2), SHARD, &format!("to{to}")).await.unwrap();
     }
-    cluster.shards(3).hand_over_all().await.unwrap();
+    cluster.shards(3).transfer_all_leaderships().await.unwrap();
     for shard in [0, 1, 2].map(ShardId) {
         assert_ne!(cluster.leader(shard).await, 3);
     }
@@ -216,12 +216,12 @@ async fn answers_from_before_a_read_do_not_confirm_it() {
     propose_surely(&cluster.shards(3), SHARD, "before").await;
 
     line.keep_answers();
-    let under_way = cluster.status(3, SHARD).last_index + 1;
+    let in_progress = cluster.status(3, SHARD).last_index + 1;
     let leader = cluster.shards(3);
     let proposing = tokio::spawn(async move { propose(&leader, SHARD, "under way").await });
     cluster
         .wait("an entry on all disks", || {
-            let answered = |node| line.kept(node, APPEND) > 0 && cluster.status(node, SHARD).last_index == under_way;
+            let answered = |node| line.kept(node, APPEND) > 0 && cluster.status(node, SHARD).last_index == in_progress;
             (answered(1) && answered(2)).then_some(())
         })
         .await;
@@ -245,7 +245,7 @@ async fn answers_from_before_a_read_do_not_confirm_it() {
     line.let_through(1);
     cluster
         .wait("the entry to be committed where nobody leads any more", || {
-            (cluster.status(3, SHARD).commit_index >= under_way).then_some(())
+            (cluster.status(3, SHARD).commit_index >= in_progress).then_some(())
         })
         .await;
     tokio::time::sleep(A_MOMENT).await;

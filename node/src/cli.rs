@@ -27,7 +27,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::demo::DemoOptions;
-use ::cluster::transport::tls::{TlsError, certificate_ends_unix};
+use ::cluster::transport::tls::{TlsError, certificate_expiry_unix};
 use ::policy::tenant_file::TenantFileErrors;
 use ::policy::toml_input::duration_ms;
 use protocol::status::ReloadBody;
@@ -212,7 +212,7 @@ impl CliError {
 
 /// Runs the command of this process's arguments.
 pub(crate) fn main() -> ExitCode {
-    ::cluster::private::from_now_on();
+    ::cluster::private::restrict_umask();
     // For every command, because `restore` and `cluster recover` also depend on `server::next_format`.
     let _failpoints = fail::has_failpoints().then(fail::FailScenario::setup);
     match run(Cli::parse()) {
@@ -307,7 +307,7 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
             say(&format!("{}: right, for node {}", file.display(), config.node.id));
             match &config.tls {
                 None => say("note: the links between nodes are plaintext (`insecure_plaintext = true`)"),
-                Some(files) => certificate(BETWEEN_NODES, certificate_ends_unix(config.node.id, files))?,
+                Some(files) => certificate(BETWEEN_NODES, certificate_expiry_unix(config.node.id, files))?,
             }
             if let Some(files) = &config.node.api_https {
                 certificate(FOR_CLIENTS, Https::load(files).map(|https| https.not_after_unix()))?;

@@ -23,13 +23,13 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use rand::Rng;
 
-use super::{Blocking, Environment, IdentityFile, Links, Refill, SnapshotFiles, Spool};
+use super::{Blocking, Environment, IdentityFile, Links, Resync, SnapshotFiles, Spool};
 use crate::config::Config;
 use crate::error::StartError;
 use crate::format::prepare_data_dir;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
-use crate::storage::durable_file::{patiently, sync_folder};
+use crate::storage::durable_file::{retry_on_fd_exhaustion, sync_dir};
 use crate::storage::log::WalLog;
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
@@ -41,11 +41,11 @@ use crate::transport::tls::TlsError;
 /// Says why the rows cannot be made again, at every start: the damage itself was set aside at the first.
 const ROWS_LOST: &str = "rows-lost";
 /// Beside a shard's snapshots: its replica must be filled anew, and with what.
-const REFILL_NOTE: &str = "refill";
-const REFILL_STATE: &str = "state";
-const REFILL_ALL: &str = "state and rows";
+const RESYNC_MARKER: &str = "refill";
+const RESYNC_STATE: &str = "state";
+const RESYNC_ALL: &str = "state and rows";
 /// Snapshots kept per shard: the newest, and one more in case that one turns out to be damaged.
-const SNAPSHOTS_KEPT: usize = 2;
+const SNAPSHOTS_RETAINED: usize = 2;
 
 impl Environment {
     /// The environment of a real node.
@@ -57,13 +57,13 @@ impl Environment {
         let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
             open_log: Arc::new(move |shard| {
-                let log = WalLog::open(&shard_folder(&log_data, shard).join("log"))?;
+                let log = WalLog::open(&shard_dir(&log_data, shard).join("log"))?;
                 Ok(Arc::new(log) as Arc<dyn LogEngine>)
             }),
             open_snapshots: Arc::new(move |shard| {
-                let folder = shard_folder(&snapshot_data, shard).join("snapshots");
+                let folder = shard_dir(&snapshot_data, shard).join("snapshots");
                 let store = SnapshotStore::open(&folder, shard)?;
-                Ok(Arc::new(FolderSnapshots { store, folder }) as Arc<dyn SnapshotFiles>)
+                Ok(Arc::new(DirSnapshots { store, folder }) as Arc<dyn SnapshotFiles>)
             }),
             rows,
             identity: Arc::new(IdentityOnDisk { folder: data }),
@@ -86,7 +86,7 @@ fn wall_ms() -> u64 {
         .map_or(0, |since| since.as_millis() as u64)
 }
 
-fn shard_folder(data: &Path, shard: ShardId) -> PathBuf {
+fn shard_dir(data: &Path, shard: ShardId) -> PathBuf {
     data.join("shards").join(shard.to_string())
 }
 
@@ -100,12 +100,12 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     }
     let (rows, lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
         RowsOpened::Ready(rows) => (rows, None),
-        RowsOpened::Refill {
+        RowsOpened::Resync {
             rows,
-            set_aside,
+            quarantine,
             reason,
         } => {
-            tracing::error!(reason, ?set_aside, "the rows are damaged and set aside");
+            tracing::error!(reason, ?quarantine, "the rows are damaged and set aside");
             (rows, Some(reason))
         }
     };
@@ -123,7 +123,7 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
         else {
             continue;
         };
-        if folder.path().join(REFILL_NOTE).exists() {
+        if folder.path().join(RESYNC_MARKER).exists() {
             continue;
         }
         let snapshots = SnapshotStore::open(&folder.path().join("snapshots"), shard).map_err(io::Error::from)?;
@@ -131,7 +131,7 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
         if lost.is_none() && rows.durable_index(shard)? >= newest {
             continue;
         }
-        snapshots.set_all_aside()?;
+        snapshots.quarantine_all()?;
         let log = WalLog::open(&folder.path().join("log")).map_err(io::Error::from)?;
         if log.state()?.purged.is_some() {
             let reason = lost.clone().unwrap_or_else(|| "rows are missing".into());
@@ -171,22 +171,22 @@ fn bytes_in(folder: &Path) -> u64 {
     entries(folder).map(bytes).sum()
 }
 
-struct FolderSnapshots {
+struct DirSnapshots {
     store: SnapshotStore,
     folder: PathBuf,
 }
 
-impl FolderSnapshots {
-    fn refill_note(&self) -> PathBuf {
-        self.folder.with_file_name(REFILL_NOTE)
+impl DirSnapshots {
+    fn resync_marker(&self) -> PathBuf {
+        self.folder.with_file_name(RESYNC_MARKER)
     }
 }
 
-fn sync_folder_of(file: &Path) -> io::Result<()> {
-    sync_folder(file.parent().unwrap_or(Path::new(".")))
+fn sync_parent_dir(file: &Path) -> io::Result<()> {
+    sync_dir(file.parent().unwrap_or(Path::new(".")))
 }
 
-impl SnapshotFiles for FolderSnapshots {
+impl SnapshotFiles for DirSnapshots {
     fn publish(&self, position: LogPosition, digest: u64, write: SnapshotWriter) -> io::Result<()> {
         self.store.publish(
             SnapshotMeta {
@@ -196,7 +196,7 @@ impl SnapshotFiles for FolderSnapshots {
             },
             write,
         )?;
-        self.store.prune(SNAPSHOTS_KEPT)
+        self.store.prune(SNAPSHOTS_RETAINED)
     }
 
     fn keep_newest(&self) -> io::Result<()> {
@@ -211,33 +211,33 @@ impl SnapshotFiles for FolderSnapshots {
         Ok(Box::new(self.store.open_reader(position)?))
     }
 
-    fn await_refill(&self, what: Refill) -> io::Result<()> {
+    fn mark_resync_pending(&self, what: Resync) -> io::Result<()> {
         // First the note: a crash in between must not leave a node that lacks its snapshots and does not know why.
         let note = match what {
-            Refill::State => REFILL_STATE,
-            Refill::StateAndRows => REFILL_ALL,
+            Resync::State => RESYNC_STATE,
+            Resync::StateAndRows => RESYNC_ALL,
         };
-        let mut file = patiently(|| File::create(self.refill_note()))?;
+        let mut file = retry_on_fd_exhaustion(|| File::create(self.resync_marker()))?;
         file.write_all(note.as_bytes())?;
         file.sync_all()?;
-        sync_folder_of(&self.refill_note())?;
-        self.store.set_all_aside()
+        sync_parent_dir(&self.resync_marker())?;
+        self.store.quarantine_all()
     }
 
     fn remove_all(&self) -> io::Result<()> {
         self.store.prune(0)
     }
 
-    fn refilled(&self) -> io::Result<()> {
-        fs::remove_file(self.refill_note())?;
-        sync_folder_of(&self.refill_note())
+    fn mark_resynced(&self) -> io::Result<()> {
+        fs::remove_file(self.resync_marker())?;
+        sync_parent_dir(&self.resync_marker())
     }
 
-    fn awaits_refill(&self) -> io::Result<Option<Refill>> {
-        match fs::read_to_string(self.refill_note()) {
-            Ok(note) if note == REFILL_STATE => Ok(Some(Refill::State)),
+    fn is_resync_pending(&self) -> io::Result<Option<Resync>> {
+        match fs::read_to_string(self.resync_marker()) {
+            Ok(note) if note == RESYNC_STATE => Ok(Some(Resync::State)),
             // Whatever else is in it: more is never wrong.
-            Ok(_) => Ok(Some(Refill::StateAndRows)),
+            Ok(_) => Ok(Some(Resync::StateAndRows)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -250,7 +250,7 @@ impl SnapshotFiles for FolderSnapshots {
             .join(format!("arriving-{:016x}", rand::rng().random::<u64>()));
         let mut options = File::options();
         options.read(true).write(true).create_new(true);
-        let file = patiently(|| options.open(&path))?;
+        let file = retry_on_fd_exhaustion(|| options.open(&path))?;
         fs::remove_file(&path)?;
         Ok(Box::new(FileSpool(file)))
     }
@@ -290,11 +290,11 @@ impl IdentityFile for IdentityOnDisk {
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
         let partial = self.folder.join("identity.partial");
-        let mut file = patiently(|| File::create(&partial))?;
+        let mut file = retry_on_fd_exhaustion(|| File::create(&partial))?;
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&partial, self.folder.join("identity"))?;
-        sync_folder(&self.folder)
+        sync_dir(&self.folder)
     }
 }
 
@@ -313,7 +313,7 @@ impl Links for TcpLinks {
         self.0.reload()
     }
 
-    fn certificate_ends_unix(&self) -> Option<i64> {
+    fn certificate_expiry_unix(&self) -> Option<i64> {
         self.0.not_after_unix()
     }
 

@@ -1,7 +1,7 @@
 //! Telling followers what is committed, without a call of its own while entries flow.
 //!
 //! openraft follows each commit with an append without entries: half of all that a busy leader and its followers say to each other. The
-//! next entries tell the same. So while they come close after each other, such an append is held back for them: for [`COMMIT_HELD`] at
+//! next entries tell the same. So while they come close after each other, such an append is held back for them: for [`COMMIT_NOTIFY_DELAY`] at
 //! most, and not at all when a read waits for it. No acknowledgement depends on it.
 
 use std::collections::BTreeMap;
@@ -12,12 +12,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::TypeConfig;
-use crate::limits::COMMIT_HELD;
+use crate::limits::COMMIT_NOTIFY_DELAY;
 use crate::transport::NodeId;
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// Entries flow after so many appends in a row, each within [`COMMIT_HELD`] of the one before.
+/// Entries flow after so many appends in a row, each within [`COMMIT_NOTIFY_DELAY`] of the one before.
 const FLOWING_FROM: u32 = 8;
 
 /// The highest index that a read waits for, by follower. Clones are the same.
@@ -33,41 +33,41 @@ impl Awaited {
     }
 }
 
-struct Thinning<S> {
+struct CommitCoalescer<S> {
     appends: S,
     follower: NodeId,
     awaited: watch::Receiver<BTreeMap<NodeId, u64>>,
     /// Committed, as the follower was told last.
     told: u64,
     entries_at: Instant,
-    in_a_row: u32,
+    consecutive: u32,
 }
 
 /// The appends of one stream to a follower, without those that a later one makes needless. openraft takes an answer for one to all
 /// appends that end at or before the same entry.
-pub(super) fn thinned<S: Stream<Item = Append> + Unpin>(
+pub(super) fn coalesced<S: Stream<Item = Append> + Unpin>(
     appends: S,
     follower: NodeId,
     awaited: &Awaited,
 ) -> impl Stream<Item = Append> + use<S> {
-    let thinning = Thinning {
+    let thinning = CommitCoalescer {
         appends: appends.fuse(),
         follower,
         awaited: awaited.0.subscribe(),
         told: 0,
         entries_at: Instant::now(),
-        in_a_row: 0,
+        consecutive: 0,
     };
     stream::unfold(thinning, |mut thinning| async {
         Some((thinning.next().await?, thinning))
     })
 }
 
-impl<S: Stream<Item = Append> + Unpin> Thinning<S> {
+impl<S: Stream<Item = Append> + Unpin> CommitCoalescer<S> {
     async fn next(&mut self) -> Option<Append> {
         let mut append = self.appends.next().await?;
-        let mut held = std::pin::pin!(sleep(COMMIT_HELD));
-        while append.entries.is_empty() && self.in_a_row >= FLOWING_FROM {
+        let mut held = std::pin::pin!(sleep(COMMIT_NOTIFY_DELAY));
+        while append.entries.is_empty() && self.consecutive >= FLOWING_FROM {
             let is_awaited =
                 |all: &BTreeMap<NodeId, u64>| all.get(&self.follower).is_some_and(|index| *index > self.told);
             tokio::select! {
@@ -82,8 +82,12 @@ impl<S: Stream<Item = Append> + Unpin> Thinning<S> {
         }
         if !append.entries.is_empty() {
             let before = std::mem::replace(&mut self.entries_at, Instant::now());
-            let is_close = self.entries_at - before <= COMMIT_HELD;
-            self.in_a_row = if is_close { self.in_a_row.saturating_add(1) } else { 0 };
+            let is_close = self.entries_at - before <= COMMIT_NOTIFY_DELAY;
+            self.consecutive = if is_close {
+                self.consecutive.saturating_add(1)
+            } else {
+                0
+            };
         }
         self.told = append.leader_commit.map_or(0, |id| id.index);
         Some(append)
@@ -113,7 +117,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_commit_waits_only_while_entries_flow_and_nobody_reads() {
         let (awaited, (to, appends)) = (Awaited::default(), unbounded());
-        let mut sent = std::pin::pin!(thinned(appends, NodeId(2), &awaited));
+        let mut sent = std::pin::pin!(coalesced(appends, NodeId(2), &awaited));
         let mut told = |append: Option<Append>| {
             append.into_iter().for_each(|append| to.unbounded_send(append).unwrap());
             Some(sent.next().now_or_never()??.leader_commit?.index)
@@ -128,7 +132,7 @@ mod tests {
         awaited.note(NodeId(2), 4);
         assert_eq!(told(None), Some(4));
         assert_eq!(told(Some(append(0, 5))), None);
-        sleep(2 * COMMIT_HELD).await;
+        sleep(2 * COMMIT_NOTIFY_DELAY).await;
         assert_eq!(told(None), Some(5), "no entries came");
     }
 }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::limits::DIGESTS_KEPT;
+use crate::limits::DIGESTS_RETAINED;
 use crate::state_machine::SnapshotWriter;
 
 /// A digest, and the index at which it was taken.
@@ -20,10 +20,10 @@ pub(crate) struct DigestAt {
 
 /// The digests of the last states of one replica, and the hash of the whole state at the last checkpoint. Clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct Digests(Arc<Mutex<Kept>>);
+pub(crate) struct Digests(Arc<Mutex<DigestHistory>>);
 
 #[derive(Default)]
-struct Kept {
+struct DigestHistory {
     /// Ascending.
     recent: VecDeque<DigestAt>,
     whole: Option<DigestAt>,
@@ -37,14 +37,14 @@ impl Digests {
             // Restored: what was noted is of another life.
             recent.clear();
         }
-        if recent.len() == DIGESTS_KEPT {
+        if recent.len() == DIGESTS_RETAINED {
             recent.pop_front();
         }
         recent.push_back(at);
     }
 
     /// Of the whole state at a checkpoint; an older one that took longer changes nothing.
-    pub(crate) fn note_whole(&self, at: DigestAt) {
+    pub(crate) fn record_full(&self, at: DigestAt) {
         let whole = &mut self.0.lock().whole;
         if whole.is_none_or(|known| known.index < at.index) {
             *whole = Some(at);
@@ -99,7 +99,7 @@ mod tests {
         };
         // Entries of openraft's own leave no gap, a snapshot does.
         (1..=10)
-            .chain(50..=50 + DIGESTS_KEPT as u64)
+            .chain(50..=50 + DIGESTS_RETAINED as u64)
             .for_each(|index| digests.note(at(index)));
         assert_eq!(digests.at(10), None, "forgotten");
         assert_eq!(digests.at(60), Some(420));

@@ -40,7 +40,7 @@ pub(crate) mod kind {
     /// What time is it there?
     pub(crate) const TIME: u16 = 104;
     /// Is there room on the disk there?
-    pub(crate) const ROOM: u16 = 105;
+    pub(crate) const DISK_SPACE: u16 = 105;
     /// How fast is the shard's log there, and may that node lead it?
     pub(crate) const FLUSHES: u16 = 106;
     /// The newest term that the replica there has promised anybody.
@@ -50,23 +50,23 @@ pub(crate) mod kind {
     /// What was the state's digest after this entry, and the hash of the whole of it at the last checkpoint?
     pub(crate) const DIGESTS: u16 = 109;
     /// The replica there is in another state than the majority: it must be filled anew.
-    pub(crate) const REFILL: u16 = 110;
+    pub(crate) const RESYNC: u16 = 110;
     /// The leader sends its state, and says when all of it is there.
-    pub(crate) const FILL: u16 = 111;
+    pub(crate) const RESYNC_REQUEST: u16 = 111;
     /// A piece of that.
-    pub(crate) const FILLING: u16 = 112;
+    pub(crate) const RESYNC_DATA: u16 = 112;
     /// The node that asks has another address than it is known at.
-    pub(crate) const MOVED: u16 = 113;
+    pub(crate) const ADDRESS_CHANGED: u16 = 113;
     /// Which cluster does that node belong to?
     pub(crate) const CLUSTER: u16 = 114;
     /// Which shards does that node hold, and who are the members of those that it leads?
-    pub(crate) const HELD: u16 = 115;
+    pub(crate) const HOSTED_SHARDS: u16 = 115;
     /// That node is to hold a shard, or to let it go.
-    pub(crate) const PLACE: u16 = 116;
+    pub(crate) const PLACEMENT: u16 = 116;
     /// Commands for the leader, answered together.
     pub(crate) const PROPOSE_MANY: u16 = 117;
     /// The leader's ReadIndex, for a replica that says which term it has promised.
-    pub(crate) const READ_INDEX_VOUCHED: u16 = 118;
+    pub(crate) const READ_INDEX_CONFIRMED: u16 = 118;
     /// Does that node hear nothing of this leader, either?
     pub(crate) const SILENT: u16 = 119;
     /// The user's kinds begin here.
@@ -105,7 +105,7 @@ pub(crate) struct ProposeFrame {
 
 /// The leader's answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum ProposeAnswer {
+pub(crate) enum ProposeResponse {
     /// Applied.
     Done(Proposed),
     /// Not proposed: this node does not lead (the node that it takes for the leader, if any).
@@ -124,7 +124,7 @@ pub(crate) enum ProposeAnswer {
 
 /// The leader's answer to a ReadIndex.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) enum ReadAnswer {
+pub(crate) enum ReadResponse {
     /// Read at this index or later.
     Index(u64),
     /// Not the leader, or it could not confirm that it is (the node that it takes for the leader, if any).
@@ -143,7 +143,7 @@ pub(crate) struct OpenFrame {
 
 /// A node's answer to [`OpenFrame`].
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) enum OpenAnswer {
+pub(crate) enum OpenResponse {
     /// The replicas are open.
     Open,
     /// The node belongs to another cluster.
@@ -171,22 +171,22 @@ pub(crate) enum ChangeFrame {
 
 /// What a node says of its replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HeldAnswer {
+pub(crate) struct HostedShardsResponse {
     /// Shards that it holds, closed ones too.
     pub(crate) shards: BTreeSet<ShardId>,
     /// Shards that it leads.
-    pub(crate) led: BTreeMap<ShardId, Led>,
+    pub(crate) led: BTreeMap<ShardId, LedShard>,
 }
 
 /// A shard, as who leads it has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Led {
+pub(crate) struct LedShard {
     pub(crate) term: u64,
     pub(crate) voters: BTreeSet<NodeId>,
     pub(crate) learners: BTreeSet<NodeId>,
 }
 
-impl Led {
+impl LedShard {
     pub(crate) fn has(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
@@ -194,16 +194,16 @@ impl Led {
 
 /// Whether a node is to have a replica. Answered by `Result<(), String>`; who asks repeats it until it is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum PlaceFrame {
+pub(crate) enum PlacementFrame {
     /// Done when it is open.
     Hold,
     /// Done when it is closed. Refused by a member.
-    LetGo,
+    Release,
 }
 
 /// The leader's answer to a [`ChangeFrame`].
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) enum ChangeAnswer {
+pub(crate) enum ChangeResponse {
     /// Done, or done before.
     Done,
     /// Not yet: the learner lags by so many entries.
@@ -222,7 +222,7 @@ pub(crate) enum ChangeAnswer {
 
 /// An answer to [`kind::DIGESTS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DigestsAnswer {
+pub(crate) struct DigestsResponse {
     /// Of the entry that was asked for; `None` when it is not applied yet, or forgotten.
     pub(crate) at: Option<u64>,
     /// Of the whole state, at the last checkpoint.
@@ -231,13 +231,13 @@ pub(crate) struct DigestsAnswer {
 
 /// What a leader on a slow disk asks of those who might follow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FlushesAnswer {
+pub(crate) struct FlushesResponse {
     /// What a flush of the shard's log takes there; `None` when too little was flushed to tell.
     pub(crate) took_ms: Option<u64>,
     /// Whether there is room on the disk, and the node does not drain.
-    pub(crate) has_room: bool,
+    pub(crate) has_disk_space: bool,
     /// How long ago that node handed the shard's leadership over because its own disk was slow, if it did lately.
-    pub(crate) left_ms_ago: Option<u64>,
+    pub(crate) stepped_down_ms_ago: Option<u64>,
 }
 
 /// The shard that a frame is for, read without the rest: the codec writes the schema in one byte, then the shard.

@@ -12,7 +12,7 @@ use openraft::{LogState, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::trouble::Trouble;
+use super::failure::FailureSlot;
 use super::{CommittedLeaderId, Entry, LogId, Payload, TypeConfig, Vote};
 use crate::codec;
 use crate::known_bugs::put_in;
@@ -47,12 +47,12 @@ pub(crate) struct LogStore {
     /// The vote as it is on disk; openraft asks for it before every read for replication.
     vote: Arc<Mutex<Option<Vote>>>,
     promised: Promised,
-    trouble: Trouble,
+    failure: FailureSlot,
     times: FlushTimes,
 }
 
 impl LogStore {
-    pub(crate) fn new(engine: Arc<dyn LogEngine>, trouble: Trouble, times: FlushTimes) -> io::Result<Self> {
+    pub(crate) fn new(engine: Arc<dyn LogEngine>, failure: FailureSlot, times: FlushTimes) -> io::Result<Self> {
         let vote = match engine.state()?.vote {
             Some(bytes) => Some(decode_vote(&bytes)?),
             None => None,
@@ -63,7 +63,7 @@ impl LogStore {
             engine,
             vote: Arc::new(Mutex::new(vote)),
             promised,
-            trouble,
+            failure,
             times,
         })
     }
@@ -78,7 +78,7 @@ impl LogStore {
         }
         let found = self.engine.read(from, until);
         let entries = found.and_then(|found| found.into_iter().map(decode_entry).collect());
-        self.trouble.note(entries)
+        self.failure.note(entries)
     }
 }
 
@@ -144,9 +144,9 @@ fn unreadable(what: String) -> io::Error {
 
 /// Reports errors of an operation whose success openraft need not wait for: the engine is fail-stop, so whatever
 /// comes after it fails as well.
-fn unawaited(what: &'static str, trouble: Trouble) -> OnFlushed {
+fn unawaited(what: &'static str, failure: FailureSlot) -> OnFlushed {
     Box::new(move |result| {
-        if let Err(error) = trouble.note(result) {
+        if let Err(error) = failure.note(result) {
             tracing::error!(%error, what, "log engine failed");
         }
     })
@@ -181,9 +181,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let mut from = start;
         while from < end && bytes < READ_MAX_BYTES {
             let until = end.min(from + READ_STEP);
-            for found in self.trouble.note(self.engine.read(from, until))? {
+            for found in self.failure.note(self.engine.read(from, until))? {
                 bytes += found.1.len();
-                entries.push(self.trouble.note(decode_entry(found))?);
+                entries.push(self.failure.note(decode_entry(found))?);
                 if bytes >= READ_MAX_BYTES {
                     break;
                 }
@@ -198,7 +198,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
-        let state = self.trouble.note(self.engine.state())?;
+        let state = self.failure.note(self.engine.state())?;
         Ok(LogState {
             last_purged_log_id: state.purged.map(log_id),
             last_log_id: state.last.map(log_id),
@@ -223,19 +223,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 let _ = done.send(result);
             })),
         );
-        self.trouble.note(saved)?;
+        self.failure.note(saved)?;
         let flushed = flushed.await.unwrap_or_else(|_| Err(stopped()));
-        self.trouble.note(flushed)?;
+        self.failure.note(flushed)?;
         *self.vote.lock() = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.trouble.note(self.engine.save_committed(committed.map(position)))
+        self.failure.note(self.engine.save_committed(committed.map(position)))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        let state = self.trouble.note(self.engine.state())?;
+        let state = self.failure.note(self.engine.state())?;
         // Committed may run ahead of what was flushed here; beyond the last local entry there is nothing to apply.
         Ok(state.committed.min(state.last).map(log_id))
     }
@@ -249,20 +249,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .into_iter()
             .map(|entry| (position(entry.log_id), entry_bytes(&entry.payload)))
             .collect();
-        let trouble = self.trouble.clone();
-        let flushed: OnFlushed = Box::new(move |result| callback.io_completed(trouble.note(result)));
-        self.trouble
+        let failure = self.failure.clone();
+        let flushed: OnFlushed = Box::new(move |result| callback.io_completed(failure.note(result)));
+        self.failure
             .note(self.engine.append(entries, self.times.measured(flushed)))
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        let flushed = unawaited("truncate", self.trouble.clone());
-        self.trouble
+        let flushed = unawaited("truncate", self.failure.clone());
+        self.failure
             .note(self.engine.truncate_after(last_log_id.map(position), flushed))
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        let flushed = unawaited("purge", self.trouble.clone());
-        self.trouble.note(self.engine.purge(position(log_id), flushed))
+        let flushed = unawaited("purge", self.failure.clone());
+        self.failure.note(self.engine.purge(position(log_id), flushed))
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use super::digests::{self, DigestAt, Digests};
 use super::entry::{CommandBatch, Replies};
-use super::trouble::{Panicked, Trouble};
+use super::failure::{FailureSlot, Panicked};
 use super::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::codec;
 use crate::environment::{Blocking, SnapshotFiles, Spool};
@@ -79,7 +79,7 @@ pub(crate) struct Stores {
     pub(crate) rows: Arc<dyn RowStore>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
-    pub(crate) trouble: Trouble,
+    pub(crate) failure: FailureSlot,
     /// What this build reads.
     pub(crate) reads: Versions,
     pub(crate) digests: Digests,
@@ -97,15 +97,15 @@ pub(crate) struct Machine {
     /// In force; see [`crate::version`].
     version: u16,
     mark: watch::Sender<AppliedMark>,
-    measures: Measures,
+    instruments: Instruments,
 }
 
-struct Measures {
+struct Instruments {
     apply_seconds: metrics::Histogram,
     batch_commands: metrics::Histogram,
 }
 
-impl Measures {
+impl Instruments {
     fn new(shard: ShardId) -> Self {
         let shard = shard.to_string();
         Self {
@@ -120,7 +120,7 @@ impl Machine {
     pub(crate) fn new(stores: Stores, mut user: Box<dyn StateMachine>, mark: watch::Sender<AppliedMark>) -> Self {
         user.restored_at(0);
         Self {
-            measures: Measures::new(stores.shard),
+            instruments: Instruments::new(stores.shard),
             stores,
             user: Mutex::new(user),
             last_applied: None,
@@ -170,8 +170,8 @@ impl Machine {
             index: id.index,
             reason: error.to_string(),
         })?;
-        self.measures.apply_seconds.record(started.elapsed().as_secs_f64());
-        self.measures.batch_commands.record(commands.len() as f64);
+        self.instruments.apply_seconds.record(started.elapsed().as_secs_f64());
+        self.instruments.batch_commands.record(commands.len() as f64);
         if applied.replies.len() != commands.len() {
             return Err(io::Error::other(format!(
                 "the state machine gave {} replies to {} commands",
@@ -183,22 +183,22 @@ impl Machine {
             self.stores.rows.write(self.stores.shard, id.index, applied.rows)?;
         }
         if commands.is_empty() {
-            self.hash_whole(id.index);
+            self.hash_full_state(id.index);
         }
         Ok(Replies(applied.replies))
     }
 
     /// At a checkpoint: hashes all of the state, behind everything else.
-    fn hash_whole(&mut self, index: u64) {
+    fn hash_full_state(&mut self, index: u64) {
         let (state, digests) = (self.user.get_mut().snapshot(), self.stores.digests.clone());
         let (shard, blocking) = (self.stores.shard, self.stores.blocking);
         tokio::spawn(async move {
             let hash = blocking
-                .run_behind("checkpoint", limits::SNAPSHOT_NICE, move || digests::hash_of(state))
+                .run_in_background("checkpoint", limits::SNAPSHOT_NICE, move || digests::hash_of(state))
                 .await
                 .and_then(|hash| hash);
             match hash {
-                Ok(digest) => digests.note_whole(DigestAt { index, digest }),
+                Ok(digest) => digests.record_full(DigestAt { index, digest }),
                 Err(error) => tracing::warn!(%shard, index, %error, "the state was not hashed at this checkpoint"),
             }
         });
@@ -329,7 +329,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let built = self.build().await;
-        self.stores.trouble.note(built)
+        self.stores.failure.note(built)
     }
 }
 
@@ -345,7 +345,7 @@ impl Builder {
         let started = std::time::Instant::now();
         let blocking = stores.blocking;
         blocking
-            .run_behind("snapshot", limits::SNAPSHOT_NICE, move || {
+            .run_in_background("snapshot", limits::SNAPSHOT_NICE, move || {
                 if put_in("cluster::purge_before_snapshot_durable") {
                     return Ok(());
                 }
@@ -385,7 +385,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let applied = self.apply_entry(entry);
-            let replies = self.stores.trouble.note(applied)?;
+            let replies = self.stores.failure.note(applied)?;
             if let Some(responder) = responder {
                 responder.send(replies);
             }
@@ -409,12 +409,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> Result<(), io::Error> {
         let installed = self.install(meta, snapshot).await;
-        self.stores.trouble.note(installed)
+        self.stores.failure.note(installed)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         let found = self.current_snapshot();
-        self.stores.trouble.note(found)
+        self.stores.failure.note(found)
     }
 }
 

@@ -18,7 +18,7 @@ use openraft::raft::{
 use openraft::{BasicNode, OptionalSend};
 use serde::de::DeserializeOwned;
 
-use super::commits::{Awaited, thinned};
+use super::commits::{Awaited, coalesced};
 use super::frames::{kind, pack, unpack};
 use super::machine::SnapshotFile;
 use super::transfer;
@@ -96,7 +96,7 @@ impl Peer {
         deadline: Duration,
         answer: Result<Bytes, CallError>,
     ) -> Result<T, RPCError<TypeConfig>> {
-        read_answer(
+        decode_response(
             self.links.shard,
             &*self.links.transport,
             self.target,
@@ -126,7 +126,7 @@ pub(crate) fn failures(shard: ShardId, peer: NodeId, kind: u16) -> metrics::Coun
     )
 }
 
-fn read_answer<T: DeserializeOwned>(
+fn decode_response<T: DeserializeOwned>(
     shard: ShardId,
     transport: &dyn Transport,
     target: NodeId,
@@ -200,7 +200,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         };
         let heartbeat = self.heartbeat;
         // `call` queues the frame at once, in the order of the requests; `buffered` keeps that order for the answers.
-        let answers = Box::pin(thinned(input, target, &self.links.awaited))
+        let answers = Box::pin(coalesced(input, target, &self.links.awaited))
             .map(move |request| {
                 let body = if heartbeat {
                     pack(shard, &request)
@@ -209,7 +209,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 };
                 let answer = transport.call(target, Purpose::Raft, kind, body, deadline);
                 let transport = transport.clone();
-                async move { read_answer(shard, &*transport, target, kind, deadline, answer.await) }
+                async move { decode_response(shard, &*transport, target, kind, deadline, answer.await) }
             })
             .buffered(APPENDS_IN_FLIGHT);
         let until_first_failure = stream::unfold(Some(answers), |answers| async {

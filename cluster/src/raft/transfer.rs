@@ -31,13 +31,13 @@ use crate::storage::RowStore;
 use crate::transport::{CallError, NodeId, Purpose};
 
 /// For one chunk; the receiver may have to write it out.
-const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// For the last step, in which the receiver restores its state and syncs its rows.
-const FINISH_DEADLINE: Duration = Duration::from_secs(60);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A piece of a transfer.
 #[derive(Serialize, Deserialize)]
-enum Piece {
+enum TransferFrame {
     Begin {
         number: u64,
         index: u64,
@@ -59,7 +59,7 @@ enum Piece {
 
 /// The receiver's answer to a piece.
 #[derive(Serialize, Deserialize)]
-enum PieceAnswer {
+enum TransferResponse {
     /// Go on; to `Begin`: the rows are durable up to this index.
     Continue(u64),
     /// To `Finish`: installed, or refused by a higher vote.
@@ -74,7 +74,7 @@ fn call_error(links: &Links, target: NodeId, error: CallError) -> StreamingError
             action: RPCTypes::InstallSnapshot,
             id: links.transport.node().0,
             target: target.0,
-            timeout: CHUNK_DEADLINE,
+            timeout: CHUNK_TIMEOUT,
         }
         .into(),
         CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..) => {
@@ -93,16 +93,16 @@ fn local_error(error: io::Error) -> StreamingError<TypeConfig> {
 struct Route<'a> {
     links: &'a Links,
     target: NodeId,
-    /// [`kind::SNAPSHOT`] for a raft core, [`kind::FILLING`] for a replica that is closed and filled anew.
+    /// [`kind::SNAPSHOT`] for a raft core, [`kind::RESYNC_DATA`] for a replica that is closed and filled anew.
     kind: u16,
 }
 
-async fn send_piece(route: &Route<'_>, piece: Piece) -> Result<PieceAnswer, StreamingError<TypeConfig>> {
+async fn send_frame(route: &Route<'_>, piece: TransferFrame) -> Result<TransferResponse, StreamingError<TypeConfig>> {
     let &Route { links, target, kind } = route;
-    let deadline = if matches!(piece, Piece::Finish { .. }) {
-        FINISH_DEADLINE
+    let deadline = if matches!(piece, TransferFrame::Finish { .. }) {
+        FINISH_TIMEOUT
     } else {
-        CHUNK_DEADLINE
+        CHUNK_TIMEOUT
     };
     let body = pack(links.shard, &piece);
     let answer = links
@@ -111,7 +111,7 @@ async fn send_piece(route: &Route<'_>, piece: Piece) -> Result<PieceAnswer, Stre
         .await
         .map_err(|error| call_error(links, target, error))?;
     match unpack(&answer) {
-        Some((_, PieceAnswer::Failed(reason))) => Err(Unreachable::from_string(reason).into()),
+        Some((_, TransferResponse::Failed(reason))) => Err(Unreachable::from_string(reason).into()),
         Some((_, answer)) => Ok(answer),
         None => Err(NetworkError::from_string("unreadable answer").into()),
     }
@@ -126,19 +126,19 @@ pub(crate) async fn send(
 ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
     let kind = kind::SNAPSHOT;
     match send_all(&Route { links, target, kind }, vote, snapshot).await? {
-        PieceAnswer::Installed(response) => Ok(response),
+        TransferResponse::Installed(response) => Ok(response),
         _ => Err(NetworkError::from_string("unexpected answer").into()),
     }
 }
 
 /// The same for a replica that is closed and filled anew.
-pub(crate) async fn fill(
+pub(crate) async fn send_for_resync(
     links: &Links,
     target: NodeId,
     vote: Vote,
     snapshot: Snapshot,
 ) -> Result<(), StreamingError<TypeConfig>> {
-    let kind = kind::FILLING;
+    let kind = kind::RESYNC_DATA;
     send_all(&Route { links, target, kind }, vote, snapshot).await.map(drop)
 }
 
@@ -146,7 +146,7 @@ async fn send_all(
     route: &Route<'_>,
     vote: Vote,
     snapshot: Snapshot,
-) -> Result<PieceAnswer, StreamingError<TypeConfig>> {
+) -> Result<TransferResponse, StreamingError<TypeConfig>> {
     let links = route.links;
     let SnapshotFile::Stored { position } = snapshot.snapshot else {
         return Err(local_error(io::Error::other("only a published snapshot is sent")));
@@ -156,7 +156,7 @@ async fn send_all(
     let number = links.streams.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     // Opened before the rows are sent, so that a newer snapshot cannot take it away meanwhile.
     let mut content = links.snapshots.open(position).map_err(local_error)?;
-    let PieceAnswer::Continue(durable) = send_piece(route, Piece::Begin { number, index }).await? else {
+    let TransferResponse::Continue(durable) = send_frame(route, TransferFrame::Begin { number, index }).await? else {
         return Err(NetworkError::from_string("unexpected answer").into());
     };
     send_rows(route, number, durable, index).await?;
@@ -175,18 +175,18 @@ async fn send_all(
         if chunk.is_empty() {
             break;
         }
-        send_piece(
+        send_frame(
             route,
-            Piece::Chunk {
+            TransferFrame::Chunk {
                 number,
                 bytes: chunk.into(),
             },
         )
         .await?;
     }
-    let answer = send_piece(
+    let answer = send_frame(
         route,
-        Piece::Finish {
+        TransferFrame::Finish {
             number,
             vote,
             meta: snapshot.meta,
@@ -214,9 +214,9 @@ async fn send_rows(route: &Route<'_>, number: u64, after: u64, up_to: u64) -> Re
             .and_then(|exported| exported)
             .map_err(local_error)?;
         if !bytes.is_empty() {
-            send_piece(
+            send_frame(
                 route,
-                Piece::Rows {
+                TransferFrame::Rows {
                     number,
                     bytes: bytes.into(),
                 },
@@ -231,7 +231,7 @@ async fn send_rows(route: &Route<'_>, number: u64, after: u64, up_to: u64) -> Re
 }
 
 /// A transfer that is arriving; one per sender.
-struct Arriving {
+struct IncomingSnapshot {
     number: u64,
     index: u64,
     spool: Box<dyn Spool>,
@@ -240,7 +240,7 @@ struct Arriving {
 /// The receiving side of one shard.
 pub(crate) struct Receiver {
     links: Links,
-    arriving: Mutex<BTreeMap<NodeId, Arriving>>,
+    arriving: Mutex<BTreeMap<NodeId, IncomingSnapshot>>,
 }
 
 impl Receiver {
@@ -253,9 +253,9 @@ impl Receiver {
 
     /// Takes one piece; `None` when it is unreadable. All of it goes to `raft`; without one, into the files of a closed replica.
     pub(crate) async fn take(self: Arc<Self>, raft: Option<Raft>, from: NodeId, body: Bytes) -> Option<Bytes> {
-        let (shard, piece) = unpack::<Piece>(&body)?;
+        let (shard, piece) = unpack::<TransferFrame>(&body)?;
         let answer = match piece {
-            Piece::Finish { number, vote, meta } => self.finish(raft, from, number, vote, meta).await,
+            TransferFrame::Finish { number, vote, meta } => self.finish(raft, from, number, vote, meta).await,
             piece => {
                 let this = self.clone();
                 self.links
@@ -267,20 +267,22 @@ impl Receiver {
         };
         Some(pack(
             shard,
-            &answer.unwrap_or_else(|error| PieceAnswer::Failed(error.to_string())),
+            &answer.unwrap_or_else(|error| TransferResponse::Failed(error.to_string())),
         ))
     }
 
-    fn collect(&self, from: NodeId, piece: Piece) -> io::Result<PieceAnswer> {
+    fn collect(&self, from: NodeId, piece: TransferFrame) -> io::Result<TransferResponse> {
         let rows: &dyn RowStore = &*self.links.rows;
         let shard = self.links.shard;
         match piece {
-            Piece::Begin { number, index } => {
+            TransferFrame::Begin { number, index } => {
                 let spool = self.links.snapshots.spool()?;
-                self.arriving.lock().insert(from, Arriving { number, index, spool });
-                Ok(PieceAnswer::Continue(rows.durable_index(shard)?))
+                self.arriving
+                    .lock()
+                    .insert(from, IncomingSnapshot { number, index, spool });
+                Ok(TransferResponse::Continue(rows.durable_index(shard)?))
             }
-            Piece::Rows { number, bytes } => {
+            TransferFrame::Rows { number, bytes } => {
                 let known = self
                     .arriving
                     .lock()
@@ -290,16 +292,16 @@ impl Receiver {
                     return Err(io::Error::other("no such transfer"));
                 }
                 rows.import(shard, &bytes)?;
-                Ok(PieceAnswer::Continue(0))
+                Ok(TransferResponse::Continue(0))
             }
-            Piece::Chunk { number, bytes } => {
+            TransferFrame::Chunk { number, bytes } => {
                 let mut all = self.arriving.lock();
                 let arriving = all.get_mut(&from).filter(|arriving| arriving.number == number);
                 let arriving = arriving.ok_or_else(|| io::Error::other("no such transfer"))?;
                 arriving.spool.write_all(&bytes)?;
-                Ok(PieceAnswer::Continue(0))
+                Ok(TransferResponse::Continue(0))
             }
-            Piece::Finish { .. } => Err(io::Error::other("the end is taken elsewhere")),
+            TransferFrame::Finish { .. } => Err(io::Error::other("the end is taken elsewhere")),
         }
     }
 
@@ -310,13 +312,13 @@ impl Receiver {
         number: u64,
         vote: Vote,
         meta: SnapshotMeta,
-    ) -> io::Result<PieceAnswer> {
+    ) -> io::Result<TransferResponse> {
         let arrived = self.arriving.lock().remove(&from);
         let arrived = arrived.filter(|arrived| arrived.number == number && arrived.index == index_of(&meta));
         let arrived = arrived.ok_or_else(|| io::Error::other("no such transfer"))?;
         let Some(raft) = raft else {
-            self.keep(&meta, arrived.spool).await?;
-            return Ok(PieceAnswer::Continue(arrived.index));
+            self.store(&meta, arrived.spool).await?;
+            return Ok(TransferResponse::Continue(arrived.index));
         };
         let snapshot = Snapshot {
             meta,
@@ -326,18 +328,18 @@ impl Receiver {
             .install_full_snapshot(vote, snapshot)
             .await
             .map_err(io::Error::other)?;
-        Ok(PieceAnswer::Installed(response))
+        Ok(TransferResponse::Installed(response))
     }
 
     /// Makes rows and snapshot durable; they are read when the replica opens.
-    async fn keep(&self, meta: &SnapshotMeta, spool: Box<dyn Spool>) -> io::Result<()> {
+    async fn store(&self, meta: &SnapshotMeta, spool: Box<dyn Spool>) -> io::Result<()> {
         let (rows, snapshots, shard) = (self.links.rows.clone(), self.links.snapshots.clone(), self.links.shard);
         let (position, index) = (position_of(meta), index_of(meta));
-        let keep = move || {
+        let store = move || {
             rows.barrier(shard, index)?;
             // Its digest is known when it is read.
             snapshots.publish(position, 0, copy_of(spool))
         };
-        self.links.blocking.run(keep).await?
+        self.links.blocking.run(store).await?
     }
 }

@@ -8,26 +8,26 @@ use std::time::Duration;
 use rand::Rng;
 use tokio::time::Instant;
 
-use super::{CHANGE_DEADLINE, Inner};
+use super::{CHANGE_TIMEOUT, Inner};
 use crate::error::{InitError, MembershipError, StartError};
 use crate::identity::Membership;
-use crate::raft::frames::{ChangeAnswer, ChangeFrame, OpenAnswer, OpenFrame, kind, pack, unpack};
+use crate::raft::frames::{ChangeFrame, ChangeResponse, OpenFrame, OpenResponse, kind, pack, unpack};
 use crate::raft::members_at;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
 
 /// For the other nodes to answer, and for every shard to have a leader.
-const FOUND_DEADLINE: Duration = Duration::from_secs(30);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 /// A shard that nobody serves for so long is not waited for.
 const UNSERVED_MAX: Duration = Duration::from_secs(10);
 /// Between two attempts.
 const RETRY: Duration = Duration::from_millis(100);
 /// For one attempt at opening replicas on another node.
-const OPEN_DEADLINE: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a node did not answer a request to open replicas.
-enum NoAnswer {
+enum PeerError {
     Unreachable(String),
     Incompatible(String),
 }
@@ -39,7 +39,7 @@ impl Inner {
         self.transport.set_peers(known.nodes.clone());
         self.identity.set(known.clone())?;
         for &shard in &known.elsewhere {
-            self.finish_letting_go(shard).await?;
+            self.finish_release(shard).await?;
         }
         for shard in known.held() {
             self.open_or_close(shard).await?;
@@ -48,7 +48,7 @@ impl Inner {
     }
 
     /// Another node asks this one to join and to open replicas.
-    pub(super) async fn opened_by_peer(self: &Arc<Self>, frame: OpenFrame) -> OpenAnswer {
+    pub(super) async fn opened_by_peer(self: &Arc<Self>, frame: OpenFrame) -> OpenResponse {
         let mut wanted = Membership {
             node: self.node,
             cluster: frame.cluster,
@@ -59,14 +59,14 @@ impl Inner {
         let known = self.identity.get();
         if known.is_none() && frame.is_member {
             // Its votes and entries are gone: as the same member it could undo what it once promised.
-            return OpenAnswer::Failed(format!(
+            return OpenResponse::Failed(format!(
                 "node {} is a member, but its disk is empty: remove it, and add it again under a new node id",
                 self.node
             ));
         }
         if let Some(known) = known {
             if known.cluster != wanted.cluster {
-                return OpenAnswer::OtherCluster(known.cluster);
+                return OpenResponse::OtherCluster(known.cluster);
             }
             wanted.shards.extend(known.shards);
             wanted.elsewhere = known.elsewhere;
@@ -75,35 +75,40 @@ impl Inner {
             }
         }
         match self.join(wanted).await {
-            Ok(()) => OpenAnswer::Open,
-            Err(error) => OpenAnswer::Failed(error.to_string()),
+            Ok(()) => OpenResponse::Open,
+            Err(error) => OpenResponse::Failed(error.to_string()),
         }
     }
 
     /// Asks `node` to open the replicas of `frame`, until it answers.
-    async fn ask_to_open(&self, node: NodeId, frame: &OpenFrame, deadline: Instant) -> Result<OpenAnswer, NoAnswer> {
+    async fn request_open(
+        &self,
+        node: NodeId,
+        frame: &OpenFrame,
+        deadline: Instant,
+    ) -> Result<OpenResponse, PeerError> {
         loop {
             let body = pack(ShardId(0), frame);
             let called = self
                 .transport
-                .call(node, Purpose::Commands, kind::OPEN, body, OPEN_DEADLINE)
+                .call(node, Purpose::Commands, kind::OPEN, body, OPEN_TIMEOUT)
                 .await;
             let reason = match called {
                 Ok(answer) => match unpack(&answer) {
                     Some((_, answer)) => return Ok(answer),
                     None => "unreadable answer".to_string(),
                 },
-                Err(CallError::Incompatible(_, reason)) => return Err(NoAnswer::Incompatible(reason)),
+                Err(CallError::Incompatible(_, reason)) => return Err(PeerError::Incompatible(reason)),
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= deadline || self.stop.is_cancelled() {
-                return Err(NoAnswer::Unreachable(reason));
+                return Err(PeerError::Unreachable(reason));
             }
             tokio::time::sleep(RETRY).await;
         }
     }
 
-    pub(super) async fn found(
+    pub(super) async fn bootstrap(
         self: &Arc<Self>,
         nodes: BTreeMap<NodeId, PeerAddress>,
         shard_count: u32,
@@ -112,7 +117,7 @@ impl Inner {
             return Err(InitError::NotAmongNodes(self.node));
         }
         let shards: BTreeSet<ShardId> = (0..=shard_count).map(ShardId).collect();
-        let deadline = Instant::now() + FOUND_DEADLINE;
+        let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
         let known = match self.identity.get() {
             // An earlier call was cut short: go on with it.
             Some(known) if known.nodes == nodes && known.shards == shards => known,
@@ -122,7 +127,7 @@ impl Inner {
             }
             Some(_) => return Err(InitError::AlreadyInCluster(self.node)),
             None => {
-                self.must_all_be_new(&nodes, deadline).await?;
+                self.ensure_all_uninitialized(&nodes, deadline).await?;
                 Membership {
                     node: self.node,
                     cluster: ClusterId(rand::rng().random()),
@@ -141,27 +146,31 @@ impl Inner {
             is_member: self.replicas().iter().any(|replica| !replica.members().is_empty()),
         };
         for &node in known.nodes.keys().filter(|node| **node != self.node) {
-            match self.ask_to_open(node, &frame, deadline).await {
-                Ok(OpenAnswer::Open) => {}
-                Ok(OpenAnswer::OtherCluster(_)) => return Err(InitError::AlreadyInCluster(node)),
-                Ok(OpenAnswer::Failed(reason)) | Err(NoAnswer::Unreachable(reason)) => {
+            match self.request_open(node, &frame, deadline).await {
+                Ok(OpenResponse::Open) => {}
+                Ok(OpenResponse::OtherCluster(_)) => return Err(InitError::AlreadyInCluster(node)),
+                Ok(OpenResponse::Failed(reason)) | Err(PeerError::Unreachable(reason)) => {
                     return Err(InitError::Unreachable(node, reason));
                 }
-                Err(NoAnswer::Incompatible(reason)) => return Err(InitError::Incompatible(node, reason)),
+                Err(PeerError::Incompatible(reason)) => return Err(InitError::Incompatible(node, reason)),
             }
         }
         for &shard in &known.shards {
-            self.initialise(shard, &known.nodes, deadline).await?;
+            self.initialize(shard, &known.nodes, deadline).await?;
         }
-        self.spread_leaders(&known).await;
+        self.balance_leaders(&known).await;
         Ok(known.cluster)
     }
 
     /// Before anything is written: a member that lost its disk must not begin a second cluster beside the one that runs.
-    async fn must_all_be_new(&self, nodes: &BTreeMap<NodeId, PeerAddress>, deadline: Instant) -> Result<(), InitError> {
+    async fn ensure_all_uninitialized(
+        &self,
+        nodes: &BTreeMap<NodeId, PeerAddress>,
+        deadline: Instant,
+    ) -> Result<(), InitError> {
         self.transport.set_peers(nodes.clone());
         for &node in nodes.keys().filter(|node| **node != self.node) {
-            if let Err(error) = self.must_be_new(node, deadline).await {
+            if let Err(error) = self.ensure_uninitialized(node, deadline).await {
                 self.refresh_peers();
                 return Err(error);
             }
@@ -169,12 +178,12 @@ impl Inner {
         Ok(())
     }
 
-    async fn must_be_new(&self, node: NodeId, deadline: Instant) -> Result<(), InitError> {
+    async fn ensure_uninitialized(&self, node: NodeId, deadline: Instant) -> Result<(), InitError> {
         loop {
             let question = pack(ShardId(0), &());
             let asked = self
                 .transport
-                .call(node, Purpose::Commands, kind::CLUSTER, question, OPEN_DEADLINE);
+                .call(node, Purpose::Commands, kind::CLUSTER, question, OPEN_TIMEOUT);
             let reason = match asked.await {
                 Ok(answer) => match unpack::<Option<ClusterId>>(&answer) {
                     Some((_, Some(_))) => return Err(InitError::AlreadyInCluster(node)),
@@ -192,7 +201,7 @@ impl Inner {
 
     /// Initialises a shard until it has a leader: openraft's `initialize` returns before its entry is durable, so a
     /// crash at once can undo it.
-    async fn initialise(
+    async fn initialize(
         &self,
         shard: ShardId,
         nodes: &BTreeMap<NodeId, PeerAddress>,
@@ -222,7 +231,7 @@ impl Inner {
     }
 
     /// Gives every node its share of the leaderships, as far as that works now.
-    async fn spread_leaders(&self, known: &Membership) {
+    async fn balance_leaders(&self, known: &Membership) {
         let nodes: Vec<NodeId> = known.nodes.keys().copied().collect();
         for &shard in &known.shards {
             let to = nodes[shard.0 as usize % nodes.len()];
@@ -234,7 +243,7 @@ impl Inner {
     }
 
     pub(super) async fn change(&self, shard: ShardId, step: ChangeFrame) -> Result<(), MembershipError> {
-        self.change_by(shard, step, Instant::now() + CHANGE_DEADLINE).await
+        self.change_by(shard, step, Instant::now() + CHANGE_TIMEOUT).await
     }
 
     /// Has the shard's leader take one step, until it is done or refused.
@@ -273,16 +282,16 @@ impl Inner {
             }
             let answer = match self.ask(shard, hint, attempt) {
                 Some(to) => self.change_once(to, shard, step.clone(), deadline).await,
-                None => ChangeAnswer::NotLeader(None),
+                None => ChangeResponse::NotLeader(None),
             };
             match answer {
-                ChangeAnswer::Done => return Ok(()),
-                ChangeAnswer::Unknown => return Err(MembershipError::UnknownNode(node)),
-                ChangeAnswer::QuorumAtRisk(reason) => return Err(MembershipError::QuorumAtRisk { shard, reason }),
-                ChangeAnswer::TooOld(reason) => return Err(MembershipError::TooOld { shard, reason }),
-                ChangeAnswer::NotLeader(leader) => hint = leader,
-                ChangeAnswer::Lagging(entries) => last = Some(format!("the new replica lacks {entries} entries")),
-                ChangeAnswer::Failed(reason) => last = Some(reason),
+                ChangeResponse::Done => return Ok(()),
+                ChangeResponse::Unknown => return Err(MembershipError::UnknownNode(node)),
+                ChangeResponse::QuorumAtRisk(reason) => return Err(MembershipError::QuorumAtRisk { shard, reason }),
+                ChangeResponse::TooOld(reason) => return Err(MembershipError::TooOld { shard, reason }),
+                ChangeResponse::NotLeader(leader) => hint = leader,
+                ChangeResponse::Lagging(entries) => last = Some(format!("the new replica lacks {entries} entries")),
+                ChangeResponse::Failed(reason) => last = Some(reason),
             }
             tokio::time::sleep(RETRY).await;
         }
@@ -325,15 +334,15 @@ impl Inner {
                 .iter()
                 .any(|replica| replica.members().contains_key(&node)),
         };
-        let deadline = Instant::now() + OPEN_DEADLINE;
+        let deadline = Instant::now() + OPEN_TIMEOUT;
         if node != self.node {
-            match self.ask_to_open(node, &frame, deadline).await {
-                Ok(OpenAnswer::Open) => {}
-                Ok(OpenAnswer::OtherCluster(_)) => return Err(MembershipError::OtherCluster(node)),
-                Ok(OpenAnswer::Failed(reason)) | Err(NoAnswer::Unreachable(reason)) => {
+            match self.request_open(node, &frame, deadline).await {
+                Ok(OpenResponse::Open) => {}
+                Ok(OpenResponse::OtherCluster(_)) => return Err(MembershipError::OtherCluster(node)),
+                Ok(OpenResponse::Failed(reason)) | Err(PeerError::Unreachable(reason)) => {
                     return Err(MembershipError::Unreachable(node, reason));
                 }
-                Err(NoAnswer::Incompatible(reason)) => return Err(MembershipError::Incompatible(node, reason)),
+                Err(PeerError::Incompatible(reason)) => return Err(MembershipError::Incompatible(node, reason)),
             }
         }
         for shard in known.shards.into_iter().filter(|shard| of(*shard)) {

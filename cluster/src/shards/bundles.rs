@@ -14,10 +14,10 @@ use super::Inner;
 use super::forward::not_answered;
 use crate::limits::{BATCH_MAX_BYTES, BATCH_MAX_COMMANDS};
 use crate::proposer::{Lane, answer_within};
-use crate::raft::frames::{ProposeAnswer, ProposeFrame, kind, pack, unpack};
+use crate::raft::frames::{ProposeFrame, ProposeResponse, kind, pack, unpack};
+use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
-use crate::turns::behind_the_ready;
 
 /// Groups and lanes must not wait for each other, and have bundles of their own.
 type Way = (NodeId, ShardId, u64, Lane);
@@ -29,13 +29,13 @@ pub(super) struct Bundles(Mutex<BTreeMap<Way, Vec<Bundle>>>);
 #[derive(Default)]
 struct Bundle {
     frames: Vec<ProposeFrame>,
-    callers: Vec<(Instant, oneshot::Sender<ProposeAnswer>)>,
+    callers: Vec<(Instant, oneshot::Sender<ProposeResponse>)>,
     bytes: usize,
 }
 
 impl Bundles {
     /// `true`: it is the first on this way, and the caller sees to it that they leave.
-    fn add(&self, way: Way, frame: ProposeFrame, caller: (Instant, oneshot::Sender<ProposeAnswer>)) -> bool {
+    fn add(&self, way: Way, frame: ProposeFrame, caller: (Instant, oneshot::Sender<ProposeResponse>)) -> bool {
         let mut ways = self.0.lock();
         let bundles = ways.entry(way).or_default();
         let is_first = bundles.is_empty();
@@ -58,13 +58,13 @@ impl Inner {
         shard: ShardId,
         frame: ProposeFrame,
         deadline: Instant,
-    ) -> ProposeAnswer {
+    ) -> ProposeResponse {
         let way = (to, shard, frame.group, frame.lane);
         let (answer, answered) = oneshot::channel();
         if self.bundles.add(way, frame, (deadline, answer)) {
             let inner = self.clone();
-            self.look_after(async move {
-                behind_the_ready().await;
+            self.spawn_maintenance(async move {
+                yield_now().await;
                 let bundles = inner.bundles.0.lock().remove(&way).unwrap_or_default();
                 futures::future::join_all(bundles.into_iter().map(|bundle| inner.send_bundle(to, shard, bundle))).await;
             });
@@ -80,11 +80,11 @@ impl Inner {
             last = last.max(*deadline);
         }
         let body = pack(shard, &bundle.frames);
-        let answers: Vec<ProposeAnswer> = match self.call_leader(to, shard, kind::PROPOSE_MANY, body, last - now).await
-        {
-            Ok(body) => unpack(&body).map(|(_, answers)| answers).unwrap_or_default(),
-            Err(error) => vec![not_answered(&error); bundle.callers.len()],
-        };
+        let answers: Vec<ProposeResponse> =
+            match self.call_leader(to, shard, kind::PROPOSE_MANY, body, last - now).await {
+                Ok(body) => unpack(&body).map(|(_, answers)| answers).unwrap_or_default(),
+                Err(error) => vec![not_answered(&error); bundle.callers.len()],
+            };
         // Who is told nothing reads "outcome unknown"; who stopped waiting is no error.
         for ((_, caller), answer) in bundle.callers.into_iter().zip(answers) {
             let _ = caller.send(answer);

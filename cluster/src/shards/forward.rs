@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::{Inner, RETRY};
 use crate::known_bugs::put_in;
 use crate::limits::COMMAND_MAX_BYTES;
-use crate::raft::frames::{ChangeAnswer, ChangeFrame, ProposeAnswer, ProposeFrame, kind, pack, unpack};
+use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, kind, pack, unpack};
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, Purpose};
 
@@ -19,13 +19,13 @@ use crate::transport::{CallError, NodeId, Purpose};
 const SUCCEEDED_GRACE: Duration = Duration::from_millis(200);
 
 /// What became of a command whose call failed.
-pub(super) fn not_answered(error: &CallError) -> ProposeAnswer {
+pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
     match error {
-        CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeAnswer::NotLeader(None),
-        CallError::OutcomeUnknown(..) => ProposeAnswer::Unknown,
-        CallError::Busy(_) => ProposeAnswer::Overloaded { retry_after_ms: 100 },
+        CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeResponse::NotLeader(None),
+        CallError::OutcomeUnknown(..) => ProposeResponse::Unknown,
+        CallError::Busy(_) => ProposeResponse::Overloaded { retry_after_ms: 100 },
         CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..) => {
-            ProposeAnswer::NotLeader(None)
+            ProposeResponse::NotLeader(None)
         }
     }
 }
@@ -80,16 +80,16 @@ impl Inner {
         shard: ShardId,
         frame: ProposeFrame,
         deadline: Instant,
-    ) -> ProposeAnswer {
+    ) -> ProposeResponse {
         if to == self.node {
             return match self.replica(shard) {
                 Some(replica) => replica.propose(frame.group, frame.lane, frame.command, deadline).await,
-                None => ProposeAnswer::NotLeader(None),
+                None => ProposeResponse::NotLeader(None),
             };
         }
         // One that is too large for a frame must not take others with it.
         if frame.command.len() > COMMAND_MAX_BYTES {
-            return ProposeAnswer::TooLarge;
+            return ProposeResponse::TooLarge;
         }
         self.propose_in_bundle(to, shard, frame, deadline).await
     }
@@ -131,7 +131,7 @@ impl Inner {
         shard: ShardId,
         step: ChangeFrame,
         deadline: Instant,
-    ) -> ChangeAnswer {
+    ) -> ChangeResponse {
         if to == self.node {
             return self.change_here(shard, step).await;
         }
@@ -141,8 +141,8 @@ impl Inner {
             .call(to, Purpose::Commands, kind::CHANGE, pack(shard, &step), left)
             .await
         {
-            Ok(body) => unpack(&body).map_or(ChangeAnswer::NotLeader(None), |(_, answer)| answer),
-            Err(error) => ChangeAnswer::Failed(error.to_string()),
+            Ok(body) => unpack(&body).map_or(ChangeResponse::NotLeader(None), |(_, answer)| answer),
+            Err(error) => ChangeResponse::Failed(error.to_string()),
         }
     }
 }

@@ -7,12 +7,12 @@ use metrics::{counter, gauge};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{HAND_OVER_DEADLINE, Inner};
+use super::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::clock::skew_ms;
 use crate::limits::CLOCK_SKEW_MAX_MS;
 use crate::proposer::RESULTS;
 use crate::raft::frames::kind;
-use crate::shard::HandOver;
+use crate::shard::TransferReason;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, Role};
 
@@ -80,10 +80,10 @@ pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
             inner.clock.agree(wall, at, off.unwrap_or(0));
             strikes = if off.is_some() { strikes + 1 } else { 0 };
             if strikes >= SKEW_STRIKES {
-                leave_leaderships(&inner, skew).await;
+                step_down_all(&inner, skew).await;
             }
         }
-        inner.keep_clocks(skew.is_some());
+        inner.sync_clocks(skew.is_some());
         let pause = if skew.is_some() {
             SKEW_INTERVAL
         } else {
@@ -99,7 +99,7 @@ pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
 
 impl Inner {
     /// Who follows takes over the time that the cluster agrees on, if it is known; everybody else goes towards it.
-    fn keep_clocks(&self, is_agreed: bool) {
+    fn sync_clocks(&self, is_agreed: bool) {
         for replica in self.replicas() {
             if is_agreed && replica.leader() != Some(self.node) {
                 replica.clock.adopt_wall();
@@ -111,14 +111,16 @@ impl Inner {
     }
 }
 
-async fn leave_leaderships(inner: &Inner, skew: i64) {
+async fn step_down_all(inner: &Inner, skew: i64) {
     for replica in inner.replicas() {
         if replica.leader() != Some(inner.node) {
             continue;
         }
         tracing::error!(shard = %replica.shard, skew_ms = skew, "this node's clock is off: leadership is handed over");
-        let deadline = Instant::now() + HAND_OVER_DEADLINE;
-        replica.hand_over_to_any(HandOver::Clock, deadline).await;
+        let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+        replica
+            .transfer_leadership_to_any(TransferReason::Clock, deadline)
+            .await;
     }
 }
 

@@ -14,25 +14,25 @@ use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 /// Between two looks; longer with many shards.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-const LOOK_EVERY_PER_SHARD: Duration = Duration::from_millis(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL_PER_SHARD: Duration = Duration::from_millis(10);
 /// The same while something stands still.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const RECHECK_DELAY: Duration = Duration::from_millis(500);
 /// An election takes less.
-const ANSWER: Duration = Duration::from_secs(3);
+const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Looks until it is dropped; says once what changes.
 pub(super) async fn watch(shards: Shards) {
     let mut known = BTreeSet::new();
     loop {
-        let standing = shards.look().await;
-        if standing != known {
-            tell(&shards, &standing);
-            known = standing;
+        let unavailable = shards.unavailable_shards().await;
+        if unavailable != known {
+            log_change(&shards, &unavailable);
+            known = unavailable;
         }
         let pause = match known.is_empty() {
-            true => LOOK_EVERY.max(LOOK_EVERY_PER_SHARD * shards.local_shards().len() as u32),
-            false => LOOK_AGAIN,
+            true => CHECK_INTERVAL.max(CHECK_INTERVAL_PER_SHARD * shards.local_shards().len() as u32),
+            false => RECHECK_DELAY,
         };
         tokio::time::sleep(pause).await;
     }
@@ -40,14 +40,14 @@ pub(super) async fn watch(shards: Shards) {
 
 impl Shards {
     /// Shards that nobody serves at the moment.
-    async fn look(&self) -> BTreeSet<ShardId> {
+    async fn unavailable_shards(&self) -> BTreeSet<ShardId> {
         let members = self.inner.replicas().into_iter().filter(|replica| replica.is_member());
-        let looked = members.map(|replica| async move {
-            let served = self.read_barrier(replica.shard, ANSWER).await.is_ok();
+        let checks = members.map(|replica| async move {
+            let served = self.read_barrier(replica.shard, RPC_TIMEOUT).await.is_ok();
             replica.is_served.store(served, Ordering::Relaxed);
             (!served).then_some(replica.shard)
         });
-        join_all(looked).await.into_iter().flatten().collect()
+        join_all(checks).await.into_iter().flatten().collect()
     }
 }
 
@@ -56,15 +56,15 @@ fn listed<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     all.join(", ")
 }
 
-fn tell(shards: &Shards, standing: &BTreeSet<ShardId>) {
-    if standing.is_empty() {
+fn log_change(shards: &Shards, unavailable: &BTreeSet<ShardId>) {
+    if unavailable.is_empty() {
         return tracing::info!("all shards are served again");
     }
     let answering: BTreeMap<NodeId, _> = shards.inner.versions.told();
     let nodes = shards.status().nodes;
     let silent = listed(nodes.into_keys().filter(|node| !answering.contains_key(node)));
     tracing::error!(
-        shards = listed(standing),
+        shards = listed(unavailable),
         silent_nodes = silent,
         "shards stand still: too few of their members answer. Nothing is lost, and nothing is taken there until they are back"
     );

@@ -28,12 +28,12 @@ use tokio::time::Instant;
 
 use super::Inner;
 use crate::known_bugs::put_in;
-use crate::limits::{QUESTION, ROUND};
-use crate::raft::frames::{ReadAnswer, kind, pack, unpack};
+use crate::limits::{QUORUM_ROUND_TIMEOUT, READ_INDEX_TIMEOUT};
+use crate::raft::frames::{ReadResponse, kind, pack, unpack};
+use crate::scheduling::yield_now;
 use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Purpose};
-use crate::turns::behind_the_ready;
 
 /// Reads of one shard that wait for the next round.
 #[derive(Default)]
@@ -41,14 +41,14 @@ pub(crate) struct Rounds(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    reads: Vec<oneshot::Sender<ReadAnswer>>,
+    reads: Vec<oneshot::Sender<ReadResponse>>,
     /// A round runs, and another begins after it if anybody waits.
     runs: bool,
 }
 
 impl Rounds {
     /// Waits for the next round; the answer comes by the receiver. `true`: nobody runs rounds, so the caller must.
-    fn join(&self) -> (oneshot::Receiver<ReadAnswer>, bool) {
+    fn join(&self) -> (oneshot::Receiver<ReadResponse>, bool) {
         let (read, answer) = oneshot::channel();
         let waiting = &mut *self.0.lock();
         waiting.reads.push(read);
@@ -56,7 +56,7 @@ impl Rounds {
     }
 
     /// Those whom the round that begins now answers; `None` when nobody waits, and the rounds end.
-    fn next(&self) -> Option<Vec<oneshot::Sender<ReadAnswer>>> {
+    fn next(&self) -> Option<Vec<oneshot::Sender<ReadResponse>>> {
         let waiting = &mut *self.0.lock();
         waiting.reads.retain(|read| !read.is_closed());
         waiting.runs = !waiting.reads.is_empty();
@@ -64,8 +64,8 @@ impl Rounds {
     }
 
     /// One round after the other, as long as somebody waits.
-    async fn run<Round: Future<Output = ReadAnswer>>(&self, mut round: impl FnMut() -> Round) {
-        behind_the_ready().await;
+    async fn run<Round: Future<Output = ReadResponse>>(&self, mut round: impl FnMut() -> Round) {
+        yield_now().await;
         while let Some(reads) = self.next() {
             let answer = round().await;
             for read in reads {
@@ -88,7 +88,7 @@ impl Inner {
         leader: NodeId,
         replica: &Arc<Replica>,
         deadline: Instant,
-    ) -> ReadAnswer {
+    ) -> ReadResponse {
         let is_here = leader == self.node;
         let (answer, must_run) = if is_here { &replica.rounds } else { &replica.questions }.join();
         if must_run {
@@ -96,30 +96,35 @@ impl Inner {
             self.tasks.spawn(async move {
                 match is_here {
                     true => replica.rounds.run(|| inner.round(&replica, None)).await,
-                    false => replica.questions.run(|| inner.question(&replica, leader)).await,
+                    false => {
+                        replica
+                            .questions
+                            .run(|| inner.request_read_index(&replica, leader))
+                            .await
+                    }
                 }
             });
         }
         match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) | Err(_) => ReadAnswer::NotLeader(None),
+            Ok(Err(_)) | Err(_) => ReadResponse::NotLeader(None),
         }
     }
 
     /// Asks who leads by now, for all reads that began before.
-    async fn question(&self, replica: &Replica, hint: NodeId) -> ReadAnswer {
+    async fn request_read_index(&self, replica: &Replica, hint: NodeId) -> ReadResponse {
         let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
         let question = pack(shard, &replica.promised.term());
         let mut leadership = replica.leadership.subscribe();
         let answer = tokio::select! {
             biased;
-            answer = self.transport.call(leader, Purpose::Commands, kind::READ_INDEX_VOUCHED, question, QUESTION) => answer.ok(),
+            answer = self.transport.call(leader, Purpose::Commands, kind::READ_INDEX_CONFIRMED, question, READ_INDEX_TIMEOUT) => answer.ok(),
             // One that stands still keeps its links; a read can be asked for again at once.
             Ok(_) = leadership.wait_for(|now| now.leader.is_some_and(|now| now != leader)) => None,
         };
         answer
             .and_then(|body| unpack(&body))
-            .map_or(ReadAnswer::NotLeader(None), |(_, answer)| answer)
+            .map_or(ReadResponse::NotLeader(None), |(_, answer)| answer)
     }
 
     /// Answers the question of a follower, which may have said what it has promised.
@@ -129,36 +134,36 @@ impl Inner {
         promised: Option<u64>,
         shard: ShardId,
         deadline: Instant,
-    ) -> ReadAnswer {
+    ) -> ReadResponse {
         let Some(replica) = self.replica(shard) else {
-            return ReadAnswer::NotLeader(None);
+            return ReadResponse::NotLeader(None);
         };
         let answer = match promised {
             Some(term) => self.round(&replica, Some((follower, term))).await,
             None => self.read_once(self.node, &replica, deadline).await,
         };
-        if let ReadAnswer::Index(index) = answer {
+        if let ReadResponse::Index(index) = answer {
             replica.links.awaited.note(follower, index);
         }
         answer
     }
 
     /// One answer for all reads that began before. `vouched`: who has said since which term it has promised.
-    async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadAnswer {
+    async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadResponse {
         let now = *replica.leadership.borrow();
         if now.leader != Some(self.node) {
-            return ReadAnswer::NotLeader(now.leader);
+            return ReadResponse::NotLeader(now.leader);
         }
         // Before its first entry a leader may lack what its predecessors acknowledged.
         if !now.ready {
-            return ReadAnswer::NotLeader(None);
+            return ReadResponse::NotLeader(None);
         }
         // What this leader acknowledged is applied here.
         let index = replica.mark.borrow().index;
         if put_in("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
-            return ReadAnswer::Index(index);
+            return ReadResponse::Index(index);
         }
-        ReadAnswer::NotLeader(replica.leader().filter(|&leader| leader != self.node))
+        ReadResponse::NotLeader(replica.leader().filter(|&leader| leader != self.node))
     }
 
     /// Whether a majority has promised no term after `term`, at a moment after the reads began.
@@ -166,11 +171,14 @@ impl Inner {
         let follows = move |promised: u64| promised <= term;
         let mut follow = BTreeSet::from([self.node]);
         follow.extend(vouched.filter(|(_, promised)| follows(*promised)).map(|(node, _)| node));
-        follows(replica.promised.term()) && self.majority_says(replica, follow, (kind::PROMISED, ()), follows).await
+        follows(replica.promised.term())
+            && self
+                .quorum_confirms(replica, follow, (kind::PROMISED, ()), follows)
+                .await
     }
 
     /// Whether those who `agree` become a majority when the other voters are asked. Nobody is asked if they are one already.
-    pub(super) async fn majority_says<T: DeserializeOwned>(
+    pub(super) async fn quorum_confirms<T: DeserializeOwned>(
         &self,
         replica: &Replica,
         mut agree: BTreeSet<NodeId>,
@@ -179,8 +187,13 @@ impl Inner {
     ) -> bool {
         let sets = replica.voter_sets();
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().collect();
-        let ask =
-            |voter: NodeId| async move { (voter, self.ask_peer(voter, replica.shard, kind, &question, ROUND).await) };
+        let ask = |voter: NodeId| async move {
+            (
+                voter,
+                self.ask_peer(voter, replica.shard, kind, &question, QUORUM_ROUND_TIMEOUT)
+                    .await,
+            )
+        };
         let mut answers: FuturesUnordered<_> = (&voters - &agree).into_iter().map(ask).collect();
         while !is_quorum(&sets, &agree) {
             let Some((voter, answer)) = answers.next().await else {
@@ -223,8 +236,10 @@ mod tests {
         let first = rounds.next().unwrap();
         let (mut late, must_run) = rounds.join();
         assert!(!must_run);
-        first.into_iter().for_each(|read| drop(read.send(ReadAnswer::Index(7))));
-        assert!(matches!(early.try_recv(), Ok(ReadAnswer::Index(7))));
+        first
+            .into_iter()
+            .for_each(|read| drop(read.send(ReadResponse::Index(7))));
+        assert!(matches!(early.try_recv(), Ok(ReadResponse::Index(7))));
         assert!(late.try_recv().is_err());
         assert_eq!(rounds.next().map(|reads| reads.len()), Some(1));
         assert!(rounds.next().is_none());

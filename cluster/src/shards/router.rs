@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Inner;
-use crate::limits::QUESTION;
+use crate::limits::READ_INDEX_TIMEOUT;
 use crate::proposer::Answer;
 use crate::raft::frames::{
-    ChangeFrame, OpenFrame, PlaceFrame, ProposeAnswer, ProposeFrame, kind, pack, shard_of, unpack,
+    ChangeFrame, OpenFrame, PlacementFrame, ProposeFrame, ProposeResponse, kind, pack, shard_of, unpack,
 };
 use crate::state_machine::ShardId;
 use crate::transport::{Caller, Handler, NodeId, PeerAddress, Purpose, Reply};
@@ -40,8 +40,8 @@ impl Handler for Router {
         };
         inner.silences.heard(from.node);
         match kind {
-            kind::FILLING => {
-                let receiver = shard_of(&body).and_then(|shard| inner.refills.receiver(shard));
+            kind::RESYNC_DATA => {
+                let receiver = shard_of(&body).and_then(|shard| inner.resyncs.receiver(shard));
                 if let Some(receiver) = receiver {
                     inner.tasks.spawn(async move {
                         if let Some(answer) = receiver.take(None, from.node, body).await {
@@ -110,7 +110,7 @@ fn propose(inner: &Inner, shard: ShardId, commands: impl IntoIterator<Item = (An
         let deadline = now + Duration::from_millis(frame.deadline_ms);
         match &replica {
             Some(replica) => replica.offer(frame.group, frame.lane, frame.command, deadline, answer),
-            None => answer.send(ProposeAnswer::NotLeader(None)),
+            None => answer.send(ProposeResponse::NotLeader(None)),
         }
     }
 }
@@ -122,12 +122,12 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let deadline = Instant::now() + Duration::from_millis(deadline_ms);
             packed(shard, inner.read_index_for(from, None, shard, deadline).await)
         }
-        kind::READ_INDEX_VOUCHED => {
+        kind::READ_INDEX_CONFIRMED => {
             let (shard, promised) = unpack::<u64>(body)?;
             packed(
                 shard,
                 inner
-                    .read_index_for(from, Some(promised), shard, Instant::now() + QUESTION)
+                    .read_index_for(from, Some(promised), shard, Instant::now() + READ_INDEX_TIMEOUT)
                     .await,
             )
         }
@@ -147,7 +147,7 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.clock.wall_ms())
         }
-        kind::ROOM => {
+        kind::DISK_SPACE => {
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, !inner.disk_low.load(Ordering::Relaxed))
         }
@@ -167,27 +167,27 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.identity.get().map(|known| known.cluster))
         }
-        kind::MOVED => {
+        kind::ADDRESS_CHANGED => {
             let (shard, address) = unpack::<PeerAddress>(body)?;
-            packed(shard, inner.told_address(from, address).await)
+            packed(shard, inner.on_address_announced(from, address).await)
         }
-        kind::HELD => {
+        kind::HOSTED_SHARDS => {
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.held())
         }
-        kind::PLACE => {
-            let (shard, what) = unpack::<PlaceFrame>(body)?;
+        kind::PLACEMENT => {
+            let (shard, what) = unpack::<PlacementFrame>(body)?;
             packed(shard, inner.place_here(shard, what).await)
         }
-        kind::REFILL => {
+        kind::RESYNC => {
             let (shard, with_rows) = unpack::<bool>(body)?;
             let here = inner.clone();
-            inner.look_after(async move { here.refill(shard, with_rows).await });
+            inner.spawn_maintenance(async move { here.resync(shard, with_rows).await });
             packed(shard, ())
         }
-        kind::FILL => {
+        kind::RESYNC_REQUEST => {
             let (shard, ()) = unpack::<()>(body)?;
-            packed(shard, inner.fill_peer(shard, from).await)
+            packed(shard, inner.resync_peer(shard, from).await)
         }
         _ => {
             tracing::warn!(kind, "unknown call");
@@ -199,7 +199,7 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
 impl Inner {
     /// Every node that any replica's membership names, those that are being added, and those of the identity as long as
     /// a replica knows no membership yet.
-    fn wanted_peers(&self) -> BTreeMap<NodeId, PeerAddress> {
+    fn desired_peers(&self) -> BTreeMap<NodeId, PeerAddress> {
         let known = self.identity.get();
         let mut all = BTreeMap::new();
         let replicas = self.replicas();
@@ -221,7 +221,7 @@ impl Inner {
 
     /// Brings links and identity in line with the memberships.
     pub(super) fn refresh_peers(&self) {
-        let wanted = self.wanted_peers();
+        let wanted = self.desired_peers();
         if let Err(error) = self.identity.change(|known| known.nodes.clone_from(&wanted)) {
             tracing::error!(%error, "the identity cannot be saved");
         }
@@ -236,7 +236,7 @@ impl Inner {
 }
 
 /// Follows the memberships, until `stop`.
-pub(super) async fn keep_peers(inner: Arc<Inner>, stop: CancellationToken) {
+pub(super) async fn maintain_peers(inner: Arc<Inner>, stop: CancellationToken) {
     loop {
         tokio::select! {
             biased;

@@ -2,7 +2,7 @@
 //!
 //! Every node asks the others now and then. A shard's leader writes the first entry of a version when all members of the shard say
 //! that they read it: because an operator asked for it, or because all nodes have run such builds for a while
-//! ([`crate::config::Config::switch_after`]). A new cluster starts at [`FIRST`].
+//! ([`crate::config::Config::auto_upgrade_after`]). A new cluster starts at [`FIRST`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::Inner;
 use crate::error::MembershipError;
-use crate::limits::VERSIONS_ASKED_EVERY;
-use crate::raft::frames::{ChangeAnswer, ChangeFrame, kind};
+use crate::limits::VERSION_POLL_INTERVAL;
+use crate::raft::frames::{ChangeFrame, ChangeResponse, kind};
 use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::status::Upgrade;
@@ -23,34 +23,34 @@ use crate::transport::NodeId;
 use crate::version::{FIRST, Versions};
 
 /// For one node to answer.
-const ASK: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Between two questions while one of them is silent: it may just be starting.
-const SILENT_ASKED_EVERY: Duration = Duration::from_secs(1);
+const UNREACHABLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// For one shard's switch: a node that is silent is waited for.
-pub(super) const SWITCH_DEADLINE: Duration = Duration::from_secs(10);
+pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the builds of this cluster read.
 pub(super) struct KnownVersions {
     /// This one.
     pub(super) reads: Versions,
-    /// See [`crate::config::Config::switch_after`].
-    switch_after: Option<Duration>,
+    /// See [`crate::config::Config::auto_upgrade_after`].
+    auto_upgrade_after: Option<Duration>,
     /// What each node said last, and since when it says so. Who is silent is not in it.
     told: Mutex<BTreeMap<NodeId, (Versions, Instant)>>,
 }
 
 impl KnownVersions {
-    pub(super) fn new(reads: Versions, switch_after: Option<Duration>) -> Self {
+    pub(super) fn new(reads: Versions, auto_upgrade_after: Option<Duration>) -> Self {
         Self {
             reads,
-            switch_after,
+            auto_upgrade_after,
             told: Mutex::default(),
         }
     }
 
-    fn hear(&self, node: NodeId, versions: Option<Versions>) {
+    fn record(&self, node: NodeId, versions: Option<Versions>) {
         let mut all = self.told.lock();
         match versions {
             Some(versions) if all.get(&node).is_some_and(|(known, _)| *known == versions) => {}
@@ -75,21 +75,21 @@ fn common(all: impl IntoIterator<Item = Versions>) -> Option<u16> {
 /// Asks, and switches on what is due.
 pub(super) async fn watch(inner: Arc<Inner>) {
     loop {
-        inner.hear_versions().await;
+        inner.poll_versions().await;
         if let Some(Upgrade { to, due_ms: Some(0) }) = inner.upgrade() {
             for replica in inner.replicas() {
                 if replica.leader() == Some(inner.node) && replica.version() < to {
                     let answer = inner.change_here(replica.shard, ChangeFrame::Switch(to)).await;
-                    if !matches!(answer, ChangeAnswer::Done) {
+                    if !matches!(answer, ChangeResponse::Done) {
                         tracing::debug!(shard = %replica.shard, to, "the version is not switched on yet");
                     }
                 }
             }
         }
-        let pause = if inner.all_told() {
-            VERSIONS_ASKED_EVERY
+        let pause = if inner.all_reported() {
+            VERSION_POLL_INTERVAL
         } else {
-            SILENT_ASKED_EVERY
+            UNREACHABLE_POLL_INTERVAL
         };
         tokio::time::sleep(pause).await;
     }
@@ -106,18 +106,18 @@ impl Inner {
         open.max(closed).unwrap_or(FIRST).max(FIRST)
     }
 
-    async fn hear_versions(&self) {
+    async fn poll_versions(&self) {
         let nodes = self.identity.get().map(|known| known.nodes).unwrap_or_default();
         self.versions.told.lock().retain(|node, _| nodes.contains_key(node));
         let asked = nodes
             .into_keys()
             .map(|node| async move { (node, self.versions_of(node).await) });
         for (node, versions) in join_all(asked).await {
-            self.versions.hear(node, versions);
+            self.versions.record(node, versions);
         }
     }
 
-    fn all_told(&self) -> bool {
+    fn all_reported(&self) -> bool {
         let nodes = self.identity.get().map_or(0, |known| known.nodes.len());
         nodes > 0 && self.versions.told.lock().len() >= nodes
     }
@@ -127,12 +127,12 @@ impl Inner {
         if node == self.node {
             return Some(self.versions.reads);
         }
-        self.ask_peer(node, ShardId(0), kind::VERSIONS, &(), ASK).await
+        self.ask_peer(node, ShardId(0), kind::VERSIONS, &(), RPC_TIMEOUT).await
     }
 
     /// What could be switched on, and when that happens by itself. `None` when nothing newer is common to all nodes.
     pub(super) fn upgrade(&self) -> Option<Upgrade> {
-        if !self.all_told() {
+        if !self.all_reported() {
             return None;
         }
         let told = self.versions.told.lock();
@@ -145,15 +145,15 @@ impl Inner {
         let left = |after: Duration| after.saturating_sub(since.elapsed()).as_millis() as u64;
         Some(Upgrade {
             to,
-            due_ms: self.versions.switch_after.map(left),
+            due_ms: self.versions.auto_upgrade_after.map(left),
         })
     }
 
     /// Asks each shard's leader to enable version `to`. Shards at a newer version are unchanged.
-    pub(super) async fn switch_version(&self, to: u16) -> Result<(), MembershipError> {
+    pub(super) async fn enable_version(&self, to: u16) -> Result<(), MembershipError> {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
-            let deadline = Instant::now() + SWITCH_DEADLINE;
+            let deadline = Instant::now() + UPGRADE_TIMEOUT;
             self.change_by(shard, ChangeFrame::Switch(to), deadline).await?;
         }
         Ok(())
@@ -161,15 +161,15 @@ impl Inner {
 
     /// On the shard's leader: every member must say now that it reads the version, for what was heard earlier may be of another
     /// build.
-    pub(super) async fn may_switch(&self, replica: &Replica, to: u16) -> Result<(), ChangeAnswer> {
+    pub(super) async fn may_enable(&self, replica: &Replica, to: u16) -> Result<(), ChangeResponse> {
         if !self.leads(replica) {
             // Before its first entry it may not know what is on.
-            return Err(ChangeAnswer::NotLeader(
+            return Err(ChangeResponse::NotLeader(
                 replica.leader().filter(|&leader| leader != self.node),
             ));
         }
         if replica.version() >= to {
-            return Err(ChangeAnswer::Done);
+            return Err(ChangeResponse::Done);
         }
         let mut members = replica.members();
         members.extend(self.joining.lock().clone());
@@ -181,11 +181,11 @@ impl Inner {
                 Some(versions) if versions.include(to) => {}
                 Some(versions) => {
                     let reason = format!("version {to} cannot be switched on: node {node} reads {versions}");
-                    return Err(ChangeAnswer::TooOld(reason));
+                    return Err(ChangeResponse::TooOld(reason));
                 }
                 None => {
                     let reason = format!("node {node} does not say whether it reads version {to}");
-                    return Err(ChangeAnswer::Failed(reason));
+                    return Err(ChangeResponse::Failed(reason));
                 }
             }
         }
@@ -194,7 +194,7 @@ impl Inner {
     }
 
     /// A node that does not read what is on would stop at once: it is not added.
-    pub(super) async fn may_join(&self, replica: &Replica, node: NodeId) -> Result<(), ChangeAnswer> {
+    pub(super) async fn may_join(&self, replica: &Replica, node: NodeId) -> Result<(), ChangeResponse> {
         let on = replica.version();
         // Every build of this format reads the first version.
         if on == FIRST {
@@ -202,10 +202,12 @@ impl Inner {
         }
         match self.versions_of(node).await {
             Some(versions) if versions.include(on) => Ok(()),
-            Some(versions) => Err(ChangeAnswer::TooOld(format!(
+            Some(versions) => Err(ChangeResponse::TooOld(format!(
                 "node {node} reads {versions}, and version {on} is on: run a newer build there"
             ))),
-            None => Err(ChangeAnswer::Failed(format!("node {node} does not say what it reads"))),
+            None => Err(ChangeResponse::Failed(format!(
+                "node {node} does not say what it reads"
+            ))),
         }
     }
 }
@@ -229,13 +231,13 @@ mod tests {
                 .get(&NodeId(node))
                 .map(|(_, since)| since.elapsed().as_secs())
         };
-        told.hear(NodeId(1), Some(Versions::up_to(2)));
+        told.record(NodeId(1), Some(Versions::up_to(2)));
         tokio::time::advance(Duration::from_secs(10)).await;
-        told.hear(NodeId(1), Some(Versions::up_to(2)));
+        told.record(NodeId(1), Some(Versions::up_to(2)));
         assert_eq!(since(1), Some(10));
-        told.hear(NodeId(1), None);
+        told.record(NodeId(1), None);
         assert_eq!(since(1), None);
-        told.hear(NodeId(1), Some(Versions::up_to(2)));
+        told.record(NodeId(1), Some(Versions::up_to(2)));
         assert_eq!(since(1), Some(0));
     }
 }

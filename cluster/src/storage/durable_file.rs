@@ -12,16 +12,16 @@ use parking_lot::Mutex;
 use super::lacks_descriptors;
 
 /// How long an open file may be missing.
-const DESCRIPTOR_PATIENCE: Duration = Duration::from_secs(5);
+const DESCRIPTOR_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Opens a file or folder for reading; see [`patiently`].
+/// Opens a file or folder for reading; see [`retry_on_fd_exhaustion`].
 pub(crate) fn open(path: &Path) -> io::Result<File> {
-    patiently(|| File::open(path))
+    retry_on_fd_exhaustion(|| File::open(path))
 }
 
 /// Opens something, and tries again while too many files are open: nothing has happened yet, and others close theirs.
-pub(crate) fn patiently(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
-    let until = Instant::now() + DESCRIPTOR_PATIENCE;
+pub(crate) fn retry_on_fd_exhaustion(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
+    let until = Instant::now() + DESCRIPTOR_TIMEOUT;
     loop {
         match open() {
             Err(error) if lacks_descriptors(&error) && Instant::now() < until => {
@@ -33,7 +33,7 @@ pub(crate) fn patiently(open: impl Fn() -> io::Result<File>) -> io::Result<File>
 }
 
 /// Makes the names in a folder durable.
-pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
+pub(crate) fn sync_dir(folder: &Path) -> io::Result<()> {
     open(folder)?.sync_all()
 }
 
@@ -50,7 +50,7 @@ pub(super) fn create_folder(folder: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
-    sync_folder(parent.unwrap_or(Path::new(".")))
+    sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
 /// Makes sure that a file is read from the disk and not from memory, where a page whose writing failed may still be, clean.

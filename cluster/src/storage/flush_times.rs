@@ -22,7 +22,7 @@ struct Times {
     /// The last seconds in which a flush ended.
     seconds: VecDeque<Second>,
     /// When each call was made whose callback was not called yet.
-    under_way: BTreeMap<u64, Instant>,
+    in_progress: BTreeMap<u64, Instant>,
     calls: u64,
 }
 
@@ -53,10 +53,10 @@ impl FlushTimes {
 
     /// What a flush takes now: the median of the last few seconds with flushes, or, if that is more, what the oldest that
     /// is under way has taken so far, so that a disk that hangs is seen too. `None` when too little was flushed to tell.
-    pub(crate) fn figure(&self) -> Option<Duration> {
+    pub(crate) fn typical(&self) -> Option<Duration> {
         let now = Instant::now();
         let times = self.0.lock();
-        let oldest = times.under_way.first_key_value().map(|(_, since)| now - *since);
+        let oldest = times.in_progress.first_key_value().map(|(_, since)| now - *since);
         let median = times.median(now);
         match (median, oldest) {
             (Some(median), oldest) => Some(median.max(oldest.unwrap_or_default())),
@@ -69,7 +69,7 @@ impl FlushTimes {
         let mut times = self.0.lock();
         times.calls += 1;
         let number = times.calls;
-        times.under_way.insert(number, Instant::now());
+        times.in_progress.insert(number, Instant::now());
         drop(times);
         Call {
             times: self.clone(),
@@ -112,7 +112,7 @@ impl Times {
 impl Call {
     fn ended(&self) {
         let mut times = self.times.0.lock();
-        if let Some(since) = times.under_way.get(&self.number).copied() {
+        if let Some(since) = times.in_progress.get(&self.number).copied() {
             let now = Instant::now();
             times.note(now, now.saturating_duration_since(since));
         }
@@ -121,7 +121,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.times.0.lock().under_way.remove(&self.number);
+        self.times.0.lock().in_progress.remove(&self.number);
     }
 }
 
@@ -151,16 +151,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn one_stall_is_not_a_slow_disk_but_three_slow_seconds_are() {
         let times = FlushTimes::default();
-        assert_eq!(times.figure(), None);
+        assert_eq!(times.typical(), None);
         flush_for(&times, MS(10), 5).await;
-        assert_eq!(times.figure(), Some(MS(10)));
+        assert_eq!(times.typical(), Some(MS(10)));
         flush(&times, MS(1_500)).await;
-        assert_eq!(times.figure(), Some(MS(10)));
+        assert_eq!(times.typical(), Some(MS(10)));
         flush_for(&times, MS(10), 5).await;
         flush_for(&times, MS(300), 4).await;
-        assert_eq!(times.figure(), Some(MS(300)));
+        assert_eq!(times.typical(), Some(MS(300)));
         flush_for(&times, MS(10), 4).await;
-        assert_eq!(times.figure(), Some(MS(10)));
+        assert_eq!(times.typical(), Some(MS(10)));
     }
 
     #[tokio::test(start_paused = true)]
@@ -169,11 +169,11 @@ mod tests {
         flush_for(&times, MS(10), 5).await;
         let hangs = times.measured(Box::new(|_| {}));
         tokio::time::sleep(MS(400)).await;
-        assert_eq!(times.figure(), Some(MS(400)));
+        assert_eq!(times.typical(), Some(MS(400)));
         tokio::time::sleep(MS(60_000)).await;
-        assert_eq!(times.figure(), Some(MS(60_400)), "also when all others are long ago");
+        assert_eq!(times.typical(), Some(MS(60_400)), "also when all others are long ago");
         hangs(Ok(()));
-        assert_eq!(times.figure(), None);
+        assert_eq!(times.typical(), None);
     }
 
     #[tokio::test(start_paused = true)]
@@ -184,7 +184,7 @@ mod tests {
         tokio::time::sleep(MS(2_000)).await;
         drop(refused);
         failed(Err(io::ErrorKind::Other.into()));
-        assert_eq!(times.figure(), None);
+        assert_eq!(times.typical(), None);
         assert!(times.0.lock().seconds.is_empty());
     }
 
@@ -194,11 +194,11 @@ mod tests {
         flush(&times, MS(300)).await;
         tokio::time::sleep(MS(1_000)).await;
         flush(&times, MS(300)).await;
-        assert_eq!(times.figure(), None);
+        assert_eq!(times.typical(), None);
         tokio::time::sleep(MS(1_000)).await;
         flush(&times, MS(300)).await;
-        assert_eq!(times.figure(), Some(MS(300)));
+        assert_eq!(times.typical(), Some(MS(300)));
         tokio::time::sleep(FLUSH_WINDOW).await;
-        assert_eq!(times.figure(), None);
+        assert_eq!(times.typical(), None);
     }
 }

@@ -19,9 +19,9 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, RwLock};
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
-use super::durable_file::{FailStop, create_folder, forget_cached, sync_folder};
+use super::durable_file::{FailStop, create_folder, forget_cached, sync_dir};
 use super::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
-use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, is_full, measures};
+use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::put_in;
 use crate::limits;
 
@@ -81,7 +81,7 @@ impl raft_log::Callback for FlushDone {
                 shared.start_next_flush();
             }
             Ok(()) => {
-                measures::fsync_took("log", self.started.elapsed());
+                instruments::record_fsync("log", self.started.elapsed());
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
             }
@@ -107,7 +107,7 @@ impl Shared {
         self.flushed_some.notify_all();
         for waiter in waiters {
             if waiter.is_append && result.is_ok() {
-                measures::append_took(waiter.since.elapsed());
+                instruments::record_append(waiter.since.elapsed());
             }
             (waiter.flushed)(result.map_err(|error| io::Error::new(error.kind(), error.to_string())));
         }
@@ -115,7 +115,7 @@ impl Shared {
 
     /// Stops the log for good. May be called with `inner` locked.
     fn fail(&self, waiters: Vec<Waiter>, error: &io::Error) {
-        measures::failed("log_flush", error);
+        instruments::failed("log_flush", error);
         tracing::error!(%error, "the log cannot be written; it takes nothing more until it is opened again");
         let first = self.fail_stop.fail(error);
         self.settle(waiters, Err(&first));
@@ -170,7 +170,7 @@ impl WalLog {
         let is_new = !mark.exists();
         let chunks = chunks(&wal_folder).map_err(failed)?;
         if !is_new && chunks.is_empty() {
-            measures::corruption("log");
+            instruments::corruption("log");
             let reason = "its files are gone".to_owned();
             return Err(StorageError::DamagedLog {
                 folder: folder.to_owned(),
@@ -197,9 +197,7 @@ impl WalLog {
         // What an earlier process wrote and did not sync is in the page cache only, yet it counts as ours from now on.
         engine.change_and_wait(|_| Ok(())).map_err(failed)?;
         if is_new {
-            fs::write(&mark, b"")
-                .and_then(|()| sync_folder(folder))
-                .map_err(failed)?;
+            fs::write(&mark, b"").and_then(|()| sync_dir(folder)).map_err(failed)?;
         }
         Ok(engine)
     }
@@ -230,7 +228,7 @@ impl WalLog {
             .as_mut()
             .ok_or_else(|| io::Error::other("the log is closed"))?;
         change(log).inspect_err(|error| self.stop_unless_refused(error))?;
-        let flushed = super::early_if_put_in(flushed);
+        let flushed = super::early_if_bug_enabled(flushed);
         *shared.unflushed_bytes.lock() += bytes;
         shared.waiting.lock().push(Waiter {
             since,
@@ -258,7 +256,7 @@ impl WalLog {
     }
 
     /// Blocks while too much waits for the disk.
-    fn wait_for_room(&self) -> io::Result<()> {
+    fn wait_for_capacity(&self) -> io::Result<()> {
         let mut unflushed = self.shared.unflushed_bytes.lock();
         while *unflushed > limits::LOG_UNFLUSHED_MAX_BYTES {
             self.shared.fail_stop.check()?;
@@ -311,7 +309,7 @@ impl LogEngine for WalLog {
     }
 
     fn append(&self, entries: Vec<(LogPosition, Bytes)>, flushed: OnFlushed) -> io::Result<()> {
-        self.wait_for_room()?;
+        self.wait_for_capacity()?;
         let bytes = entries.iter().map(|(_, bytes)| bytes.len()).sum();
         self.change(bytes, true, flushed, |log| {
             let mut last = log.log_state().last().map(|last| last.0);
@@ -426,7 +424,7 @@ impl LogEngine for WalLog {
         });
         read.inspect_err(|error: &io::Error| {
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
-                measures::corruption("log");
+                instruments::corruption("log");
                 self.shared.fail(Vec::new(), error);
             }
         })
@@ -438,7 +436,7 @@ impl LogEngine for WalLog {
         let before = newest()?;
         while newest()? == before {
             self.change_and_wait(|log| {
-                (0..limits::LOG_FILLED_AT_ONCE).try_for_each(|_| {
+                (0..limits::LOG_PREALLOCATE_BYTES).try_for_each(|_| {
                     let known = log.log_state().clone();
                     log.update_state(known).map(drop)
                 })
@@ -468,7 +466,7 @@ fn wal_config(wal_folder: &Path) -> raft_log::Config {
     config.wal.read_buffer_size = Some(1 << 20);
     // Its default waits a millisecond for company; here company gathers while the flush before is under way.
     config.wal.flush_batch_wait = Some(Duration::ZERO);
-    // The bound is ours (`wait_for_room`): its own would block the writer's thread, which starts the next flush.
+    // The bound is ours (`wait_for_capacity`): its own would block the writer's thread, which starts the next flush.
     config.wal.flush_queue_max_bytes = Some(usize::MAX / 2);
     config
 }
@@ -500,7 +498,7 @@ fn open_error(folder: &Path, error: io::Error) -> StorageError {
         _ if is_full(&error) => StorageError::Io { folder, source: error },
         // Unreadable sectors too come as "other".
         _ => {
-            measures::corruption("log");
+            instruments::corruption("log");
             StorageError::DamagedLog {
                 folder,
                 reason: error.to_string(),

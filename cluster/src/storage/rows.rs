@@ -11,9 +11,9 @@
 //! sled's `flush` is not durable: it ends with `sync_file_range`. The barrier therefore syncs sled's file itself. Values
 //! stay small and segments large, because what sled puts into its blobs folder is never synced by anybody.
 
-mod again;
-mod gathered;
 mod opening;
+mod reopen;
+mod write_batch;
 mod writer;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -29,11 +29,11 @@ use std::time::Instant;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, RwLock};
 
-pub(crate) use self::again::ReopenedRows;
-use self::gathered::Gathered;
+pub(crate) use self::reopen::ReopenedRows;
+use self::write_batch::WriteBatch;
 use super::durable_file::FailStop;
 use super::rows_codec::{self, ExportPage};
-use super::{RowStore, measures};
+use super::{RowStore, instruments};
 use crate::limits;
 use crate::state_machine::{Row, ShardId};
 
@@ -54,11 +54,11 @@ pub enum RowsOpened {
     Ready(SledRows),
     /// The rows were damaged and are set aside; the store is empty. Local snapshots must be set aside with them, and the
     /// node must neither lead nor serve until it is refilled from its peers.
-    Refill {
+    Resync {
         /// The new, empty store.
         rows: SledRows,
         /// Where the damaged one went, if there was anything left of it.
-        set_aside: Option<PathBuf>,
+        quarantine: Option<PathBuf>,
         /// What was wrong.
         reason: String,
     },
@@ -84,9 +84,9 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     /// Takes the next write.
-    open: Gathered,
+    open: WriteBatch,
     /// Oldest first; each stays until sled has it.
-    closed: VecDeque<Arc<Gathered>>,
+    closed: VecDeque<Arc<WriteBatch>>,
     bytes: usize,
     /// Number of the last write that was queued, and of the last that sled has.
     queued: u64,
@@ -123,7 +123,7 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
-    fn add(&mut self, batch: &Gathered) -> io::Result<()> {
+    fn add(&mut self, batch: &WriteBatch) -> io::Result<()> {
         let rows = batch.reaching(self.from);
         let mut take = self.taker();
         for (key, kept) in rows {
@@ -160,9 +160,9 @@ struct SyncState {
 impl Shared {
     /// The first error is the only answer from then on; wakes everybody who waits.
     fn fail(&self, op: &'static str, error: &io::Error) -> io::Error {
-        measures::failed(op, error);
+        instruments::failed(op, error);
         if error.kind() == io::ErrorKind::InvalidData {
-            measures::corruption("rows");
+            instruments::corruption("rows");
         }
         tracing::error!(op, %error, "the row store takes nothing more until it is opened again");
         let first = self.fail_stop.fail(error);
@@ -183,7 +183,7 @@ impl Shared {
 
     /// Queues a write, when there is room for it. An index that is queued already is left out: its rows are here. Rows
     /// that came from another replica have none.
-    fn enqueue(&self, shard: ShardId, index: Option<u64>, put: impl FnOnce(&mut Gathered)) -> io::Result<()> {
+    fn enqueue(&self, shard: ShardId, index: Option<u64>, put: impl FnOnce(&mut WriteBatch)) -> io::Result<()> {
         let mut queue = self.queue.lock();
         self.fail_stop.check()?;
         while queue.bytes > limits::ROWS_PENDING_MAX_BYTES {
@@ -264,7 +264,7 @@ impl Shared {
         let started = Instant::now();
         self.with_sled("rows_flush", |db| db.flush())?;
         self.file.sync_data().map_err(|error| self.fail("rows_sync", &error))?;
-        measures::fsync_took("rows", started.elapsed());
+        instruments::record_fsync("rows", started.elapsed());
         *self.durable.write() = applied;
         Ok(())
     }
@@ -272,7 +272,7 @@ impl Shared {
     fn stored(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
         self.fail_stop.check()?;
         let until = [key, &[0]].concat();
-        let mut found = self.gathered(key, &until, 1)?;
+        let mut found = self.scan_pending(key, &until, 1)?;
         if found.rows.is_empty() && !rows_codec::is_in_run(key) {
             let found = self.with_sled("rows_get", |db| db.get(key))?;
             return Ok(found.map(|stored| Bytes::copy_from_slice(&stored)));
@@ -284,7 +284,7 @@ impl Shared {
     }
 
     /// Of the rows that wait. They are looked at first: a batch is let go only when sled has it.
-    fn gathered<'a>(&self, from: &'a [u8], until: &'a [u8], limit: usize) -> io::Result<Found<'a>> {
+    fn scan_pending<'a>(&self, from: &'a [u8], until: &'a [u8], limit: usize) -> io::Result<Found<'a>> {
         let rows = BTreeMap::new();
         let mut found = Found {
             from,
@@ -387,7 +387,7 @@ impl RowStore for SledRows {
             rows_codec::row_key(shard, table, from),
             rows_codec::row_key(shard, table, until),
         );
-        let mut found = self.shared.gathered(&from, &until, limit)?;
+        let mut found = self.shared.scan_pending(&from, &until, limit)?;
         self.shared.add_written("rows_scan", &mut found)?;
         let mut rows = Vec::new();
         for (key, stored) in found.rows {
@@ -429,7 +429,7 @@ impl RowStore for SledRows {
         let next = self.shared.with_sled("rows_export", |db| {
             for row in db.range((Bound::Included(start), end)) {
                 let (key, stored) = row?;
-                if page.len() >= max_bytes || looked_at == limits::ROWS_EXPORT_LOOKED_AT_MAX {
+                if page.len() >= max_bytes || looked_at == limits::ROWS_EXPORT_SCAN_MAX {
                     return Ok(Some(key.to_vec()));
                 }
                 looked_at += 1;
@@ -462,7 +462,7 @@ impl RowStore for SledRows {
                 newer.push((key, stored));
             }
         }
-        let put = |batch: &mut Gathered| newer.iter().for_each(|(key, stored)| batch.put(key, [&[], stored]));
+        let put = |batch: &mut WriteBatch| newer.iter().for_each(|(key, stored)| batch.put(key, [&[], stored]));
         self.shared.enqueue(shard, None, put)
     }
 
@@ -511,7 +511,7 @@ impl RowStore for SledRows {
                 while let (Some(first), Some(next)) = (run, runs.next().transpose()?) {
                     batch.remove(first);
                     count += 1;
-                    if count == limits::ROWS_BATCH_MAX / limits::ROWS_RUN_USUAL {
+                    if count == limits::ROWS_BATCH_MAX / limits::ROWS_RUN_TYPICAL {
                         break;
                     }
                     run = Some(next);

@@ -26,7 +26,7 @@ use crate::state_machine::ShardId;
 
 /// How a disk behaves.
 #[derive(Clone, Debug)]
-pub struct DiskBehaviour {
+pub struct DiskBehavior {
     /// Shortest fsync, microseconds.
     pub fsync_min_us: u64,
     /// Longest fsync, microseconds.
@@ -35,7 +35,7 @@ pub struct DiskBehaviour {
     pub acknowledge_before_flush: bool,
 }
 
-impl Default for DiskBehaviour {
+impl Default for DiskBehavior {
     fn default() -> Self {
         Self {
             fsync_min_us: 100,
@@ -52,7 +52,7 @@ pub struct SimulatedDisk {
 }
 
 struct Disk {
-    behaviour: DiskBehaviour,
+    behavior: DiskBehavior,
     random: SmallRng,
     /// Grows with every crash: engines opened before are dead.
     lives: u64,
@@ -68,20 +68,20 @@ struct Disk {
 
 impl Disk {
     fn fsync_time(&mut self) -> Duration {
-        let DiskBehaviour {
+        let DiskBehavior {
             fsync_min_us,
             fsync_max_us,
             ..
-        } = self.behaviour;
+        } = self.behavior;
         Duration::from_micros(self.random.random_range(fsync_min_us..=fsync_max_us.max(fsync_min_us)))
     }
 }
 
 impl SimulatedDisk {
     /// An empty disk.
-    pub fn new(seed: u64, behaviour: DiskBehaviour) -> Self {
+    pub fn new(seed: u64, behavior: DiskBehavior) -> Self {
         let disk = Disk {
-            behaviour,
+            behavior,
             random: SmallRng::seed_from_u64(seed),
             lives: 0,
             fail_flushes: false,
@@ -164,13 +164,13 @@ impl SimulatedDisk {
     }
 
     /// Sets damaged rows aside, which leaves none; says whether they were damaged.
-    pub fn set_damaged_rows_aside(&self) -> bool {
-        self.disk.lock().rows.set_aside_if_damaged()
+    pub fn quarantine_damaged_rows(&self) -> bool {
+        self.disk.lock().rows.quarantine_if_damaged()
     }
 
     /// Changes how fast it is, and whether it lies.
-    pub fn set_behaviour(&self, behaviour: DiskBehaviour) {
-        self.disk.lock().behaviour = behaviour;
+    pub fn set_behavior(&self, behavior: DiskBehavior) {
+        self.disk.lock().behavior = behavior;
     }
 }
 

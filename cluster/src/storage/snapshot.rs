@@ -20,8 +20,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use self::format::{Hashing, Header};
-use super::durable_file::{FailStop, create_folder, open, patiently, sync_folder};
-use super::{LogPosition, StorageError, measures};
+use super::durable_file::{FailStop, create_folder, open, retry_on_fd_exhaustion, sync_dir};
+use super::{LogPosition, StorageError, instruments};
 use crate::limits;
 use crate::state_machine::{ShardId, SnapshotWriter};
 
@@ -79,7 +79,7 @@ impl SnapshotStore {
             match verify(&newest.path, shard) {
                 Ok(_) => break,
                 Err(error) if format::is_damage(&error) => {
-                    set_aside(&newest.path, &error).map_err(failed)?;
+                    quarantine(&newest.path, &error).map_err(failed)?;
                     published.pop();
                 }
                 Err(error) => return Err(failed(error)),
@@ -106,7 +106,7 @@ impl SnapshotStore {
     pub fn publish(&self, meta: SnapshotMeta, state: SnapshotWriter) -> io::Result<SnapshotInfo> {
         self.inner.fail_stop.check()?;
         let result = self.write(meta, state);
-        result.inspect_err(|error| measures::failed("snapshot_publish", error))
+        result.inspect_err(|error| instruments::failed("snapshot_publish", error))
     }
 
     fn write(&self, meta: SnapshotMeta, state: SnapshotWriter) -> io::Result<SnapshotInfo> {
@@ -171,19 +171,19 @@ impl SnapshotStore {
             fs::remove_file(&info.path)?;
         }
         if surplus > 0 {
-            sync_folder(&self.inner.folder)
+            sync_dir(&self.inner.folder)
         } else {
             Ok(())
         }
     }
 
     /// Renames every snapshot out of the way: the rows that belong to them are lost.
-    pub fn set_all_aside(&self) -> io::Result<()> {
+    pub fn quarantine_all(&self) -> io::Result<()> {
         let mut published = self.inner.published.lock();
         for info in published.drain(..) {
             fs::rename(&info.path, with_suffix(&info.path, "aside"))?;
         }
-        sync_folder(&self.inner.folder)
+        sync_dir(&self.inner.folder)
     }
 
     /// Begins to take the file of another replica's snapshot.
@@ -276,7 +276,7 @@ impl SnapshotReceiver {
     /// Checks the whole file and its shard, and publishes it; durable on return.
     pub fn finish(self) -> io::Result<SnapshotInfo> {
         let verified = verify(&self.partial.path, self.partial.inner.shard);
-        let meta = verified.inspect_err(|error| measures::failed("snapshot_receive", error))?;
+        let meta = verified.inspect_err(|error| instruments::failed("snapshot_receive", error))?;
         self.partial.publish(meta, self.received)
     }
 }
@@ -294,7 +294,7 @@ impl Partial {
         let path = inner.folder.join(format!("{number}.{PARTIAL_SUFFIX}"));
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(true);
-        let file = patiently(|| options.open(&path))?;
+        let file = retry_on_fd_exhaustion(|| options.open(&path))?;
         Ok(Self {
             inner: inner.clone(),
             file,
@@ -310,10 +310,10 @@ impl Partial {
         let durable = || -> io::Result<()> {
             self.file.sync_all()?;
             fs::rename(&self.path, &path)?;
-            sync_folder(&inner.folder)
+            sync_dir(&inner.folder)
         };
         durable().map_err(|error| inner.fail_stop.fail(&error))?;
-        measures::fsync_took("snapshot", started.elapsed());
+        instruments::record_fsync("snapshot", started.elapsed());
         let info = SnapshotInfo { meta, file_bytes, path };
         let mut published = inner.published.lock();
         published.retain(|other| other.path != info.path);
@@ -337,11 +337,11 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-fn set_aside(path: &Path, error: &io::Error) -> io::Result<()> {
-    measures::corruption("snapshot");
+fn quarantine(path: &Path, error: &io::Error) -> io::Result<()> {
+    instruments::corruption("snapshot");
     tracing::error!(path = %path.display(), %error, "a snapshot is damaged; it is set aside");
     fs::rename(path, with_suffix(path, "damaged"))?;
-    sync_folder(path.parent().unwrap_or(Path::new(".")))
+    sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
 /// Removes what was not finished, and reads the headers of what was.
@@ -363,7 +363,7 @@ fn find_published(folder: &Path, shard: ShardId) -> io::Result<Vec<SnapshotInfo>
                         path,
                     });
                 }
-                Err(error) if format::is_damage(&error) => set_aside(&path, &error)?,
+                Err(error) if format::is_damage(&error) => quarantine(&path, &error)?,
                 Err(error) => return Err(error),
             }
         }

@@ -21,7 +21,7 @@ const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 
 /// Times of a link.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LinkTimes {
+pub(super) struct LinkTimeouts {
     /// For TCP, TLS and hellos together.
     pub handshake: Duration,
     /// Between two looks at whether the peer still speaks; the dialler pings at every second.
@@ -37,14 +37,14 @@ pub(super) struct LinkTimes {
     pub farewell: Duration,
 }
 
-impl LinkTimes {
+impl LinkTimeouts {
     /// A peer that acknowledges nothing for so long is gone.
     fn dead_after(&self) -> Duration {
         self.tick * self.silent_ticks
     }
 }
 
-impl Default for LinkTimes {
+impl Default for LinkTimeouts {
     fn default() -> Self {
         Self {
             handshake: Duration::from_secs(2),
@@ -125,7 +125,7 @@ pub(super) struct Connection {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
     #[error("connection refused: nobody listens there")]
-    NobodyListens,
+    ConnectionRefused,
     #[error("no connection: {0}")]
     Tcp(#[source] std::io::Error),
     #[error("TLS: {0}")]
@@ -157,7 +157,7 @@ pub(super) enum ConnectError {
 /// Connects and says hello.
 pub(super) async fn dial(
     identity: &Identity,
-    times: &LinkTimes,
+    times: &LinkTimeouts,
     peer: NodeId,
     address: &PeerAddress,
     purpose: u8,
@@ -166,7 +166,7 @@ pub(super) async fn dial(
         let tcp = connect(&*identity.sockets, address)
             .await
             .map_err(|error| match error.kind() {
-                ErrorKind::ConnectionRefused => ConnectError::NobodyListens,
+                ErrorKind::ConnectionRefused => ConnectError::ConnectionRefused,
                 _ => ConnectError::Tcp(error),
             })?;
         tcp.configure(times.dead_after()).map_err(ConnectError::Tcp)?;
@@ -217,7 +217,7 @@ async fn connect(sockets: &dyn Sockets, to: &PeerAddress) -> std::io::Result<Box
 /// Takes an incoming connection as far as both hellos. A peer that is refused is told why.
 pub(super) async fn accept(
     identity: &Identity,
-    times: &LinkTimes,
+    times: &LinkTimeouts,
     tcp: Box<dyn Socket>,
 ) -> Result<Connection, ConnectError> {
     let answer = async {

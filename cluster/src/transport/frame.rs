@@ -26,7 +26,7 @@ pub(super) const PURPOSE_PROBE: u8 = 255;
 /// Bytes that a read makes room for.
 const READ_BYTES: usize = 64 << 10;
 /// Room below which a read makes more.
-const READ_ROOM_LOW: usize = 4 << 10;
+const READ_SPARE_MIN: usize = 4 << 10;
 /// Bodies up to this size are copied out of the read buffer; larger ones take their part of it along.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
@@ -166,9 +166,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Reads some bytes; 0 when the peer closed between frames. May be dropped and called again: nothing is lost.
     pub(super) async fn fill(&mut self) -> Result<usize, FrameError> {
         let room = self.buffer.capacity() - self.buffer.len();
-        if room < READ_ROOM_LOW {
+        if room < READ_SPARE_MIN {
             let room = if self.body_max == HELLO_MAX_BYTES {
-                READ_ROOM_LOW
+                READ_SPARE_MIN
             } else {
                 READ_BYTES
             };
@@ -441,7 +441,7 @@ mod tests {
             let mut reader = FrameReader::new(&garbage[..]);
             while let Ok(Some(_)) = reader.read_frame().await {}
             assert!(
-                reader.buffer.capacity() <= 4 * READ_ROOM_LOW,
+                reader.buffer.capacity() <= 4 * READ_SPARE_MIN,
                 "{}",
                 reader.buffer.capacity()
             );

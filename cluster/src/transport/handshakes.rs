@@ -22,13 +22,13 @@ use crate::transport::{NodeId, PeerAddress};
 /// The places of one listener.
 #[derive(Default)]
 pub(super) struct Handshakes {
-    known: RwLock<Known>,
-    strangers: Mutex<Places>,
-    members: Mutex<Places>,
+    known: RwLock<KnownPeers>,
+    unknown_peers: Mutex<Slots>,
+    members: Mutex<Slots>,
 }
 
 #[derive(Default)]
-struct Known {
+struct KnownPeers {
     nodes: BTreeSet<NodeId>,
     /// What they are reached at.
     told: BTreeSet<IpAddr>,
@@ -38,7 +38,7 @@ struct Known {
 
 /// Those under way, oldest first.
 #[derive(Default)]
-struct Places {
+struct Slots {
     next: u64,
     taken: BTreeMap<u64, CancellationToken>,
 }
@@ -49,7 +49,7 @@ pub(super) struct Handshake {
     of_member: bool,
     number: u64,
     /// Somebody newer has its place.
-    pub(super) let_go: CancellationToken,
+    pub(super) release: CancellationToken,
 }
 
 impl Handshakes {
@@ -86,13 +86,13 @@ impl Handshakes {
     /// Takes a place. The second tells whether somebody else had to go for it.
     pub(super) fn begin(self: &Arc<Self>, from: IpAddr) -> (Handshake, bool) {
         let of_member = self.is_known(from.to_canonical());
-        let let_go = CancellationToken::new();
+        let release = CancellationToken::new();
         let (places, most) = self.places(of_member);
         let mut places = places.lock();
         let oldest = (places.taken.len() >= most).then(|| places.taken.pop_first()).flatten();
         let number = places.next;
         places.next += 1;
-        places.taken.insert(number, let_go.clone());
+        places.taken.insert(number, release.clone());
         drop(places);
         if let Some((_, oldest)) = &oldest {
             oldest.cancel();
@@ -101,16 +101,16 @@ impl Handshakes {
             handshakes: Arc::clone(self),
             of_member,
             number,
-            let_go,
+            release,
         };
         (handshake, oldest.is_some())
     }
 
-    fn places(&self, of_member: bool) -> (&Mutex<Places>, usize) {
+    fn places(&self, of_member: bool) -> (&Mutex<Slots>, usize) {
         if of_member {
             (&self.members, HANDSHAKES_OF_MEMBERS_MAX)
         } else {
-            (&self.strangers, HANDSHAKES_MAX)
+            (&self.unknown_peers, HANDSHAKES_MAX)
         }
     }
 }
@@ -136,12 +136,12 @@ mod tests {
         let address = std::net::SocketAddr::from((ip(1), 7000));
         handshakes.set_members(&BTreeMap::from([(NodeId(1), address.into())]));
         let (member, _) = handshakes.begin(ip(1));
-        let mut strangers: Vec<_> = (0..HANDSHAKES_MAX).map(|_| handshakes.begin(ip(9))).collect();
-        assert!(strangers.iter().all(|(_, crowded)| !crowded));
+        let mut unknown_peers: Vec<_> = (0..HANDSHAKES_MAX).map(|_| handshakes.begin(ip(9))).collect();
+        assert!(unknown_peers.iter().all(|(_, crowded)| !crowded));
         let (newest, crowded) = handshakes.begin(ip(9));
-        assert!(crowded && strangers[0].0.let_go.is_cancelled() && !strangers[1].0.let_go.is_cancelled());
-        assert!(!member.let_go.is_cancelled() && !newest.let_go.is_cancelled());
-        strangers.pop();
+        assert!(crowded && unknown_peers[0].0.release.is_cancelled() && !unknown_peers[1].0.release.is_cancelled());
+        assert!(!member.release.is_cancelled() && !newest.release.is_cancelled());
+        unknown_peers.pop();
         assert!(!handshakes.begin(ip(9)).1, "a place is free again");
     }
 

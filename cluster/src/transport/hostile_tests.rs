@@ -8,10 +8,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use super::connection::{LinkTimes, reason};
+use super::connection::{LinkTimeouts, reason};
 use super::frame::{Frame, FrameReader, FrameType, HEADER_BYTES, Hello};
 use super::tcp_tests::{
-    ECHO, FORMAT, HOLD, ONE, PATIENCE, TWO, connected, event, loopback, peer, quick, start, start_at, until, up,
+    ECHO, FORMAT, HOLD, ONE, TIMEOUT, TWO, connected, event, loopback, peer, quick, start, start_at, until, up,
 };
 use crate::limits::{FRAME_MAX_BYTES, HANDSHAKES_MAX, HELLO_MAX_BYTES, LINK_CALLS_MAX_BYTES};
 use crate::transport::{CallError, LinkEvent, Purpose, Transport};
@@ -36,7 +36,7 @@ async fn raw(address: std::net::SocketAddr) -> FrameReader<TcpStream> {
 }
 
 async fn next(reader: &mut FrameReader<TcpStream>) -> Frame {
-    timeout(PATIENCE, reader.read_frame())
+    timeout(TIMEOUT, reader.read_frame())
         .await
         .unwrap()
         .unwrap()
@@ -47,7 +47,7 @@ async fn next(reader: &mut FrameReader<TcpStream>) -> Frame {
 async fn rest(tcp: &mut TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
     // A reset is an end as well.
-    let _ = timeout(PATIENCE, tcp.read_to_end(&mut bytes))
+    let _ = timeout(TIMEOUT, tcp.read_to_end(&mut bytes))
         .await
         .expect("the connection ends");
     bytes
@@ -97,7 +97,7 @@ async fn garbage_from_strangers_is_refused_and_service_goes_on() {
     assert!(handler.came.lock().is_empty());
     connected(&one, &two).await;
     assert_eq!(
-        one.call(TWO, Purpose::Commands, ECHO, Bytes::from("x"), PATIENCE)
+        one.call(TWO, Purpose::Commands, ECHO, Bytes::from("x"), TIMEOUT)
             .await
             .unwrap(),
         "x"
@@ -167,7 +167,7 @@ async fn a_greeted_peer_that_breaks_the_protocol_is_told_why_and_cut() {
 
 #[tokio::test]
 async fn a_slow_handshake_is_cut_at_its_deadline() {
-    let times = LinkTimes {
+    let times = LinkTimeouts {
         handshake: Duration::from_millis(200),
         ..quick()
     };
@@ -200,8 +200,8 @@ async fn stranger(from: [u8; 4], to: SocketAddr) -> TcpStream {
 #[tokio::test]
 async fn silent_strangers_keep_no_node_out() {
     // A silent one would stay for longer than the test.
-    let times = LinkTimes {
-        handshake: 2 * PATIENCE,
+    let times = LinkTimeouts {
+        handshake: 2 * TIMEOUT,
         ..quick()
     };
     let (two, _) = start_at(TWO, loopback(), None, 200, times);
@@ -234,7 +234,7 @@ async fn silent_strangers_keep_no_node_out() {
 
 #[tokio::test]
 async fn a_peer_that_falls_silent_is_cut_from_both_sides() {
-    let times = LinkTimes {
+    let times = LinkTimeouts {
         tick: Duration::from_millis(30),
         ..quick()
     };
@@ -253,7 +253,7 @@ async fn a_peer_that_falls_silent_is_cut_from_both_sides() {
         }
     });
     event(&mut events, up).await;
-    let call = one.call(TWO, Purpose::Commands, ECHO, Bytes::new(), PATIENCE);
+    let call = one.call(TWO, Purpose::Commands, ECHO, Bytes::new(), TIMEOUT);
     let ended = event(&mut events, |event| {
         matches!(
             event,
@@ -326,7 +326,7 @@ async fn a_peer_that_does_not_read_its_replies_is_cut() {
     let mut peer = raw(two.local_addr()).await;
     let frame = call(ECHO, 1, vec![1; FRAME_MAX_BYTES]).to_bytes();
     let flood = async { while peer.get_mut().write_all(&frame).await.is_ok() {} };
-    timeout(PATIENCE, flood).await.expect("it is cut");
+    timeout(TIMEOUT, flood).await.expect("it is cut");
     until("the handler hears of the end", || handler.gone.lock().len() == 1).await;
 }
 

@@ -19,7 +19,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use super::connection::{ConnectError, Connection, Identity, LinkTimes, accept, byte_counter, refusal};
+use super::connection::{ConnectError, Connection, Identity, LinkTimeouts, accept, byte_counter, refusal};
 use super::frame::{Frame, FrameReader, FrameType, HelloError, PURPOSE_PROBE, purpose_from_u8};
 use super::handshakes::Handshakes;
 use super::outbox::Outbox;
@@ -39,7 +39,7 @@ struct Open {
 /// Everything about incoming connections.
 pub(super) struct Inbound {
     pub identity: Arc<Identity>,
-    pub times: LinkTimes,
+    pub times: LinkTimeouts,
     pub handler: SharedHandler,
     pub stop: CancellationToken,
     pub tasks: TaskTracker,
@@ -59,7 +59,7 @@ enum End {
 impl Inbound {
     pub(super) fn new(
         identity: Arc<Identity>,
-        times: LinkTimes,
+        times: LinkTimeouts,
         handler: SharedHandler,
         stop: CancellationToken,
         tasks: TaskTracker,
@@ -107,7 +107,7 @@ impl Inbound {
                 let connection = tokio::select! {
                     connection = inbound.greet(tcp, from) => connection,
                     () = inbound.stop.cancelled() => None,
-                    () = handshake.let_go.cancelled() => None,
+                    () = handshake.release.cancelled() => None,
                 };
                 drop(handshake);
                 if let Some((connection, purpose)) = connection {
@@ -205,7 +205,7 @@ impl Inbound {
     }
 
     /// Cuts connections that would not be accepted now.
-    pub(super) fn cut_strangers(&self) {
+    pub(super) fn disconnect_foreign(&self) {
         for ((node, _), open) in &*self.open.lock() {
             if !self.identity.same_cluster(open.cluster) || !self.identity.admits(*node) {
                 open.cut.cancel();
@@ -299,7 +299,7 @@ impl<'a> Serving<'a> {
                         self.take_frames(reader)
                     }
                 },
-                Some(answered) = self.unanswered.next() => self.pass_on(answered),
+                Some(answered) = self.unanswered.next() => self.dispatch(answered),
                 _ = tick.tick() => {
                     // The dialler pings, so it is never silent for long.
                     silent_ticks += 1;
@@ -359,7 +359,7 @@ impl<'a> Serving<'a> {
         Ok(())
     }
 
-    fn pass_on(&mut self, (call, bytes, answer): (u64, usize, Option<Bytes>)) -> Result<(), End> {
+    fn dispatch(&mut self, (call, bytes, answer): (u64, usize, Option<Bytes>)) -> Result<(), End> {
         self.unanswered_bytes -= bytes;
         self.reply(match answer {
             Some(body) if body.len() <= FRAME_MAX_BYTES => Frame::control(FrameType::Reply, call, body),

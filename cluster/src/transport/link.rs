@@ -20,7 +20,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::connection::{ConnectError, Connection, Identity, LinkTimes, byte_counter, dial, reason};
+use super::connection::{ConnectError, Connection, Identity, LinkTimeouts, byte_counter, dial, reason};
 use super::frame::{Frame, FrameReader, FrameType, HelloError};
 use super::outbox::{NotQueued, Outbox};
 use crate::limits::{FRAME_MAX_BYTES, LINK_CALLS_MAX, LINK_QUEUE, LINK_QUEUE_BYTES};
@@ -51,7 +51,7 @@ enum End {
     Goodbye,
     Broken(String),
     /// By our own will.
-    LetGo,
+    Release,
 }
 
 /// One link.
@@ -62,7 +62,7 @@ pub(super) struct Link {
     next_call: std::sync::atomic::AtomicU64,
     state: Mutex<State>,
     /// Ends the link.
-    pub(super) let_go: CancellationToken,
+    pub(super) release: CancellationToken,
 }
 
 /// Told from the start: an alarm that watches for growth must see the zero before it.
@@ -85,7 +85,7 @@ impl Drop for Forget {
 }
 
 impl Link {
-    pub(super) fn new(peer: NodeId, purpose: Purpose, address: PeerAddress, let_go: CancellationToken) -> Arc<Self> {
+    pub(super) fn new(peer: NodeId, purpose: Purpose, address: PeerAddress, release: CancellationToken) -> Arc<Self> {
         let state = Mutex::new(State::Down(CallError::Unreachable(peer, "connecting".into())));
         connect_failures(peer, purpose).increment(0);
         Arc::new(Self {
@@ -94,7 +94,7 @@ impl Link {
             address,
             next_call: 1.into(),
             state,
-            let_go,
+            release,
         })
     }
 
@@ -218,7 +218,7 @@ impl Link {
     }
 
     /// Cuts the connection when the peer belongs to another cluster than the one this node now knows to be its own.
-    pub(super) fn cut_stranger(&self, identity: &Identity) {
+    pub(super) fn disconnect_if_foreign(&self, identity: &Identity) {
         if let State::Up(up) = &*self.state.lock()
             && !identity.same_cluster(up.cluster)
         {
@@ -230,16 +230,16 @@ impl Link {
     pub(super) async fn run(
         self: Arc<Self>,
         identity: Arc<Identity>,
-        times: LinkTimes,
+        times: LinkTimeouts,
         events: broadcast::Sender<LinkEvent>,
     ) {
-        let let_go = self.let_go.clone();
+        let release = self.release.clone();
         let mut backoff = times.backoff_min;
         let mut random = SmallRng::seed_from_u64(next_seed());
         loop {
             let dialled = tokio::select! {
                 dialled = dial(&identity, &times, self.peer, &self.address, self.purpose as u8) => dialled,
-                () = let_go.cancelled() => break,
+                () = release.cancelled() => break,
             };
             match dialled {
                 Ok(connection) => {
@@ -258,7 +258,7 @@ impl Link {
             backoff = (backoff * 2).min(times.backoff_max);
             tokio::select! {
                 () = sleep(pause) => {}
-                () = let_go.cancelled() => break,
+                () = release.cancelled() => break,
             }
         }
         self.go_down(CallError::Unreachable(self.peer, "not a peer".into()), "link let go");
@@ -268,7 +268,7 @@ impl Link {
     async fn live(
         self: &Arc<Self>,
         connection: Connection,
-        times: &LinkTimes,
+        times: &LinkTimeouts,
         events: &broadcast::Sender<LinkEvent>,
     ) -> bool {
         let (peer, purpose) = (self.peer, self.purpose);
@@ -282,7 +282,7 @@ impl Link {
             incarnation,
         });
         let (goodbye, why) = match self.drive(connection, &outbox, &cut, times).await {
-            End::LetGo => return false,
+            End::Release => return false,
             End::Goodbye => (true, "the peer stops".to_owned()),
             End::Broken(why) => (false, why),
         };
@@ -294,10 +294,10 @@ impl Link {
 
     fn not_connected(&self, error: &ConnectError, events: &broadcast::Sender<LinkEvent>) {
         let peer = self.peer;
-        let refused = matches!(error, ConnectError::NobodyListens);
+        let refused = matches!(error, ConnectError::ConnectionRefused);
         let why = error.to_string();
         let now = match error {
-            ConnectError::NobodyListens => CallError::Refused(peer),
+            ConnectError::ConnectionRefused => CallError::Refused(peer),
             ConnectError::Hello(HelloError::Format { .. }) => CallError::Incompatible(peer, why.clone()),
             _ => CallError::Unreachable(peer, why.clone()),
         };
@@ -322,7 +322,7 @@ impl Link {
         connection: Connection,
         outbox: &Arc<Outbox>,
         cut: &CancellationToken,
-        times: &LinkTimes,
+        times: &LinkTimeouts,
     ) -> End {
         let Connection { mut reader, writer, .. } = connection;
         let (received, written) = (byte_counter(self.purpose, "in"), byte_counter(self.purpose, "out"));
@@ -356,11 +356,11 @@ impl Link {
                 // A goodbye may still be on its way to us: read on, for a tick at most.
                 _ = &mut write, if writing => writing = false,
                 () = cut.cancelled() => return End::Broken("another cluster".into()),
-                () = self.let_go.cancelled() => {
+                () = self.release.cancelled() => {
                     outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
                     let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
                     let _ = timeout(times.farewell, until_closed).await;
-                    return End::LetGo;
+                    return End::Release;
                 }
             }
         }

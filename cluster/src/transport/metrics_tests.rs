@@ -9,7 +9,7 @@ use metrics::{
 };
 use parking_lot::Mutex;
 
-use super::tcp_tests::{ECHO, ONE, PATIENCE, TWO, connected, start, until};
+use super::tcp_tests::{ECHO, ONE, TIMEOUT, TWO, connected, start, until};
 use crate::transport::{Purpose, Transport};
 
 type Sums = Arc<Mutex<BTreeMap<String, f64>>>;
@@ -85,7 +85,7 @@ async fn links_count_their_bytes_and_time_their_pings() {
     let ((one, _), (two, _)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let body = Bytes::from(vec![0; 10_000]);
-    one.call(TWO, Purpose::Commands, ECHO, body, PATIENCE).await.unwrap();
+    one.call(TWO, Purpose::Commands, ECHO, body, TIMEOUT).await.unwrap();
     let sum = |name: &str| sums.lock().get(name).copied().unwrap_or_default();
     // The body went there and back, and both nodes are counted here.
     until("bytes are counted", || {

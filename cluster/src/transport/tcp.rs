@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::connection::{ConnectError, Identity, LinkTimes, dial};
+use super::connection::{ConnectError, Identity, LinkTimeouts, dial};
 use super::frame::PURPOSE_PROBE;
 use super::inbound::Inbound;
 use super::link::Link;
@@ -27,7 +27,7 @@ use crate::transport::{
 };
 
 /// Events that a slow watcher may lag behind before it misses some (and is told so).
-const EVENTS_KEPT: usize = 1_024;
+const EVENT_CAPACITY: usize = 1_024;
 
 /// Why a transport does not start.
 #[derive(Debug, thiserror::Error)]
@@ -82,7 +82,7 @@ impl Handler for LateHandler {
 pub struct TcpTransport {
     identity: Arc<Identity>,
     inbound: Arc<Inbound>,
-    times: LinkTimes,
+    times: LinkTimeouts,
     local_addr: SocketAddr,
     events: broadcast::Sender<LinkEvent>,
     links: RwLock<BTreeMap<(NodeId, Purpose), Arc<Link>>>,
@@ -102,7 +102,7 @@ impl TcpTransport {
         incarnation: u64,
         handler: SharedHandler,
     ) -> Result<Arc<Self>, StartError> {
-        Self::start_with(node, format, listen, tls, incarnation, handler, LinkTimes::default())
+        Self::start_with(node, format, listen, tls, incarnation, handler, LinkTimeouts::default())
     }
 
     /// Like [`Self::start`], without TLS, over other streams than the system's: for a simulation.
@@ -115,7 +115,7 @@ impl TcpTransport {
     ) -> Result<Arc<Self>, StartError> {
         // All nodes of a simulation are of one build, so any format will do.
         let identity = Identity::new(node, 0, incarnation, None, sockets);
-        Self::start_as(identity, listen, handler, LinkTimes::default())
+        Self::start_as(identity, listen, handler, LinkTimeouts::default())
     }
 
     pub(super) fn start_with(
@@ -125,7 +125,7 @@ impl TcpTransport {
         tls: Option<&TlsFiles>,
         incarnation: u64,
         handler: SharedHandler,
-        times: LinkTimes,
+        times: LinkTimeouts,
     ) -> Result<Arc<Self>, StartError> {
         let tls = tls.map(|files| TlsContext::load(node, files)).transpose()?;
         let identity = Identity::new(node, format, incarnation, tls, Arc::new(SystemSockets));
@@ -136,7 +136,7 @@ impl TcpTransport {
         identity: Identity,
         listen: SocketAddr,
         handler: SharedHandler,
-        times: LinkTimes,
+        times: LinkTimeouts,
     ) -> Result<Arc<Self>, StartError> {
         let failed = |error| StartError::Listen(listen, error);
         let listener = identity.sockets.listen(listen).map_err(failed)?;
@@ -156,7 +156,7 @@ impl TcpTransport {
             inbound,
             times,
             local_addr,
-            events: broadcast::channel(EVENTS_KEPT).0,
+            events: broadcast::channel(EVENT_CAPACITY).0,
             links: RwLock::default(),
             stop,
             tasks,
@@ -173,9 +173,9 @@ impl TcpTransport {
     /// that has none yet is not refused for it, so call this before [`Transport::set_peers`] wherever the id is known.
     pub fn set_cluster_id(&self, cluster: Option<[u8; 16]>) {
         *self.identity.cluster.write() = cluster;
-        self.inbound.cut_strangers();
+        self.inbound.disconnect_foreign();
         for link in self.links.read().values() {
-            link.cut_stranger(&self.identity);
+            link.disconnect_if_foreign(&self.identity);
         }
     }
 
@@ -183,7 +183,7 @@ impl TcpTransport {
     /// everybody with a certificate of the authority). A node that was removed still has its certificate.
     pub fn set_admitted(&self, nodes: Option<BTreeSet<NodeId>>) {
         *self.identity.admitted.write() = nodes;
-        self.inbound.cut_strangers();
+        self.inbound.disconnect_foreign();
     }
 
     /// Reads the certificate files again, for new handshakes. On an error the old ones stay in force.
@@ -246,7 +246,7 @@ impl Transport for TcpTransport {
         links.retain(|(peer, _), link| {
             let stays = peers.get(peer).is_some_and(|at| at == link.address());
             if !stays {
-                link.let_go.cancel();
+                link.release.cancel();
             }
             stays
         });
@@ -282,7 +282,7 @@ impl Transport for TcpTransport {
                     });
                     Ok(incarnation)
                 }
-                Err(ConnectError::NobodyListens) => {
+                Err(ConnectError::ConnectionRefused) => {
                     let _ = events.send(LinkEvent::Refused { peer });
                     Err(CallError::Refused(peer))
                 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tokio::time::timeout;
 
-use super::connection::LinkTimes;
+use super::connection::LinkTimeouts;
 use super::tcp::{LateHandler, TcpTransport};
 use crate::config::TlsFiles;
 use crate::limits::{FRAME_MAX_BYTES, LINK_QUEUE};
@@ -19,7 +19,7 @@ use crate::transport::{
 };
 
 /// What no test may wait longer for.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const FORMAT: u16 = 2;
 pub(super) const ECHO: u16 = 1000;
 pub(super) const HOLD: u16 = 1001;
@@ -56,10 +56,10 @@ impl Handler for Recorder {
 }
 
 /// Times that make tests quick, with room for a busy machine.
-pub(super) fn quick() -> LinkTimes {
-    LinkTimes {
+pub(super) fn quick() -> LinkTimeouts {
+    LinkTimeouts {
         backoff_max: Duration::from_millis(100),
-        ..LinkTimes::default()
+        ..LinkTimeouts::default()
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) fn start_at(
     listen: SocketAddr,
     tls: Option<&TlsFiles>,
     incarnation: u64,
-    times: LinkTimes,
+    times: LinkTimeouts,
 ) -> (Arc<TcpTransport>, Arc<Recorder>) {
     let recorder = Arc::new(Recorder::default());
     let handler: SharedHandler = recorder.clone();
@@ -93,7 +93,7 @@ pub(super) async fn event(
     events: &mut broadcast::Receiver<LinkEvent>,
     wanted: impl Fn(&LinkEvent) -> bool,
 ) -> LinkEvent {
-    timeout(PATIENCE, async {
+    timeout(TIMEOUT, async {
         loop {
             let event = events.recv().await.unwrap();
             if wanted(&event) {
@@ -132,7 +132,7 @@ pub(super) async fn until(what: &str, holds: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("{what}"));
+    timeout(TIMEOUT, wait).await.unwrap_or_else(|_| panic!("{what}"));
 }
 
 pub(super) async fn connected(from: &TcpTransport, to: &TcpTransport) -> broadcast::Receiver<LinkEvent> {
@@ -156,7 +156,7 @@ async fn frames_arrive_in_the_order_of_their_queueing_and_are_answered() {
             one.send(TWO, Purpose::Commands, 7, body(number)).unwrap();
         } else {
             // Not polled before all are queued.
-            calls.push((number, one.call(TWO, Purpose::Commands, ECHO, body(number), PATIENCE)));
+            calls.push((number, one.call(TWO, Purpose::Commands, ECHO, body(number), TIMEOUT)));
         }
     }
     for (number, call) in calls.into_iter().rev() {
@@ -177,7 +177,7 @@ async fn a_deadline_ends_a_call_whose_late_reply_disturbs_nobody() {
         .call(TWO, Purpose::Commands, HOLD, body(1), Duration::from_millis(50))
         .await;
     assert_eq!(late, Err(CallError::OutcomeUnknown(TWO, "deadline passed".into())));
-    let next = one.call(TWO, Purpose::Commands, HOLD, body(2), PATIENCE);
+    let next = one.call(TWO, Purpose::Commands, HOLD, body(2), TIMEOUT);
     until("both are held", || handler.held.lock().len() == 2).await;
     for (body, reply) in handler.held.lock().drain(..) {
         reply.send(body);
@@ -190,7 +190,7 @@ async fn replies_out_of_order_find_their_calls() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let calls: Vec<_> = (0..50)
-        .map(|n| one.call(TWO, Purpose::Commands, HOLD, body(n), PATIENCE))
+        .map(|n| one.call(TWO, Purpose::Commands, HOLD, body(n), TIMEOUT))
         .collect();
     until("all are held", || handler.held.lock().len() == 50).await;
     let held: Vec<_> = handler.held.lock().drain(..).collect();
@@ -206,7 +206,7 @@ async fn replies_out_of_order_find_their_calls() {
 async fn a_call_that_the_handler_lets_fall_fails_at_once_as_unknown() {
     let ((one, _), (two, _)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
-    let call = one.call(TWO, Purpose::Commands, LET_FALL, body(1), PATIENCE).await;
+    let call = one.call(TWO, Purpose::Commands, LET_FALL, body(1), TIMEOUT).await;
     assert_eq!(
         call,
         Err(CallError::OutcomeUnknown(TWO, "the call was let fall".into()))
@@ -219,7 +219,7 @@ async fn a_late_handler_lets_calls_fall_until_it_is_bound() {
     let two = TcpTransport::start(TWO, FORMAT, loopback(), None, 2, late.clone()).unwrap();
     let (one, _) = start(ONE, None);
     connected(&one, &two).await;
-    let call = || one.call(TWO, Purpose::Commands, ECHO, body(1), PATIENCE);
+    let call = || one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT);
     assert!(matches!(call().await, Err(CallError::OutcomeUnknown(..))));
     late.bind(Arc::new(Recorder::default()));
     assert_eq!(call().await.unwrap(), body(1));
@@ -230,7 +230,7 @@ async fn large_frames_pass_and_too_large_ones_are_refused_both_ways() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let largest = Bytes::from(vec![7; FRAME_MAX_BYTES]);
-    let call = |kind, body| one.call(TWO, Purpose::Commands, kind, body, PATIENCE);
+    let call = |kind, body| one.call(TWO, Purpose::Commands, kind, body, TIMEOUT);
     assert_eq!(call(ECHO, largest.clone()).await.unwrap(), largest);
     let larger = Bytes::from(vec![7; FRAME_MAX_BYTES + 1]);
     assert!(matches!(
@@ -265,7 +265,7 @@ async fn death_of_the_peer_fails_open_calls_and_its_restart_has_a_new_incarnatio
     let address = two.local_addr();
     let mut events = connected(&one, &two).await;
     let calls: Vec<_> = (0..5)
-        .map(|n| one.call(TWO, Purpose::Commands, HOLD, body(n), PATIENCE))
+        .map(|n| one.call(TWO, Purpose::Commands, HOLD, body(n), TIMEOUT))
         .collect();
     process.shutdown_background();
     for call in calls {
@@ -283,7 +283,7 @@ async fn death_of_the_peer_fails_open_calls_and_its_restart_has_a_new_incarnatio
     event(&mut events, |event| matches!(event, LinkEvent::Refused { peer: TWO })).await;
     let refused = || one.send(TWO, Purpose::Commands, 7, body(1)) == Err(CallError::Refused(TWO));
     until("the link knows that nobody listens", refused).await;
-    let call = one.call(TWO, Purpose::Commands, ECHO, body(1), PATIENCE).await;
+    let call = one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT).await;
     assert_eq!(call, Err(CallError::Refused(TWO)));
     assert_eq!(one.probe(TWO).await, Err(CallError::Refused(TWO)));
 
@@ -301,7 +301,7 @@ async fn death_of_the_peer_fails_open_calls_and_its_restart_has_a_new_incarnatio
     );
     assert_eq!(one.probe(TWO).await, Ok(42));
     assert_eq!(
-        one.call(TWO, Purpose::Commands, ECHO, body(9), PATIENCE).await.unwrap(),
+        one.call(TWO, Purpose::Commands, ECHO, body(9), TIMEOUT).await.unwrap(),
         body(9)
     );
     process.shutdown_background();
@@ -318,7 +318,7 @@ async fn a_clean_stop_says_goodbye_and_the_other_side_hears_of_the_disconnect() 
             .all(|purpose| two.send(ONE, purpose, 7, body(0)).is_ok())
     };
     until("all links are up", all_up).await;
-    let call = one.call(TWO, Purpose::Commands, HOLD, body(1), PATIENCE);
+    let call = one.call(TWO, Purpose::Commands, HOLD, body(1), TIMEOUT);
     until("it is held", || handler_of_two.held.lock().len() == 1).await;
     two.stop().await;
     assert!(matches!(call.await, Err(CallError::OutcomeUnknown(TWO, _))));
@@ -357,7 +357,7 @@ async fn a_peer_that_is_let_go_is_disconnected_without_an_event_and_unknown_afte
             .all(|purpose| one.send(TWO, purpose, 7, body(0)).is_ok())
     };
     until("all links are up", all_up).await;
-    let call = one.call(TWO, Purpose::Commands, HOLD, body(1), PATIENCE);
+    let call = one.call(TWO, Purpose::Commands, HOLD, body(1), TIMEOUT);
     until("it is held", || handler.held.lock().len() == 1).await;
     one.set_peers(BTreeMap::new());
     assert!(matches!(call.await, Err(CallError::OutcomeUnknown(TWO, _))));
@@ -415,7 +415,7 @@ async fn a_link_at_its_bound_is_busy_and_recovers() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let mut calls: Vec<_> = (0..100)
-        .map(|n| one.call(TWO, Purpose::Commands, ECHO, body(n), PATIENCE))
+        .map(|n| one.call(TWO, Purpose::Commands, ECHO, body(n), TIMEOUT))
         .collect();
     // Nothing is written while this test does not yield: the queue fills to its bound (a ping may have a place).
     let mut queued = calls.len();
@@ -428,7 +428,7 @@ async fn a_link_at_its_bound_is_busy_and_recovers() {
     assert_eq!(busy, CallError::Busy(TWO));
     assert!((LINK_QUEUE - 1..=LINK_QUEUE).contains(&queued), "{queued}");
     assert_eq!(
-        one.call(TWO, Purpose::Commands, ECHO, body(1), PATIENCE).await,
+        one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT).await,
         Err(CallError::Busy(TWO))
     );
     for (number, call) in (0..).zip(calls.drain(..)) {
@@ -436,7 +436,7 @@ async fn a_link_at_its_bound_is_busy_and_recovers() {
     }
     until("what was queued comes", || handler.came.lock().len() == queued).await;
     assert_eq!(
-        one.call(TWO, Purpose::Commands, ECHO, body(1), PATIENCE).await.unwrap(),
+        one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT).await.unwrap(),
         body(1)
     );
 }
@@ -477,6 +477,6 @@ async fn many_callers_share_a_link() {
         })
         .collect();
     for caller in callers {
-        timeout(PATIENCE, caller).await.unwrap().unwrap();
+        timeout(TIMEOUT, caller).await.unwrap().unwrap();
     }
 }

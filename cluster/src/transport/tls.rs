@@ -166,7 +166,7 @@ pub(super) fn names(chain: Option<&[CertificateDer<'_>]>) -> Result<Vec<String>,
 ///
 /// # Errors
 /// As a start would give: a file is not there, or they do not fit together or to this node.
-pub fn certificate_ends_unix(node: NodeId, files: &TlsFiles) -> Result<i64, TlsError> {
+pub fn certificate_expiry_unix(node: NodeId, files: &TlsFiles) -> Result<i64, TlsError> {
     Ok(read(node, files)?.not_after_unix)
 }
 

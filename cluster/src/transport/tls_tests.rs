@@ -16,11 +16,11 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::certificates::{issue_node, make_authority};
-use super::connection::{ConnectError, Identity, LinkTimes, accept, dial};
+use super::connection::{ConnectError, Identity, LinkTimeouts, accept, dial};
 use super::frame::{FrameReader, FrameType, Hello, PURPOSE_PROBE};
 use super::sockets::SystemSockets;
 use super::tcp::{StartError, TcpTransport};
-use super::tcp_tests::{ECHO, FORMAT, ONE, PATIENCE, Recorder, TWO, connected, event, loopback, peer, start, up};
+use super::tcp_tests::{ECHO, FORMAT, ONE, Recorder, TIMEOUT, TWO, connected, event, loopback, peer, start, up};
 use super::tls::{TlsContext, TlsError};
 use crate::config::TlsFiles;
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose, Transport};
@@ -56,7 +56,7 @@ async fn nodes_of_one_authority_talk() {
     connected(&one, &two).await;
     let body = Bytes::from(vec![3; 3 << 20]);
     assert_eq!(
-        one.call(TWO, Purpose::Commands, ECHO, body.clone(), PATIENCE)
+        one.call(TWO, Purpose::Commands, ECHO, body.clone(), TIMEOUT)
             .await
             .unwrap(),
         body
@@ -108,7 +108,7 @@ async fn the_certificate_of_one_node_does_not_pass_for_another() {
 
     // A process that does not check itself, as the dialler: it shows node 2's certificate and says that it is node 3.
     let liar = identity(THREE, Some(TlsContext::load(TWO, &of_two).unwrap()));
-    let times = LinkTimes::default();
+    let times = LinkTimeouts::default();
     let dialled = dial(&liar, &times, ONE, &one.local_addr().into(), PURPOSE_PROBE).await;
     let Err(ConnectError::Refused(why)) = dialled.map(|_| ()) else {
         panic!("not refused")
@@ -150,7 +150,7 @@ async fn plain_text_and_tls_do_not_meet() {
     .to_bytes();
     tokio::io::AsyncWriteExt::write_all(&mut tcp, &hello).await.unwrap();
     let mut answer = Vec::new();
-    let _ = timeout(PATIENCE, tcp.read_to_end(&mut answer))
+    let _ = timeout(TIMEOUT, tcp.read_to_end(&mut answer))
         .await
         .expect("it is closed");
     assert!(!answer.windows(8).any(|bytes| bytes == b"kaiwalnk"));
@@ -189,7 +189,7 @@ async fn greeted(to: &TcpTransport, dir: &Path, versions: &[&'static SupportedPr
     .to_frame(FORMAT)
     .to_bytes();
     let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, &hello).await;
-    let answer = timeout(PATIENCE, FrameReader::new(stream).read_frame())
+    let answer = timeout(TIMEOUT, FrameReader::new(stream).read_frame())
         .await
         .expect("an answer or an end");
     matches!(answer, Ok(Some(frame)) if frame.frame_type == FrameType::Hello)
@@ -232,7 +232,7 @@ async fn a_reload_counts_for_new_handshakes_and_a_failed_one_changes_nothing() {
     assert!(two.not_after_unix() >= before);
     unreachable(one.probe(TWO).await);
     assert_eq!(
-        one.call(TWO, Purpose::Commands, ECHO, Bytes::from("x"), PATIENCE)
+        one.call(TWO, Purpose::Commands, ECHO, Bytes::from("x"), TIMEOUT)
             .await
             .unwrap(),
         "x"

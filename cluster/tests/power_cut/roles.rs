@@ -165,7 +165,7 @@ fn write_rows(folder: &Path) {
 fn read_rows(folder: &Path) {
     let rows = match SledRows::open(&folder.join("rows")).unwrap() {
         RowsOpened::Ready(rows) => rows,
-        RowsOpened::Refill { reason, .. } => panic!("the rows are damaged: {reason}"),
+        RowsOpened::Resync { reason, .. } => panic!("the rows are damaged: {reason}"),
     };
     let durable = rows.durable_index(SHARD).unwrap();
     let mut expected = std::collections::BTreeMap::new();

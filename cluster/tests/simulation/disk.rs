@@ -67,7 +67,7 @@ impl NodeFiles {
         snapshots.last().map(|newest| newest.position)
     }
 
-    pub(super) fn set_all_aside(&self, shard: ShardId) {
+    pub(super) fn quarantine_all(&self, shard: ShardId) {
         self.0.lock().snapshots.remove(&shard);
     }
 }
@@ -88,7 +88,7 @@ impl LifeFiles {
         }
     }
 
-    fn check_room(&self) -> io::Result<()> {
+    fn check_disk_space(&self) -> io::Result<()> {
         self.check()?;
         match self.disk.is_full() {
             false => Ok(()),
@@ -111,7 +111,7 @@ impl IdentityFile for LifeFiles {
     }
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
-        self.check_room()?;
+        self.check_disk_space()?;
         self.files.0.lock().identity = Some(Bytes::copy_from_slice(bytes));
         Ok(())
     }
@@ -126,7 +126,7 @@ impl SnapshotFiles for ShardSnapshots {
     fn publish(&self, position: LogPosition, _digest: u64, write: SnapshotWriter) -> io::Result<()> {
         let mut content = Vec::new();
         write(&mut content)?;
-        self.files.check_room()?;
+        self.files.check_disk_space()?;
         let mut files = self.files.files.0.lock();
         let snapshots = files.snapshots.entry(self.shard).or_default();
         if snapshots
@@ -163,7 +163,7 @@ impl SnapshotFiles for ShardSnapshots {
     }
 
     fn spool(&self) -> io::Result<Box<dyn Spool>> {
-        self.files.check_room()?;
+        self.files.check_disk_space()?;
         self.files.oracle.snapshot_received();
         Ok(Box::new(MemorySpool(Vec::new())))
     }

@@ -41,7 +41,7 @@ impl World {
         self.net.clear_up();
         for node in self.members.all() {
             let life = self.with_node(node, |node| {
-                node.disk.set_behaviour(disk_behaviour(2_000));
+                node.disk.set_behavior(disk_behaviour(2_000));
                 node.disk.fill(false);
                 node.disk.fail_flushes(false);
                 node.clock.drift(0);

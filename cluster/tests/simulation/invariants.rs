@@ -10,9 +10,9 @@ pub(super) mod reads;
 pub(super) mod time;
 
 /// What does not hold, if anything.
-pub(super) type Verdict = Result<(), String>;
+pub(super) type CheckResult = Result<(), String>;
 
 /// Holds, or does not for this reason.
-pub(super) fn demand(holds: bool, reason: impl FnOnce() -> String) -> Verdict {
+pub(super) fn demand(holds: bool, reason: impl FnOnce() -> String) -> CheckResult {
     if holds { Ok(()) } else { Err(reason()) }
 }

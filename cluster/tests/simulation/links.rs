@@ -23,7 +23,7 @@ pub(super) use self::transport::SimulatedLinks;
 use super::oracle::Oracle;
 use cluster::transport::{Caller, LinkEvent, NodeId, Purpose, Reply, SharedHandler};
 
-const EVENTS_KEPT: usize = 1_024;
+const EVENT_CAPACITY: usize = 1_024;
 /// Kinds up to this are openraft's calls, which it repeats by itself: append, votes, hand-over, heartbeat.
 const REPEATED_KINDS: std::ops::RangeInclusive<u16> = 1..=5;
 const USUAL_DELAY_MAX_US: u64 = 3_000;
@@ -142,7 +142,7 @@ impl Net {
     pub(super) fn join(&self, node: NodeId, handler: SharedHandler) -> SimulatedLinks {
         let mut state = self.state.lock();
         let incarnation = state.next_number();
-        let events = broadcast::channel(EVENTS_KEPT).0;
+        let events = broadcast::channel(EVENT_CAPACITY).0;
         let endpoint = Endpoint {
             handler,
             incarnation,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::invariants::Verdict;
+use super::invariants::CheckResult;
 use super::invariants::agreement::{self, Digests};
 use super::invariants::durability::Acknowledged;
 use super::invariants::origin::Origin;
@@ -61,7 +61,7 @@ impl Oracle {
         }
     }
 
-    fn judge(&self, seen: &mut Seen, verdict: Verdict) {
+    fn judge(&self, seen: &mut Seen, verdict: CheckResult) {
         if let Err(what) = verdict
             && seen.report.violations.len() < VIOLATIONS_KEPT
         {
@@ -71,7 +71,7 @@ impl Oracle {
     }
 
     /// Takes the verdict of an invariant that needs nothing of what is kept here.
-    pub(super) fn check(&self, verdict: Verdict) {
+    pub(super) fn check(&self, verdict: CheckResult) {
         self.judge(&mut self.seen.lock(), verdict);
     }
 

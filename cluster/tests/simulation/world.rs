@@ -24,13 +24,13 @@ use super::oracle::Oracle;
 use super::run::{Report, Settings};
 use super::watch;
 use super::watched_log::WatchedLog;
-use cluster::config::{Config, RaftTimes};
+use cluster::config::{Config, RaftTimeouts};
 use cluster::environment::{Blocking, Environment, Gate, Links};
 use cluster::error::StartError;
 use cluster::shards::{Service, Shards};
 use cluster::state_machine::{ShardId, StateMachine};
 use cluster::storage::LogEngine;
-use cluster::storage::simulated::{DiskBehaviour, SimulatedDisk};
+use cluster::storage::simulated::{DiskBehavior, SimulatedDisk};
 use cluster::transport::{NodeId, PeerAddress};
 use cluster::version::Versions;
 
@@ -291,13 +291,13 @@ impl World {
 /// What opening the data folder does with rows (`environment/disk.rs`): damaged ones are set aside with the snapshots that
 /// stand on them, and then the log must still hold everything.
 fn open_rows(disk: &SimulatedDisk, files: &NodeFiles) -> Result<(), StartError> {
-    let lost = disk.set_damaged_rows_aside();
+    let lost = disk.quarantine_damaged_rows();
     let newest = files.set_damaged_aside(SHARD).map_or(0, |newest| newest.index);
     let durable = cluster::storage::RowStore::durable_index(&disk.open_rows(), SHARD)?;
     if !lost && durable >= newest {
         return Ok(());
     }
-    files.set_all_aside(SHARD);
+    files.quarantine_all(SHARD);
     let log = disk.open_log(SHARD).map_err(io::Error::from)?;
     if log.state()?.purged.is_some() {
         let reason = "rows are missing, and the log no longer holds everything";
@@ -306,10 +306,10 @@ fn open_rows(disk: &SimulatedDisk, files: &NodeFiles) -> Result<(), StartError> 
     Ok(())
 }
 
-pub(super) fn disk_behaviour(fsync_max_us: u64) -> DiskBehaviour {
-    DiskBehaviour {
+pub(super) fn disk_behaviour(fsync_max_us: u64) -> DiskBehavior {
+    DiskBehavior {
         fsync_max_us,
-        ..DiskBehaviour::default()
+        ..DiskBehavior::default()
     }
 }
 
@@ -331,16 +331,16 @@ fn config(node: u64) -> Config {
         data_dir: "unused".into(),
         listen: socket_address(node),
         advertise: address(node),
-        look_at: BTreeMap::new(),
+        peer_addresses: BTreeMap::new(),
         tls: None,
-        raft: RaftTimes::default(),
+        raft: RaftTimeouts::default(),
         snapshot_entries: 25,
-        keep_entries: 10,
+        retained_log_entries: 10,
         format: 2,
         reads: Versions::up_to(1),
-        switch_after: None,
-        checkpoint_every: None,
-        forgotten_within: None,
+        auto_upgrade_after: None,
+        consistency_check_interval: None,
+        erasure_deadline: None,
     }
 }
 

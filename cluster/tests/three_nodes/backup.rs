@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{Cursor, ErrorKind, Read};
 
 use cluster::backup::{RestoreError, Streams, restore, verify};
-use cluster::recovery::{go_on_alone, look};
+use cluster::recovery::{force_new_cluster, inspect};
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
@@ -61,7 +61,7 @@ async fn everything_acknowledged_is_in_the_backup_and_comes_back() {
     assert!(refused.to_string().contains("has data format 2"), "{refused}");
     assert!(!other_build.data_dir.exists());
     let gap = restore(&config(1), &nodes, streams(&[&since]), None);
-    assert!(matches!(gap, Err(RestoreError::Unfit(_))), "{gap:?}");
+    assert!(matches!(gap, Err(RestoreError::Invalid(_))), "{gap:?}");
     std::fs::remove_dir_all(&config(1).data_dir).unwrap();
     let mut made = Vec::new();
     for node in 1..=3 {
@@ -94,12 +94,12 @@ async fn one_that_is_left_goes_on_alone_and_grows_again() {
         cluster.close(node).await;
     }
     let config = cluster.nodes[&3].config.clone();
-    let left = look(&config).unwrap()[&SHARD];
+    let left = inspect(&config).unwrap()[&SHARD];
     assert!(
         left.committed_index <= left.last_index && left.last_index >= 50,
         "{left:?}"
     );
-    let made = go_on_alone(&config).unwrap();
+    let made = force_new_cluster(&config).unwrap();
     cluster.open(3).await;
     propose_surely(&cluster.shards(3), SHARD, "alone").await;
     acked.push("alone".to_owned());

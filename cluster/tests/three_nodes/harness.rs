@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec::CodecError;
-use cluster::config::{Config, RaftTimes};
+use cluster::config::{Config, RaftTimeouts};
 use cluster::environment::Environment;
 use cluster::error::ProposeError;
 use cluster::shards::{Lane, Proposed, Service, Shards};
@@ -218,19 +218,19 @@ impl Cluster {
             data_dir: self.root.join(node.to_string()),
             listen: address,
             advertise: address.into(),
-            look_at: BTreeMap::new(),
+            peer_addresses: BTreeMap::new(),
             tls: self.with_tls.then(|| {
                 let addresses = [address.ip().to_string()];
                 certificates::issue_node(&self.root.join("certs"), NodeId(node), &addresses).unwrap()
             }),
-            raft: RaftTimes::default(),
+            raft: RaftTimeouts::default(),
             snapshot_entries: 1_000,
-            keep_entries: 10,
+            retained_log_entries: 10,
             format: 2,
             reads: Versions::up_to(1),
-            switch_after: None,
-            checkpoint_every: None,
-            forgotten_within: None,
+            auto_upgrade_after: None,
+            consistency_check_interval: None,
+            erasure_deadline: None,
         };
         (self.change)(&mut config);
         let (shards, spoil) = (None, Arc::default());

@@ -54,8 +54,8 @@ async fn nodes_are_found_wherever_they_come_back() {
         let config = &mut cluster.nodes.get_mut(&node).unwrap().config;
         (config.listen, config.advertise) = (address, address.into());
     }
-    let look_at = others.map(|(node, address)| (NodeId(node), address.into()));
-    cluster.nodes.get_mut(&1).unwrap().config.look_at = BTreeMap::from(look_at);
+    let peer_addresses = others.map(|(node, address)| (NodeId(node), address.into()));
+    cluster.nodes.get_mut(&1).unwrap().config.peer_addresses = BTreeMap::from(peer_addresses);
     for node in 1..=3 {
         cluster.open(node).await;
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cluster::shards::{Placer, Wanted};
+use cluster::shards::{PlacementPolicy, Placer};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 
@@ -12,7 +12,11 @@ use super::harness::{Cluster, DEADLINE, propose_each, propose_surely};
 const SHARDS: std::ops::RangeInclusive<u32> = 1..=4;
 
 /// Takes steps until each shard is held by so many nodes, and everybody who is to hold something by as many as the others; who votes where.
-async fn settled(placer: &mut Placer, wanted: &Wanted, cluster: &Cluster) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
+async fn settled(
+    placer: &mut Placer,
+    wanted: &PlacementPolicy,
+    cluster: &Cluster,
+) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
     let until = Instant::now() + 2 * DEADLINE;
     let nodes = cluster.running().into_iter().map(NodeId);
     let stay: Vec<NodeId> = nodes.filter(|node| !wanted.leaving.contains(node)).collect();
@@ -80,14 +84,14 @@ async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
         let address = cluster.addresses()[&NodeId(node)].clone();
         cluster
             .shards(1)
-            .add_node_to_place(NodeId(node), address)
+            .add_node_for_placement(NodeId(node), address)
             .await
             .unwrap();
     }
     let mut placer = Placer::new(cluster.shards(2), Duration::from_secs(600));
-    let mut wanted = Wanted {
+    let mut wanted = PlacementPolicy {
         replicas: 3,
-        ..Wanted::default()
+        ..PlacementPolicy::default()
     };
     let voters = settled(&mut placer, &wanted, &cluster).await;
     let now = say(&cluster).await;
@@ -106,9 +110,9 @@ async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
     all_is_where_it_belongs(&cluster, &voters, &now).await;
 
     // What was let go is held again.
-    wanted = Wanted {
+    wanted = PlacementPolicy {
         replicas: usize::MAX,
-        ..Wanted::default()
+        ..PlacementPolicy::default()
     };
     let voters = settled(&mut placer, &wanted, &cluster).await;
     propose_surely(&cluster.shards(4), ShardId(1), "everywhere").await;

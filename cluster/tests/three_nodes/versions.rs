@@ -13,10 +13,10 @@ use super::harness::{Cluster, Spoil, propose_surely};
 const SHARD: ShardId = ShardId(1);
 
 /// Starts a cluster of builds that read only version 1, and replaces each with a build that also reads version 2.
-async fn with_newer_builds(switch_after: Option<Duration>) -> Cluster {
+async fn with_newer_builds(auto_upgrade_after: Option<Duration>) -> Cluster {
     let mut cluster = Cluster::start_changed(1, move |config| {
         config.snapshot_entries = 30;
-        config.switch_after = switch_after;
+        config.auto_upgrade_after = auto_upgrade_after;
     })
     .await;
     propose_surely(&cluster.shards(1), SHARD, "before").await;
@@ -48,16 +48,16 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
     replace(&mut cluster, 3, Versions::up_to(1)).await;
     propose_surely(&cluster.shards(3), SHARD, "back").await;
     for to in [Some(2), None] {
-        let refused = cluster.shards(1).switch_version(to).await;
+        let refused = cluster.shards(1).enable_version(to).await;
         let Err(MembershipError::TooOld { reason, .. }) = &refused else {
             panic!("{refused:?}");
         };
         assert_eq!(reason, "version 2 cannot be switched on: node 3 reads 1");
     }
     replace(&mut cluster, 3, Versions::up_to(2)).await;
-    assert_eq!(cluster.shards(2).switch_version(None).await.unwrap(), 2);
+    assert_eq!(cluster.shards(2).enable_version(None).await.unwrap(), 2);
     assert_eq!(
-        cluster.shards(2).switch_version(Some(1)).await.unwrap(),
+        cluster.shards(2).enable_version(Some(1)).await.unwrap(),
         2,
         "there is no way back"
     );
@@ -128,7 +128,7 @@ async fn a_version_is_switched_on_by_itself_after_a_while() {
 /// One replica's state is spoiled, of a follower and of the leader.
 async fn is_found_and_filled_anew(spoil: Spoil) {
     let cluster = Cluster::start_changed(1, |config| {
-        config.checkpoint_every = Some(Duration::from_secs(1));
+        config.consistency_check_interval = Some(Duration::from_secs(1));
         config.snapshot_entries = 40;
     })
     .await;
@@ -145,7 +145,7 @@ async fn is_found_and_filled_anew(spoil: Spoil) {
         cluster
             .wait("the odd one to be taken out", || {
                 let closed = cluster.shards(odd).closed_shards();
-                (closed.get(&SHARD) == Some(&Closed::Refill)).then_some(())
+                (closed.get(&SHARD) == Some(&Closed::Resync)).then_some(())
             })
             .await;
         // The others go on, and its clients with them.

@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::config::{RaftTimes, TlsFiles};
+use cluster::config::{RaftTimeouts, TlsFiles};
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
 
@@ -26,18 +26,18 @@ use settings::{SECTIONS, SETTINGS, Setting};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSettings {
     /// Times of the Raft protocol.
-    pub raft: RaftTimes,
+    pub raft: RaftTimeouts,
     /// A snapshot after so many entries.
     pub snapshot_entries: u64,
     /// Entries kept behind a snapshot.
-    pub keep_entries: u64,
+    pub retained_log_entries: u64,
     /// Shards beside the directory, used once, when the cluster is made and nobody says how many it is to have.
     pub shard_count: u32,
     /// A version that all nodes read is switched on after so long, seconds; 0: by an operator.
     pub upgrade_after_s: u64,
     /// Between two comparisons of whole states, seconds; 0: none.
     pub checkpoint_s: u64,
-    /// See [`cluster::config::Config::forgotten_within`]; 0: some day.
+    /// See [`cluster::config::Config::erasure_deadline`]; 0: some day.
     pub forgotten_within_s: u64,
     /// What a node held that is silent for so long is held by others, seconds.
     pub replace_after_s: u64,
@@ -292,16 +292,16 @@ impl NodeConfig {
             data_dir: self.node.data_dir.clone(),
             listen: self.node.cluster_listen,
             advertise: self.node.cluster_advertise.clone(),
-            look_at: self.node.cluster_peers.clone(),
+            peer_addresses: self.node.cluster_peers.clone(),
             tls: self.tls.clone(),
             raft: self.cluster.raft.clone(),
             snapshot_entries: self.cluster.snapshot_entries,
-            keep_entries: self.cluster.keep_entries,
+            retained_log_entries: self.cluster.retained_log_entries,
             format: routing::command::FORMAT,
             reads: crate::next_format::supported_versions(),
-            switch_after: unless_0(self.cluster.upgrade_after_s),
-            checkpoint_every: unless_0(self.cluster.checkpoint_s),
-            forgotten_within: unless_0(self.cluster.forgotten_within_s),
+            auto_upgrade_after: unless_0(self.cluster.upgrade_after_s),
+            consistency_check_interval: unless_0(self.cluster.checkpoint_s),
+            erasure_deadline: unless_0(self.cluster.forgotten_within_s),
         }
     }
 }

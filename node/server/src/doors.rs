@@ -124,7 +124,7 @@ impl DoorLimits {
             connections: limits.connections.min(possible),
             per_address: (limits.connections_per_address > 0).then_some(limits.connections_per_address),
             proxies,
-            descriptors_end: descriptors.end_for_clients(),
+            descriptors_end: descriptors.client_fd_ceiling(),
             head: Duration::from_millis(limits.handshake_ms),
             idle: Duration::from_millis(limits.idle_ms) + KEPT_LONGER,
             write: Duration::from_millis(limits.write_ms),
@@ -138,8 +138,8 @@ impl DoorLimits {
             name: "admin",
             connections: limits.admin_connections.min(descriptors.for_admins()),
             per_address: None,
-            descriptors_end: descriptors.end_for_admins(),
-            ..Self::public(limits, Proxies::default(), Descriptors::PLENTY)
+            descriptors_end: descriptors.admin_fd_ceiling(),
+            ..Self::public(limits, Proxies::default(), Descriptors::UNLIMITED)
         }
     }
 }

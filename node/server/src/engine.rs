@@ -192,7 +192,7 @@ impl Engine {
                 ProposeError::Overloaded { retry_after_ms } => EngineError::Overloaded { retry_after_ms },
                 ProposeError::TooLarge => too_large("the command, in bytes,", bytes.len(), COMMAND_MAX_BYTES),
                 ProposeError::DiskFull => EngineError::DiskFull,
-                ProposeError::Invalid(InvalidCommand::VersionNotOn { needs, on }) => {
+                ProposeError::Invalid(InvalidCommand::VersionNotEnabled { needs, on }) => {
                     EngineError::NotSwitchedOn { needs, on }
                 }
                 ProposeError::Invalid(why) => EngineError::Rejected(invalid_command(&why)),
@@ -656,7 +656,7 @@ impl Engine {
             tracing::warn!(%error, "the other nodes were not told of the drain");
         }
         let is_alone = self.inner.shards.status().nodes.len() == 1;
-        if !is_alone && let Err(error) = self.inner.shards.hand_over_all().await {
+        if !is_alone && let Err(error) = self.inner.shards.transfer_all_leaderships().await {
             tracing::warn!(%error, "not every shard was handed over");
         }
         let directory = self.directory();

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use cluster::error::MembershipError;
-use cluster::shards::{Placer, Step, Wanted};
+use cluster::shards::{PlacementPolicy, Placer, Step};
 use cluster::transport::NodeId;
 
 use crate::directory::{DirectoryCommand, DirectoryState, Placement};
@@ -17,13 +17,13 @@ const LOOK_EVERY: Duration = Duration::from_secs(3);
 const LEFT_WITHIN: Duration = Duration::from_secs(540);
 const ASKED_AGAIN: Duration = Duration::from_millis(500);
 
-fn wanted(directory: &DirectoryState) -> Option<Wanted> {
+fn wanted(directory: &DirectoryState) -> Option<PlacementPolicy> {
     let Placement {
         replicas,
         zones,
         leaving,
     } = &directory.placement;
-    Some(Wanted {
+    Some(PlacementPolicy {
         replicas: (*replicas)?.into(),
         zones: zones.iter().map(|(node, zone)| (NodeId(*node), zone.clone())).collect(),
         leaving: leaving.union(&directory.retired).copied().map(NodeId).collect(),

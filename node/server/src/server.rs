@@ -223,7 +223,7 @@ fn keep_private(config: &NodeConfig, file: &Path) {
     }
     let keys = config.auth.admin_keys.iter().map(|key| key.key.as_str());
     let of_store = config.files.secret_key.iter().map(|secret| secret.0.as_str());
-    if private::tells_everybody(file, keys.chain(of_store)) {
+    if private::is_world_readable(file, keys.chain(of_store)) {
         tracing::warn!(
             file = %file.display(),
             "every user of this machine can read the secrets in this file: run `chmod 600` on it, or give them by the environment"
@@ -232,7 +232,7 @@ fn keep_private(config: &NodeConfig, file: &Path) {
     let between_nodes = config.tls.as_ref().map(|tls| &tls.key);
     let for_clients = config.node.api_https.as_ref().map(|files| &files.key);
     for key in between_nodes.into_iter().chain(for_clients) {
-        if private::tells_everybody(key, ["PRIVATE KEY"]) {
+        if private::is_world_readable(key, ["PRIVATE KEY"]) {
             tracing::warn!(
                 file = %key.display(),
                 "every user of this machine can read this node's private key, and be taken for it: run `chmod 600` on it"
@@ -431,13 +431,13 @@ async fn report_gauges(engine: Engine, https: Option<Https>) {
     let (mut between_nodes, mut for_clients) = (Watched::new(BETWEEN_NODES), Watched::new(FOR_CLIENTS));
     loop {
         engine.shards().report_metrics();
-        if let Some(ends) = engine.shards().certificate_ends_unix() {
+        if let Some(ends) = engine.shards().certificate_expiry_unix() {
             between_nodes.look(ends);
         }
         if let Some(https) = &https {
             for_clients.look(https.not_after_unix());
         }
-        crate::wall_clock::agreed(engine.shards().agreed_time());
+        crate::wall_clock::agreed(engine.shards().cluster_time());
         tokio::time::sleep(GAUGES_EVERY).await;
     }
 }

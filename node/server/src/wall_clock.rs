@@ -16,7 +16,7 @@ type Agreed = Option<(Millis, Instant)>;
 
 static AGREED: RwLock<Agreed> = RwLock::new(None);
 
-/// Goes on from this time; see [`cluster::shards::Shards::agreed_time`].
+/// Goes on from this time; see [`cluster::shards::Shards::cluster_time`].
 pub fn agreed(time: Agreed) {
     *AGREED.write() = time;
 }

@@ -9,7 +9,7 @@ use std::io::{BufReader, BufWriter, Read, Seek};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ::cluster::backup::{About, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
+use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
@@ -143,7 +143,7 @@ async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
         let mut last = None;
         for file in &files {
             let about = check(store.open(file).await?, secret).with_context(|| file.to_string())?;
-            let before = last.as_ref().map_or(0, |last: &About| last.index);
+            let before = last.as_ref().map_or(0, |last: &BackupInfo| last.index);
             if about.shard != shard || about.after > before {
                 return Err(CliError::Failed(anyhow!(
                     "{file}: what came after entry {before} is missing"
@@ -151,7 +151,7 @@ async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
             }
             last = Some(about);
         }
-        if let Some(About { index, at_ms, .. }) = last {
+        if let Some(BackupInfo { index, at_ms, .. }) = last {
             let bytes: u64 = files.iter().map(|file| file.bytes).sum();
             let (count, megabytes, at) = (files.len(), bytes.div_ceil(1 << 20), when(at_ms));
             say(&format!(
@@ -172,7 +172,7 @@ async fn some_files(store: &Store, place: &str) -> Result<BTreeMap<ShardId, Vec<
 }
 
 /// Reads a file to its end.
-fn check(file: File, secret: Option<&str>) -> anyhow::Result<About> {
+fn check(file: File, secret: Option<&str>) -> anyhow::Result<BackupInfo> {
     Ok(verify(open(file, secret)?, FORMAT)?)
 }
 

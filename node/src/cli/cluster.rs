@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ::cluster::recovery::{Left, RecoveryError, go_on_alone, look};
+use ::cluster::recovery::{RecoveryError, SurvivingLog, force_new_cluster, inspect};
 use ::cluster::transport::certificates::{CertificateError, issue_node, make_authority};
 use ::cluster::transport::{NoAddress, NodeId, PeerAddress};
 use clap::{Args, Subcommand};
@@ -231,11 +231,11 @@ fn recover(file: &Path, accept_loss: bool) -> Result<(), CliError> {
     let config = config.to_cluster_config();
     for (
         shard,
-        Left {
+        SurvivingLog {
             last_index,
             committed_index,
         },
-    ) in look(&config).map_err(failed)?
+    ) in inspect(&config).map_err(failed)?
     {
         say(&format!(
             "shard {shard}: entries up to {last_index}, of which {committed_index} are known to be at a majority"
@@ -250,7 +250,7 @@ fn recover(file: &Path, accept_loss: bool) -> Result<(), CliError> {
         ));
         return Ok(());
     }
-    let cluster = go_on_alone(&config).map_err(failed)?;
+    let cluster = force_new_cluster(&config).map_err(failed)?;
     say(&format!(
         "\nnode {node} is cluster {cluster}, alone: start it, and add others with empty disks and new numbers"
     ));

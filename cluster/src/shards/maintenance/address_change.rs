@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The response lists the other nodes that have moved, so two nodes that moved at the same time find each other through a third. If all
-//! nodes have moved, one must be configured with the new addresses ([`crate::config::Config::look_at`]).
+//! nodes have moved, one must be configured with the new addresses ([`crate::config::Config::peer_addresses`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,17 +18,17 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::raft::frames::{ChangeAnswer, ChangeFrame, kind};
+use crate::raft::frames::{ChangeFrame, ChangeResponse, kind};
 use crate::shards::Inner;
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, PeerAddress};
 
 /// Between two looks.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The same when it helped nothing for a while.
-const LOOK_SELDOM: Duration = Duration::from_secs(60);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// For a node to answer, which connects to this one first.
-const ANSWER: Duration = Duration::from_secs(5);
+const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where nodes are, when the shards have it otherwise.
 pub(crate) struct Addresses {
@@ -56,14 +56,16 @@ impl Addresses {
 }
 
 /// Tells others where this node is, looks where others may be, and writes it down.
-pub(crate) async fn watch(inner: Arc<Inner>, mut look_at: BTreeMap<NodeId, PeerAddress>) {
+pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId, PeerAddress>) {
     let mut told_of = None;
-    let mut pause = LOOK_EVERY;
+    let mut pause = CHECK_INTERVAL;
     // A name that leads here, and since when that is known.
     let mut right: Option<(PeerAddress, Instant)> = None;
     loop {
         let is_right = |known: &PeerAddress| {
-            let of = right.as_ref().filter(|(_, since)| since.elapsed() < LOOK_SELDOM);
+            let of = right
+                .as_ref()
+                .filter(|(_, since)| since.elapsed() < IDLE_CHECK_INTERVAL);
             of.is_some_and(|(name, _)| name == known)
         };
         let mut known_as = inner.known_as().filter(|known| !is_right(known));
@@ -81,22 +83,22 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut look_at: BTreeMap<NodeId, PeerA
                 None => tracing::info!(%advertised, "the cluster knows where this node is"),
             }
             told_of.clone_from(&known_as);
-            pause = LOOK_EVERY;
+            pause = CHECK_INTERVAL;
         }
         let mut found = Vec::new();
-        for (&node, address) in &look_at {
+        for (&node, address) in &peer_addresses {
             if inner.is_at(node, address).await.is_ok() {
                 found.push(node);
             }
         }
-        look_at.retain(|node, _| !found.contains(node));
+        peer_addresses.retain(|node, _| !found.contains(node));
         if known_as.is_some() {
-            inner.tell_address().await;
+            inner.announce_address().await;
         }
         inner.write_addresses().await;
         tokio::time::sleep(pause).await;
-        if known_as.is_some() || !look_at.is_empty() {
-            pause = (pause * 2).min(LOOK_SELDOM);
+        if known_as.is_some() || !peer_addresses.is_empty() {
+            pause = (pause * 2).min(IDLE_CHECK_INTERVAL);
         }
     }
 }
@@ -110,12 +112,12 @@ impl Inner {
     }
 
     /// Tells each node that answers; learns where others have moved to.
-    async fn tell_address(&self) {
+    async fn announce_address(&self) {
         let own = &self.addresses.own;
         let peers = self.identity.get().map(|known| known.nodes).unwrap_or_default();
         let others = peers.into_keys().filter(|peer| *peer != self.node);
         let told = others.map(|peer| async move {
-            let told = self.ask_peer(peer, ShardId(0), kind::MOVED, own, ANSWER);
+            let told = self.ask_peer(peer, ShardId(0), kind::ADDRESS_CHANGED, own, RPC_TIMEOUT);
             told.await as Option<Option<BTreeMap<NodeId, PeerAddress>>>
         });
         for moved in join_all(told).await.into_iter().flatten().flatten() {
@@ -130,7 +132,7 @@ impl Inner {
     }
 
     /// A node says where it is. Gives where others are who have moved; `None` when nobody of its name answers there.
-    pub(crate) async fn told_address(
+    pub(crate) async fn on_address_announced(
         &self,
         node: NodeId,
         address: PeerAddress,
@@ -184,7 +186,7 @@ impl Inner {
             }
             for replica in lacking.iter().filter(|replica| replica.leader() == Some(self.node)) {
                 let step = ChangeFrame::Move(node, address.clone());
-                if let ChangeAnswer::Failed(why) | ChangeAnswer::TooOld(why) =
+                if let ChangeResponse::Failed(why) | ChangeResponse::TooOld(why) =
                     self.change_here(replica.shard, step).await
                 {
                     tracing::debug!(shard = %replica.shard, peer = %node, why, "its address is not written yet");

@@ -1,9 +1,9 @@
 //! Removes erased data from the log and from older snapshots on disk.
 //!
-//! Each replica does this independently, including one that was offline. Twice per [`Config::forgotten_within`], it takes a snapshot, purges
+//! Each replica does this independently, including one that was offline. Twice per [`Config::erasure_deadline`], it takes a snapshot, purges
 //! the log up to it, starts a new log file and removes all other snapshots. Data written after a purge is removed by the next one.
 //!
-//! [`Config::forgotten_within`]: crate::config::Config::forgotten_within
+//! [`Config::erasure_deadline`]: crate::config::Config::erasure_deadline
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,18 +20,18 @@ use crate::state_machine::ShardId;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// When a replica is to be cleaned next, and how far it had come before the last time.
-struct Cleaned {
+struct CompactionState {
     next: Instant,
     up_to: u64,
 }
 
 pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
-    let mut all: BTreeMap<ShardId, Cleaned> = BTreeMap::new();
+    let mut all: BTreeMap<ShardId, CompactionState> = BTreeMap::new();
     loop {
         tokio::time::sleep(PAUSE.min(within / 4)).await;
         for replica in inner.replicas() {
             // Soon after a start: what is here may be of long ago, and a node may start often.
-            let cleaned = all.entry(replica.shard).or_insert_with(|| Cleaned {
+            let cleaned = all.entry(replica.shard).or_insert_with(|| CompactionState {
                 next: Instant::now() + within / 8,
                 up_to: 0,
             });
@@ -41,7 +41,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
             }
             match replica.clean(&inner, applied).await {
                 Ok(()) => {
-                    *cleaned = Cleaned {
+                    *cleaned = CompactionState {
                         next: Instant::now() + within / 2,
                         up_to: applied,
                     }
@@ -56,7 +56,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
 
 impl Replica {
     async fn clean(&self, inner: &Inner, applied: u64) -> Result<(), String> {
-        self.snapshot_of_now(applied).await?;
+        self.fresh_snapshot(applied).await?;
         let purged = self.raft.trigger().purge_log(applied).await;
         purged.map_err(|error| error.to_string())?;
         let (log, snapshots) = (self.log.clone(), self.links.snapshots.clone());
@@ -65,7 +65,7 @@ impl Replica {
             log.upgrade().ok_or_else(stopped)?.begin_file()?;
             snapshots.keep_newest()
         };
-        let cleaned = inner.blocking.run_behind("cleaning", SNAPSHOT_NICE, clean).await;
+        let cleaned = inner.blocking.run_in_background("cleaning", SNAPSHOT_NICE, clean).await;
         cleaned.and_then(|done| done).map_err(|error| error.to_string())
     }
 }

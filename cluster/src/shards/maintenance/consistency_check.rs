@@ -17,28 +17,28 @@ use futures::future::join_all;
 use metrics::counter;
 use tokio::time::Instant;
 
-use crate::limits::COMPARED_EVERY;
+use crate::limits::DIGEST_CHECK_INTERVAL;
 use crate::raft::digests::DigestAt;
-use crate::raft::frames::{DigestsAnswer, kind};
-use crate::shard::{HandOver, Replica};
-use crate::shards::{HAND_OVER_DEADLINE, Inner};
+use crate::raft::frames::{DigestsResponse, kind};
+use crate::shard::{Replica, TransferReason};
+use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 /// For a member to answer.
-const ASK: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// After a difference was found.
-const DIFFERED_PAUSE: Duration = Duration::from_secs(10);
+const MISMATCH_BACKOFF: Duration = Duration::from_secs(10);
 
 /// What was compared of a shard that this node leads.
 #[derive(Default)]
-struct Compared {
+struct CheckState {
     /// What was applied here at the last look: by now the others have applied it too.
     next: u64,
     /// The last entry after which all members had the same digest.
     agreed: u64,
     /// The same for the checkpoints.
-    whole_agreed: u64,
+    full_agreed: u64,
     /// When they differed last: what was done about it needs a moment, and what nobody can do anything about is told now and then.
     differed: Option<Instant>,
     /// When the last checkpoint was written, and where the log stood then.
@@ -47,9 +47,9 @@ struct Compared {
 
 /// Compares what this node leads.
 pub(crate) async fn watch(inner: Arc<Inner>) {
-    let mut all: BTreeMap<ShardId, Compared> = BTreeMap::new();
+    let mut all: BTreeMap<ShardId, CheckState> = BTreeMap::new();
     loop {
-        tokio::time::sleep(COMPARED_EVERY).await;
+        tokio::time::sleep(DIGEST_CHECK_INTERVAL).await;
         let led = inner.replicas().into_iter().filter(|replica| inner.leads(replica));
         // What is led no longer is forgotten.
         let mut before = std::mem::take(&mut all);
@@ -67,18 +67,18 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
 
 /// What digests of the same state say.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum CheckResult {
     Agree,
     /// These differ from a majority of the voters.
-    Odd(BTreeSet<NodeId>),
+    Outlier(BTreeSet<NodeId>),
     /// They differ, and no majority agrees.
     Undecided,
 }
 
-fn judge(digests: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -> Verdict {
+fn compare_digests(digests: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -> CheckResult {
     let distinct: BTreeSet<u64> = digests.values().copied().collect();
     if distinct.len() <= 1 {
-        return Verdict::Agree;
+        return CheckResult::Agree;
     }
     let with = |digest| {
         digests
@@ -88,21 +88,21 @@ fn judge(digests: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -> Verdict 
     };
     let majority = |digest: &u64| with(*digest).filter(|node| voters.contains(node)).count() > voters.len() / 2;
     match distinct.into_iter().find(majority) {
-        Some(right) => Verdict::Odd(
+        Some(right) => CheckResult::Outlier(
             digests
                 .iter()
                 .filter(|(_, digest)| **digest != right)
                 .map(|(node, _)| *node)
                 .collect(),
         ),
-        None => Verdict::Undecided,
+        None => CheckResult::Undecided,
     }
 }
 
 impl Inner {
     /// Now and then, when something was applied since the last.
-    async fn write_checkpoint(&self, replica: &Replica, compared: &mut Compared) {
-        let (Some(every), applied) = (self.checkpoint_every, replica.mark.borrow().index) else {
+    async fn write_checkpoint(&self, replica: &Replica, compared: &mut CheckState) {
+        let (Some(every), applied) = (self.consistency_check_interval, replica.mark.borrow().index) else {
             return;
         };
         let (at, was) = *compared.checkpoint.get_or_insert((Instant::now(), 0));
@@ -113,13 +113,13 @@ impl Inner {
         }
     }
 
-    async fn compare(self: &Arc<Self>, replica: &Arc<Replica>, compared: &mut Compared) {
-        if compared.differed.is_some_and(|at| at.elapsed() < DIFFERED_PAUSE) {
+    async fn compare(self: &Arc<Self>, replica: &Arc<Replica>, compared: &mut CheckState) {
+        if compared.differed.is_some_and(|at| at.elapsed() < MISMATCH_BACKOFF) {
             return;
         }
         let index = std::mem::replace(&mut compared.next, replica.mark.borrow().index);
         let whole = replica.digests.whole().map_or(0, |whole| whole.index);
-        if index <= compared.agreed && whole <= compared.whole_agreed {
+        if index <= compared.agreed && whole <= compared.full_agreed {
             return;
         }
         // A member that has not answered lately is not waited for.
@@ -132,7 +132,7 @@ impl Inner {
         let asked = members
             .iter()
             .map(|&node| async move { (node, self.digests_of(node, replica, index).await) });
-        let answers: Vec<(NodeId, DigestsAnswer)> = join_all(asked).await;
+        let answers: Vec<(NodeId, DigestsResponse)> = join_all(asked).await;
         let at: BTreeMap<NodeId, u64> = answers
             .iter()
             .filter_map(|(node, answer)| Some((*node, answer.at?)))
@@ -151,22 +151,22 @@ impl Inner {
             compared.agreed = index;
         }
         if whole_at.len() == members.len() {
-            compared.whole_agreed = whole;
+            compared.full_agreed = whole;
         }
     }
 
     /// Nothing of a member that is silent.
-    async fn digests_of(&self, node: NodeId, replica: &Replica, index: u64) -> DigestsAnswer {
+    async fn digests_of(&self, node: NodeId, replica: &Replica, index: u64) -> DigestsResponse {
         if node == self.node {
             return self.digests_here(replica, index);
         }
-        self.ask_peer(node, replica.shard, kind::DIGESTS, &index, ASK)
+        self.ask_peer(node, replica.shard, kind::DIGESTS, &index, RPC_TIMEOUT)
             .await
             .unwrap_or_default()
     }
 
-    pub(crate) fn digests_here(&self, replica: &Replica, index: u64) -> DigestsAnswer {
-        DigestsAnswer {
+    pub(crate) fn digests_here(&self, replica: &Replica, index: u64) -> DigestsResponse {
+        DigestsResponse {
             at: replica.digests.at(index),
             whole: replica.digests.whole(),
         }
@@ -176,14 +176,14 @@ impl Inner {
     async fn settle(&self, replica: &Replica, index: u64, digests: &BTreeMap<NodeId, u64>, with_rows: bool) -> bool {
         let shard = replica.shard;
         let voters = replica.voter_sets().into_iter().flatten().collect();
-        let odd = match judge(digests, &voters) {
-            Verdict::Agree => return false,
-            Verdict::Undecided => {
+        let odd = match compare_digests(digests, &voters) {
+            CheckResult::Agree => return false,
+            CheckResult::Undecided => {
                 counter!("kaiwa_raft_divergences_total", "shard" => shard.to_string()).increment(1);
                 tracing::error!(%shard, index, ?digests, "REPLICAS DIFFER, and no majority agrees: find out which is right, and replace the others");
                 return true;
             }
-            Verdict::Odd(odd) => odd,
+            CheckResult::Outlier(odd) => odd,
         };
         counter!("kaiwa_raft_divergences_total", "shard" => shard.to_string()).increment(odd.len() as u64);
         tracing::error!(%shard, index, ?odd, ?digests, "REPLICAS DIFFER: those are taken out and filled anew");
@@ -195,7 +195,11 @@ impl Inner {
                 .filter(|to| digests.contains_key(to) && !odd.contains(to))
             {
                 if replica
-                    .hand_over(to, HandOver::Diverged, Instant::now() + HAND_OVER_DEADLINE)
+                    .transfer_leadership(
+                        to,
+                        TransferReason::Diverged,
+                        Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT,
+                    )
                     .await
                 {
                     break;
@@ -205,7 +209,7 @@ impl Inner {
         }
         for node in odd {
             if self
-                .ask_peer::<()>(node, shard, kind::REFILL, &with_rows, ASK)
+                .ask_peer::<()>(node, shard, kind::RESYNC, &with_rows, RPC_TIMEOUT)
                 .await
                 .is_none()
             {
@@ -220,16 +224,16 @@ impl Inner {
 mod tests {
     use super::*;
 
-    fn verdict(digests: &[(u64, u64)], voters: &[u64]) -> Verdict {
+    fn verdict(digests: &[(u64, u64)], voters: &[u64]) -> CheckResult {
         let digests = digests.iter().map(|&(node, digest)| (NodeId(node), digest)).collect();
-        judge(&digests, &voters.iter().copied().map(NodeId).collect())
+        compare_digests(&digests, &voters.iter().copied().map(NodeId).collect())
     }
 
     #[test]
     fn the_majority_of_the_voters_is_right() {
-        let odd = |nodes: &[u64]| Verdict::Odd(nodes.iter().copied().map(NodeId).collect());
-        assert_eq!(verdict(&[], &[1, 2, 3]), Verdict::Agree);
-        assert_eq!(verdict(&[(1, 7), (2, 7)], &[1, 2, 3]), Verdict::Agree);
+        let odd = |nodes: &[u64]| CheckResult::Outlier(nodes.iter().copied().map(NodeId).collect());
+        assert_eq!(verdict(&[], &[1, 2, 3]), CheckResult::Agree);
+        assert_eq!(verdict(&[(1, 7), (2, 7)], &[1, 2, 3]), CheckResult::Agree);
         assert_eq!(verdict(&[(1, 7), (2, 8), (3, 7)], &[1, 2, 3]), odd(&[2]));
         assert_eq!(
             verdict(&[(1, 8), (2, 7), (3, 7)], &[1, 2, 3]),
@@ -237,8 +241,8 @@ mod tests {
             "the leader, perhaps"
         );
         // Who is silent decides nothing.
-        assert_eq!(verdict(&[(1, 7), (2, 8)], &[1, 2, 3]), Verdict::Undecided);
-        assert_eq!(verdict(&[(1, 7), (2, 8), (3, 9)], &[1, 2, 3]), Verdict::Undecided);
+        assert_eq!(verdict(&[(1, 7), (2, 8)], &[1, 2, 3]), CheckResult::Undecided);
+        assert_eq!(verdict(&[(1, 7), (2, 8), (3, 9)], &[1, 2, 3]), CheckResult::Undecided);
         // Learners can be wrong, and cannot outvote.
         assert_eq!(verdict(&[(1, 7), (2, 7), (3, 7), (4, 8)], &[1, 2, 3]), odd(&[4]));
         assert_eq!(verdict(&[(1, 7), (4, 8), (5, 8)], &[1]), odd(&[4, 5]));

@@ -16,22 +16,23 @@ use tokio_util::sync::CancellationToken;
 
 use crate::environment::disk;
 use crate::limits::{
-    DISK_COUNT_EVERY, DISK_LOOK_EVERY, DISK_LOW_MAX_BYTES, DISK_LOW_MIN_BYTES, DISK_LOW_PART, DISK_LOW_STANDS_AFTER,
+    DISK_CHECK_INTERVAL, DISK_LOW_DIVISOR, DISK_LOW_ELECTION_DELAY, DISK_LOW_MAX_BYTES, DISK_LOW_MIN_BYTES,
+    DISK_USAGE_INTERVAL,
 };
 use crate::raft::frames::kind;
-use crate::shard::{HandOver, Replica};
-use crate::shards::{HAND_OVER_DEADLINE, Inner};
+use crate::shard::{Replica, TransferReason};
+use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 /// A file system, as far as this process may use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Room {
+struct DiskSpace {
     free_bytes: u64,
     total_bytes: u64,
 }
 
-impl Room {
+impl DiskSpace {
     fn of(folder: &Path) -> std::io::Result<Self> {
         let found = rustix::fs::statvfs(folder)?;
         Ok(Self {
@@ -42,40 +43,40 @@ impl Room {
 
     /// Little is left; `was_low` asks for half as much again, so that nothing swings.
     fn is_low(self, was_low: bool) -> bool {
-        let mark = (self.total_bytes / DISK_LOW_PART).clamp(DISK_LOW_MIN_BYTES, DISK_LOW_MAX_BYTES);
+        let mark = (self.total_bytes / DISK_LOW_DIVISOR).clamp(DISK_LOW_MIN_BYTES, DISK_LOW_MAX_BYTES);
         self.free_bytes < if was_low { mark + mark / 2 } else { mark }
     }
 }
 
-/// Looks every [`DISK_LOOK_EVERY`], until `stop`.
+/// Looks every [`DISK_CHECK_INTERVAL`], until `stop`.
 pub(crate) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: CancellationToken) {
     let mut leaderless: Vec<(ShardId, Instant)> = Vec::new();
     let mut counted: Option<Instant> = None;
     loop {
         let looked = {
             let folder = folder.clone();
-            inner.blocking.run(move || Room::of(&folder)).await
+            inner.blocking.run(move || DiskSpace::of(&folder)).await
         };
         match looked.and_then(|room| room) {
-            Ok(room) => inner.note_room(room),
+            Ok(room) => inner.record_disk_space(room),
             Err(error) => tracing::warn!(%error, "the room on the disk is not known"),
         }
-        if counted.is_none_or(|at| at.elapsed() >= DISK_COUNT_EVERY) {
+        if counted.is_none_or(|at| at.elapsed() >= DISK_USAGE_INTERVAL) {
             counted = Some(Instant::now());
             inner.count_bytes(&folder).await;
         }
-        inner.let_stand(&mut leaderless);
-        inner.leave_or_refuse().await;
+        inner.allow_elections(&mut leaderless);
+        inner.step_down_or_reject().await;
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(DISK_LOOK_EVERY) => {}
+            () = tokio::time::sleep(DISK_CHECK_INTERVAL) => {}
         }
     }
 }
 
 impl Inner {
-    fn note_room(&self, room: Room) {
+    fn record_disk_space(&self, room: DiskSpace) {
         gauge!("kaiwa_storage_free_bytes").set(room.free_bytes as f64);
         let was_low = self.disk_low.load(Ordering::Relaxed);
         let is_low = room.is_low(was_low);
@@ -98,7 +99,7 @@ impl Inner {
     }
 
     /// With little room a replica stands for election only when nobody else has led for a while.
-    fn let_stand(&self, leaderless: &mut Vec<(ShardId, Instant)>) {
+    fn allow_elections(&self, leaderless: &mut Vec<(ShardId, Instant)>) {
         let is_low = self.disk_low.load(Ordering::Relaxed);
         let replicas = self.replicas();
         leaderless.retain(|(shard, _)| {
@@ -110,20 +111,24 @@ impl Inner {
                 leaderless.push((replica.shard, Instant::now()));
             }
             let since = leaderless.iter().find(|(shard, _)| *shard == replica.shard);
-            let long = since.is_some_and(|(_, since)| since.elapsed() >= DISK_LOW_STANDS_AFTER);
+            let long = since.is_some_and(|(_, since)| since.elapsed() >= DISK_LOW_ELECTION_DELAY);
             replica.raft.runtime_config().elect(!is_low || long);
         }
     }
 
     /// Hands over what this node leads without room for it. What nobody with room can take takes no commands of clients.
-    async fn leave_or_refuse(&self) {
+    async fn step_down_or_reject(&self) {
         let is_low = self.disk_low.load(Ordering::Relaxed);
         for replica in self.replicas() {
             let mut refuses = is_low && replica.leader() == Some(self.node);
-            if refuses && let Some(to) = self.successor_with_room(&replica).await {
+            if refuses && let Some(to) = self.successor_with_disk_space(&replica).await {
                 tracing::warn!(shard = %replica.shard, %to, "the disk is nearly full: leadership is handed over");
                 refuses = !replica
-                    .hand_over(to, HandOver::NoRoom, Instant::now() + HAND_OVER_DEADLINE)
+                    .transfer_leadership(
+                        to,
+                        TransferReason::NoSpace,
+                        Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT,
+                    )
                     .await;
             }
             let refused = replica.refuses_clients.swap(refuses, Ordering::Relaxed);
@@ -133,11 +138,11 @@ impl Inner {
         }
     }
 
-    async fn successor_with_room(&self, replica: &Replica) -> Option<NodeId> {
-        let answers = self.ask_successors::<bool>(replica, kind::ROOM).await;
+    async fn successor_with_disk_space(&self, replica: &Replica) -> Option<NodeId> {
+        let answers = self.ask_successors::<bool>(replica, kind::DISK_SPACE).await;
         answers
             .into_iter()
-            .find(|&(_, has_room)| has_room)
+            .find(|&(_, has_disk_space)| has_disk_space)
             .map(|(peer, _)| peer)
     }
 
@@ -158,7 +163,7 @@ mod tests {
     use super::*;
 
     fn low(free_bytes: u64, total_bytes: u64, was_low: bool) -> bool {
-        Room {
+        DiskSpace {
             free_bytes,
             total_bytes,
         }
@@ -188,8 +193,8 @@ mod tests {
     #[test]
     fn a_folder_has_room() {
         let folder = tempfile::tempdir().unwrap();
-        let room = Room::of(folder.path()).unwrap();
+        let room = DiskSpace::of(folder.path()).unwrap();
         assert!(room.free_bytes > 0 && room.free_bytes <= room.total_bytes, "{room:?}");
-        assert!(Room::of(&folder.path().join("none")).is_err());
+        assert!(DiskSpace::of(&folder.path().join("none")).is_err());
     }
 }

@@ -16,34 +16,34 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::config::RaftTimes;
+use crate::config::RaftTimeouts;
 use crate::raft::frames::kind;
 use crate::shard::Replica;
 use crate::shards::Inner;
 use crate::transport::NodeId;
 
 /// Looks within `election_min_ms`: after so many in silence a leader is gone.
-const LOOKS: u32 = 12;
+const CHECKS: u32 = 12;
 /// From so many on it is asked, with each look.
-const ASKED_FROM: u32 = LOOKS / 2;
+const SUSPECT_AFTER: u32 = CHECKS / 2;
 /// The looks of two nodes are not in step.
-const AGREED_FROM: u32 = LOOKS - 2;
+const CONFIRM_AFTER: u32 = CHECKS - 2;
 
 /// Looks since a node that leads was heard last.
 #[derive(Default)]
-pub(crate) struct Silences(Mutex<BTreeMap<NodeId, u32>>);
+pub(crate) struct FailureDetector(Mutex<BTreeMap<NodeId, u32>>);
 
-impl Silences {
+impl FailureDetector {
     pub(crate) fn heard(&self, node: NodeId) {
         self.0.lock().entry(node).and_modify(|looks| *looks = 0);
     }
 
     pub(crate) fn is_silent(&self, node: NodeId) -> bool {
-        self.0.lock().get(&node).is_some_and(|looks| *looks >= AGREED_FROM)
+        self.0.lock().get(&node).is_some_and(|looks| *looks >= CONFIRM_AFTER)
     }
 
     /// One look more at these; others are forgotten.
-    fn look(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
+    fn check(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
         let mut all = self.0.lock();
         let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));
         *all = leaders.into_iter().map(one_more).collect();
@@ -52,9 +52,9 @@ impl Silences {
 }
 
 /// Looks as long as the node runs.
-pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
+pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimeouts) {
     let patience = Duration::from_millis(times.election_min_ms);
-    let mut looks = interval(patience / LOOKS);
+    let mut looks = interval(patience / CHECKS);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         looks.tick().await;
@@ -63,19 +63,21 @@ pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
             Some((leader, replica))
         };
         let led: Vec<_> = inner.replicas().into_iter().filter_map(led_by_another).collect();
-        let silences = inner.silences.look(led.iter().map(|(leader, _)| *leader).collect());
+        let silences = inner.silences.check(led.iter().map(|(leader, _)| *leader).collect());
         let mut asked = BTreeSet::new();
         for (leader, replica) in led {
             let here = inner.clone();
             match silences[&leader] {
-                ASKED_FROM..LOOKS if asked.insert(leader) => inner.look_after(async move {
+                SUSPECT_AFTER..CHECKS if asked.insert(leader) => inner.spawn_maintenance(async move {
                     let time = here.ask_peer::<u64>(leader, replica.shard, kind::TIME, &(), patience);
                     if time.await.is_some() {
                         here.silences.heard(leader);
                     }
                 }),
                 // Later, Raft's own timeout has come.
-                looks if (LOOKS..2 * LOOKS).contains(&looks) => inner.look_after(here.ask_the_others(replica, leader)),
+                looks if (CHECKS..2 * CHECKS).contains(&looks) => {
+                    inner.spawn_maintenance(here.poll_peers(replica, leader))
+                }
                 _ => {}
             }
         }
@@ -83,11 +85,11 @@ pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimes) {
 }
 
 impl Inner {
-    async fn ask_the_others(self: Arc<Self>, replica: Arc<Replica>, leader: NodeId) {
+    async fn poll_peers(self: Arc<Self>, replica: Arc<Replica>, leader: NodeId) {
         let agrees = |is_silent: bool| is_silent;
-        let agreed = self.majority_says(&replica, BTreeSet::from([self.node]), (kind::SILENT, leader), agrees);
+        let agreed = self.quorum_confirms(&replica, BTreeSet::from([self.node]), (kind::SILENT, leader), agrees);
         if agreed.await && self.silences.is_silent(leader) {
-            crate::failover::stand_against(&self, replica, leader);
+            crate::failover::campaign_against(&self, replica, leader);
         }
     }
 }

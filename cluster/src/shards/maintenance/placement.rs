@@ -21,11 +21,11 @@ use tokio::time::Instant;
 
 pub use self::plan::Step;
 use self::plan::{Node, next_step};
-use crate::environment::Refill;
+use crate::environment::Resync;
 use crate::error::{MembershipError, StartError};
-use crate::raft::frames::{ChangeFrame, HeldAnswer, Led, PlaceFrame, kind};
+use crate::raft::frames::{ChangeFrame, HostedShardsResponse, LedShard, PlacementFrame, kind};
 use crate::shard::Replica;
-use crate::shards::{CHANGE_DEADLINE, Inner, RETRY, Shards};
+use crate::shards::{CHANGE_TIMEOUT, Inner, RETRY, Shards};
 use crate::state_machine::ShardId;
 use crate::storage::flushed;
 use crate::transport::NodeId;
@@ -33,13 +33,13 @@ use crate::transport::NodeId;
 /// The directory: every node reads it.
 const EVERYWHERE: ShardId = ShardId(0);
 /// For a node to say what it holds.
-const ANSWER: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// For a node to close a replica, or to begin filling one.
-const PLACE_ANSWER: Duration = Duration::from_secs(10);
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How shards are to be placed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct PlacementPolicy {
     /// So many nodes hold each shard; all, where there are fewer.
     pub replicas: usize,
     /// Nodes that fail together, by name. The replicas of a shard are spread over such zones as evenly as can be.
@@ -71,10 +71,10 @@ impl Placer {
     ///
     /// # Errors
     /// The step was not finished. The next call goes on with it.
-    pub async fn step(&mut self, wanted: &Wanted) -> Result<Option<Step>, MembershipError> {
+    pub async fn step(&mut self, wanted: &PlacementPolicy) -> Result<Option<Step>, MembershipError> {
         let inner = &self.shards.inner;
         let known = inner.identity.get().ok_or(MembershipError::Stopped)?;
-        let held = inner.all_held().await;
+        let held = inner.all_hosted().await;
         self.silent
             .retain(|node, _| known.nodes.contains_key(node) && !held.contains_key(node));
         for &silent in known.nodes.keys().filter(|node| !held.contains_key(node)) {
@@ -107,14 +107,14 @@ impl Placer {
         match step {
             Some(Step::Add(shard, node)) => {
                 let address = known.nodes.get(&node).ok_or(MembershipError::UnknownNode(node))?;
-                inner.place(shard, node, PlaceFrame::Hold).await?;
+                inner.place(shard, node, PlacementFrame::Hold).await?;
                 inner.add_member(shard, node, address).await?;
             }
             Some(Step::Remove(shard, node)) => {
                 inner.change(shard, ChangeFrame::Remove(node)).await?;
                 // Who is silent now does it when it is back: it still holds what it is no member of.
                 if held.contains_key(&node) {
-                    inner.place(shard, node, PlaceFrame::LetGo).await?;
+                    inner.place(shard, node, PlacementFrame::Release).await?;
                 }
             }
             None => {}
@@ -124,7 +124,10 @@ impl Placer {
 }
 
 /// What a step that was cut short has left: members that hold nothing, or have no vote yet, and replicas that are no members.
-fn unfinished(held: &BTreeMap<NodeId, HeldAnswer>, led: &BTreeMap<ShardId, (NodeId, Led)>) -> Option<Step> {
+fn unfinished(
+    held: &BTreeMap<NodeId, HostedShardsResponse>,
+    led: &BTreeMap<ShardId, (NodeId, LedShard)>,
+) -> Option<Step> {
     let holds = |node: &NodeId, shard| held.get(node).is_some_and(|held| held.shards.contains(&shard));
     for (&shard, (_, members)) in led.iter().filter(|(shard, _)| **shard != EVERYWHERE) {
         let lacks = |node: &&NodeId| held.contains_key(node) && !holds(node, shard);
@@ -140,8 +143,8 @@ fn unfinished(held: &BTreeMap<NodeId, HeldAnswer>, led: &BTreeMap<ShardId, (Node
 }
 
 /// Who leads each shard, and its members. Of two who say so, the later one does.
-pub(crate) fn led(held: &BTreeMap<NodeId, HeldAnswer>) -> BTreeMap<ShardId, (NodeId, Led)> {
-    let mut all: BTreeMap<ShardId, (NodeId, Led)> = BTreeMap::new();
+pub(crate) fn led(held: &BTreeMap<NodeId, HostedShardsResponse>) -> BTreeMap<ShardId, (NodeId, LedShard)> {
+    let mut all: BTreeMap<ShardId, (NodeId, LedShard)> = BTreeMap::new();
     for (&node, held) in held {
         for (&shard, led) in &held.led {
             if all.get(&shard).is_none_or(|(_, known)| known.term < led.term) {
@@ -154,16 +157,16 @@ pub(crate) fn led(held: &BTreeMap<NodeId, HeldAnswer>) -> BTreeMap<ShardId, (Nod
 
 impl Inner {
     /// What this node holds and leads.
-    pub(crate) fn held(&self) -> HeldAnswer {
+    pub(crate) fn held(&self) -> HostedShardsResponse {
         let leads = self.replicas().into_iter().filter(|replica| self.leads(replica));
         let led = leads.map(|replica| {
             let voters: BTreeSet<NodeId> = replica.voter_sets().into_iter().flatten().collect();
             let members = replica.members().into_keys();
             let learners = members.filter(|node| !voters.contains(node)).collect();
             let term = replica.leadership.borrow().term;
-            (replica.shard, Led { term, voters, learners })
+            (replica.shard, LedShard { term, voters, learners })
         });
-        HeldAnswer {
+        HostedShardsResponse {
             led: led.collect(),
             shards: self
                 .identity
@@ -174,13 +177,15 @@ impl Inner {
     }
 
     /// The same of all nodes that answer.
-    pub(crate) async fn all_held(&self) -> BTreeMap<NodeId, HeldAnswer> {
+    pub(crate) async fn all_hosted(&self) -> BTreeMap<NodeId, HostedShardsResponse> {
         let told = self.versions.told().into_keys();
         let asked = told.map(|node| async move {
             if node == self.node {
                 return Some((node, self.held()));
             }
-            let held = self.ask_peer(node, EVERYWHERE, kind::HELD, &(), ANSWER).await?;
+            let held = self
+                .ask_peer(node, EVERYWHERE, kind::HOSTED_SHARDS, &(), RPC_TIMEOUT)
+                .await?;
             Some((node, held))
         });
         join_all(asked).await.into_iter().flatten().collect()
@@ -205,19 +210,27 @@ impl Inner {
         if elsewhere.is_empty() {
             return;
         }
-        let led = led(&self.all_held().await);
+        let led = led(&self.all_hosted().await);
         for shard in elsewhere {
             self.is_led_by(shard, led.get(&shard).map(|(leader, _)| *leader)).await;
         }
     }
 
     /// Has a node hold a shard, or let it go, and waits until it does.
-    async fn place(self: &Arc<Self>, shard: ShardId, node: NodeId, what: PlaceFrame) -> Result<(), MembershipError> {
-        let deadline = Instant::now() + CHANGE_DEADLINE;
+    async fn place(
+        self: &Arc<Self>,
+        shard: ShardId,
+        node: NodeId,
+        what: PlacementFrame,
+    ) -> Result<(), MembershipError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
             let answer = match node == self.node {
                 true => Some(self.place_here(shard, what).await),
-                false => self.ask_peer(node, shard, kind::PLACE, &what, PLACE_ANSWER).await,
+                false => {
+                    self.ask_peer(node, shard, kind::PLACEMENT, &what, PLACEMENT_TIMEOUT)
+                        .await
+                }
             };
             let why = match answer {
                 Some(Ok(())) => return Ok(()),
@@ -234,10 +247,10 @@ impl Inner {
         }
     }
 
-    pub(crate) async fn place_here(self: &Arc<Self>, shard: ShardId, what: PlaceFrame) -> Result<(), String> {
+    pub(crate) async fn place_here(self: &Arc<Self>, shard: ShardId, what: PlacementFrame) -> Result<(), String> {
         match what {
-            PlaceFrame::Hold => self.hold(shard),
-            PlaceFrame::LetGo => self.let_go(shard).await,
+            PlacementFrame::Hold => self.hold(shard),
+            PlacementFrame::Release => self.release(shard).await,
         }
     }
 
@@ -245,35 +258,35 @@ impl Inner {
         if self.replica(shard).is_some() {
             return Ok(());
         }
-        if !self.refills.begin(shard) {
+        if !self.resyncs.begin(shard) {
             return Err("it is being filled, or emptied".to_owned());
         }
         let held = self.identity.change(|known| known.elsewhere.remove(&shard));
-        self.refills.end(shard);
+        self.resyncs.end(shard);
         if let Some(true) = held.map_err(|error| error.to_string())? {
             tracing::info!(%shard, "this node is to hold the shard");
-            self.fill_later(shard);
+            self.spawn_resync(shard);
         }
         Err("it is not open yet".to_owned())
     }
 
-    async fn let_go(self: &Arc<Self>, shard: ShardId) -> Result<(), String> {
+    async fn release(self: &Arc<Self>, shard: ShardId) -> Result<(), String> {
         let known = self.identity.get();
         if shard == EVERYWHERE || known.is_none_or(|known| known.elsewhere.contains(&shard)) {
             return Ok(());
         }
         // Whoever asks may be behind.
-        let leader = match led(&self.all_held().await).remove(&shard) {
+        let leader = match led(&self.all_hosted().await).remove(&shard) {
             Some((leader, members)) if !members.has(self.node) => leader,
             Some(_) => return Err("it is a member".to_owned()),
             None => return Err("nobody says who the members are".to_owned()),
         };
-        if !self.refills.begin(shard) {
+        if !self.resyncs.begin(shard) {
             return Err("it is being filled, or emptied".to_owned());
         }
         // First noted: what a crash leaves undone is done at the next start.
         if let Err(error) = self.identity.change(|known| known.elsewhere.insert(shard)) {
-            self.refills.end(shard);
+            self.resyncs.end(shard);
             return Err(error.to_string());
         }
         tracing::info!(%shard, "others hold the shard: it is removed here");
@@ -284,23 +297,23 @@ impl Inner {
         }
         self.is_led_by(shard, Some(leader)).await;
         let inner = self.clone();
-        self.look_after(async move {
+        self.spawn_maintenance(async move {
             if let Some(replica) = replica {
                 replica.until_unused().await;
             }
             if let Err(error) = inner.empty(shard).await {
                 tracing::warn!(%shard, %error, "not all of it is removed; the next start goes on with it");
             }
-            inner.refills.end(shard);
+            inner.resyncs.end(shard);
         });
         Ok(())
     }
 
     /// Before anything is opened: of what others hold nothing is left here.
-    pub(crate) async fn finish_letting_go(&self, shard: ShardId) -> Result<(), StartError> {
+    pub(crate) async fn finish_release(&self, shard: ShardId) -> Result<(), StartError> {
         self.leaderships.lock().entry(shard).or_default();
         let open = self.opening.snapshots.clone();
-        let noted = self.blocking.run(move || open(shard)?.awaits_refill()).await??;
+        let noted = self.blocking.run(move || open(shard)?.is_resync_pending()).await??;
         if noted.is_none() {
             self.empty(shard).await?;
         }
@@ -309,7 +322,7 @@ impl Inner {
 
     /// Removes all but the vote, and notes at last that it must be filled when it is held again.
     async fn empty(&self, shard: ShardId) -> io::Result<()> {
-        let _nothing_opens = self.opening.one_at_a_time.lock().await;
+        let _nothing_opens = self.opening.open_lock.lock().await;
         let (open_log, open_snapshots) = (self.opening.log.clone(), self.opening.snapshots.clone());
         let rows = self.rows.clone();
         let remove = move || {
@@ -320,7 +333,7 @@ impl Inner {
             if let Some(last) = log.state()?.last {
                 flushed(|done| log.purge(last, done))?;
             }
-            snapshots.await_refill(Refill::StateAndRows)
+            snapshots.mark_resync_pending(Resync::StateAndRows)
         };
         self.blocking.run(remove).await??;
         // What readers share of the state is that of a new state machine: nothing.

@@ -12,24 +12,24 @@ use tokio::time::Instant;
 
 use super::placement::led;
 use crate::limits::SLOW_FLUSH;
-use crate::raft::frames::{FlushesAnswer, Led, kind};
-use crate::shard::HandOver;
-use crate::shards::{HAND_OVER_DEADLINE, Inner};
+use crate::raft::frames::{FlushesResponse, LedShard, kind};
+use crate::shard::TransferReason;
+use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Nothing is moved before everything has stood still for so long: a restart of all nodes goes on meanwhile.
-const CALM: Duration = Duration::from_secs(30);
-const ANSWER: Duration = Duration::from_secs(1);
+const STABLE_FOR: Duration = Duration::from_secs(30);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Looks until it is dropped.
 pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut known = None;
     let mut since = Instant::now();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let held = inner.all_held().await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let held = inner.all_hosted().await;
         let is_whole = inner
             .identity
             .get()
@@ -39,23 +39,23 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
             (known, since) = (now, Instant::now());
             continue;
         }
-        let Some(led) = known.as_ref().filter(|_| since.elapsed() >= CALM) else {
+        let Some(led) = known.as_ref().filter(|_| since.elapsed() >= STABLE_FOR) else {
             continue;
         };
-        if let Some((shard, from, to)) = uneven(led)
+        if let Some((shard, from, to)) = next_transfer(led)
             && from == inner.node
             && inner.may_lead(to, shard).await
             && let Some(replica) = inner.replica(shard)
         {
             tracing::info!(%shard, %to, "leadership goes to a node that leads less");
-            let deadline = Instant::now() + HAND_OVER_DEADLINE;
-            replica.hand_over(to, HandOver::Spread, deadline).await;
+            let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+            replica.transfer_leadership(to, TransferReason::Spread, deadline).await;
         }
     }
 }
 
 /// Which leadership should go from whom to whom: from who leads most to a voter that leads at least two less. Of several the first.
-fn uneven(led: &BTreeMap<ShardId, (NodeId, Led)>) -> Option<(ShardId, NodeId, NodeId)> {
+fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId, NodeId, NodeId)> {
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (leader, _) in led.values() {
         *leads.entry(*leader).or_default() += 1;
@@ -71,12 +71,12 @@ fn uneven(led: &BTreeMap<ShardId, (NodeId, Led)>) -> Option<(ShardId, NodeId, No
 impl Inner {
     /// Whether the node answers, is no reason for somebody to leave the shard, and does not leave itself.
     async fn may_lead(&self, node: NodeId, shard: ShardId) -> bool {
-        let answer: Option<FlushesAnswer> = self.ask_peer(node, shard, kind::FLUSHES, &(), ANSWER).await;
+        let answer: Option<FlushesResponse> = self.ask_peer(node, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
         answer.is_some_and(|answer| {
             let is_fast = answer
                 .took_ms
                 .is_none_or(|took_ms| u128::from(took_ms) <= SLOW_FLUSH.as_millis());
-            answer.has_room && answer.left_ms_ago.is_none() && is_fast
+            answer.has_disk_space && answer.stepped_down_ms_ago.is_none() && is_fast
         })
     }
 }
@@ -92,10 +92,10 @@ mod tests {
         let led = |leader: &u64| {
             let voters = [1, 2, 3].map(NodeId).into();
             let (term, learners) = (1, BTreeSet::new());
-            (NodeId(*leader), Led { term, voters, learners })
+            (NodeId(*leader), LedShard { term, voters, learners })
         };
         let all = (0..).map(ShardId).zip(leaders.iter().map(led)).collect();
-        uneven(&all)
+        next_transfer(&all)
             .filter(|(_, from, _)| from.0 == own)
             .map(|(shard, _, to)| (shard.0, to.0))
     }

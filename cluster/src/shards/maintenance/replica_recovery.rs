@@ -20,9 +20,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::StartError;
-use crate::limits::{MEND_PAUSE_MAX, MEND_PAUSE_MIN};
-use crate::raft::frames::{ReadAnswer, kind};
-use crate::raft::trouble::Cause;
+use crate::limits::{RECOVERY_BACKOFF_MAX, RECOVERY_BACKOFF_MIN};
+use crate::raft::failure::FailureCause;
+use crate::raft::frames::{ReadResponse, kind};
 use crate::shard::Replica;
 use crate::shards::Inner;
 use crate::state_machine::ShardId;
@@ -31,13 +31,13 @@ use crate::storage::is_full;
 use crate::transport::NodeId;
 
 /// Between two looks while something is closed.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// For asking another node who leads.
-const ASK_DEADLINE: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Mends or gives up, until `stop`.
-pub(crate) async fn mend(inner: Arc<Inner>, stop: CancellationToken) {
-    let mut pause = MEND_PAUSE_MIN;
+pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken) {
+    let mut pause = RECOVERY_BACKOFF_MIN;
     let mut tried = Instant::now();
     loop {
         tokio::select! {
@@ -46,21 +46,21 @@ pub(crate) async fn mend(inner: Arc<Inner>, stop: CancellationToken) {
             () = inner.opening.ended.notified() => {}
         }
         let mut why = inner.close_ended().await;
-        if tried.elapsed() > 2 * MEND_PAUSE_MAX {
-            pause = MEND_PAUSE_MIN;
+        if tried.elapsed() > 2 * RECOVERY_BACKOFF_MAX {
+            pause = RECOVERY_BACKOFF_MIN;
         }
-        while why.is_none() && inner.waits_for_room() {
+        while why.is_none() && inner.waits_for_disk_space() {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(LOOK_EVERY) => {}
+                () = tokio::time::sleep(CHECK_INTERVAL) => {}
             }
             inner.learn_leaders().await;
             if inner.disk_low.load(Ordering::Relaxed) {
-                pause = MEND_PAUSE_MIN;
+                pause = RECOVERY_BACKOFF_MIN;
             } else if tried.elapsed() >= pause {
                 // A file system may have other bounds than the one that is watched, so that it fails again at once.
-                pause = (2 * pause).min(MEND_PAUSE_MAX);
+                pause = (2 * pause).min(RECOVERY_BACKOFF_MAX);
                 tried = Instant::now();
                 why = match inner.close_ended().await {
                     None => inner.open_closed().await.err(),
@@ -82,7 +82,7 @@ pub(crate) async fn mend(inner: Arc<Inner>, stop: CancellationToken) {
 /// Keeps this node told of who leads what is closed here, for whatever reason.
 pub(crate) async fn follow_leaders(inner: Arc<Inner>) {
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         if !inner.closed.lock().is_empty() {
             inner.learn_leaders().await;
         }
@@ -91,8 +91,8 @@ pub(crate) async fn follow_leaders(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    fn waits_for_room(&self) -> bool {
-        !self.closed_for(Closed::NoRoom).is_empty()
+    fn waits_for_disk_space(&self) -> bool {
+        !self.closed_for(Closed::NoSpace).is_empty()
     }
 
     fn closed_for(&self, why: Closed) -> Vec<ShardId> {
@@ -105,16 +105,16 @@ impl Inner {
     async fn close_ended(&self) -> Option<String> {
         let mut ended = Vec::new();
         for replica in self.replicas() {
-            match replica.trouble.cause() {
-                Some(Cause::Full) if replica.has_ended() => ended.push(replica),
-                Some(Cause::Unreadable(unreadable)) if replica.has_ended() => {
+            match replica.failure.cause() {
+                Some(FailureCause::Full) if replica.has_ended() => ended.push(replica),
+                Some(FailureCause::Unreadable(unreadable)) if replica.has_ended() => {
                     self.close(&replica, Closed::Unreadable(unreadable)).await;
                 }
-                Some(Cause::Broken(why)) if replica.has_ended() => {
+                Some(FailureCause::Broken(why)) if replica.has_ended() => {
                     return Some(format!("shard {}: {why}", replica.shard));
                 }
                 // Opened again, it might end at the same entry for ever.
-                None | Some(Cause::Fault) if replica.has_ended() => self.close(&replica, Closed::Fault).await,
+                None | Some(FailureCause::Fault) if replica.has_ended() => self.close(&replica, Closed::Fault).await,
                 _ => {}
             }
         }
@@ -124,7 +124,7 @@ impl Inner {
             Ok(()) => {}
         }
         for replica in ended {
-            self.close(&replica, Closed::NoRoom).await;
+            self.close(&replica, Closed::NoSpace).await;
         }
         None
     }
@@ -155,13 +155,13 @@ impl Inner {
         let others: Vec<_> = nodes.into_keys().filter(|&node| node != self.node).collect();
         for shard in closed {
             let asked = others.iter().map(|&node| async move {
-                let left_ms = ASK_DEADLINE.as_millis() as u64;
+                let left_ms = RPC_TIMEOUT.as_millis() as u64;
                 match self
-                    .ask_peer(node, shard, kind::READ_INDEX, &left_ms, ASK_DEADLINE)
+                    .ask_peer(node, shard, kind::READ_INDEX, &left_ms, RPC_TIMEOUT)
                     .await?
                 {
-                    ReadAnswer::Index(_) => Some(node),
-                    ReadAnswer::NotLeader(leader) => leader.filter(|&leader| leader != self.node),
+                    ReadResponse::Index(_) => Some(node),
+                    ReadResponse::NotLeader(leader) => leader.filter(|&leader| leader != self.node),
                 }
             });
             let leader = join_all(asked).await.into_iter().flatten().next();
@@ -172,7 +172,7 @@ impl Inner {
     /// Notes who leads a shard that has no replica here which would know.
     pub(crate) async fn is_led_by(&self, shard: ShardId, leader: Option<NodeId>) {
         // One that has opened meanwhile knows better.
-        let _nothing_opens = self.opening.one_at_a_time.lock().await;
+        let _nothing_opens = self.opening.open_lock.lock().await;
         if !self.is_here(shard)
             && let Some(leadership) = self.leaderships.lock().get(&shard)
         {
@@ -192,16 +192,16 @@ impl Inner {
             }
             Err(error) => return Err(format!("rows: {error}")),
         }
-        for shard in self.closed_for(Closed::NoRoom) {
+        for shard in self.closed_for(Closed::NoSpace) {
             match self.open(shard).await {
                 Ok(()) => {
                     tracing::info!(%shard, "there is room again: the replica is open");
                     self.closed.lock().remove(&shard);
                 }
-                Err(StartError::AwaitsRefill) => {
-                    let closed = ShardStatus::closed(shard, Closed::Refill);
+                Err(StartError::ResyncPending) => {
+                    let closed = ShardStatus::closed(shard, Closed::Resync);
                     self.closed.lock().insert(shard, closed);
-                    self.fill_later(shard);
+                    self.spawn_resync(shard);
                 }
                 Err(StartError::Storage(error)) if may_pass(&error) => {
                     tracing::warn!(%shard, %error, "the replica cannot be opened again yet");

@@ -21,9 +21,9 @@ use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::environment::{Refill, SnapshotFiles};
+use crate::environment::{Resync, SnapshotFiles};
 use crate::error::StartError;
-use crate::limits::{MEND_PAUSE_MAX, MEND_PAUSE_MIN, REFILL_PAUSE};
+use crate::limits::{RECOVERY_BACKOFF_MAX, RECOVERY_BACKOFF_MIN, RESYNC_BACKOFF};
 use crate::raft::frames::{kind, pack, unpack};
 use crate::raft::network::Links;
 use crate::raft::transfer::{self, Receiver};
@@ -35,34 +35,34 @@ use crate::status::{Closed, ShardStatus};
 use crate::transport::{NodeId, Purpose};
 
 /// For all of a state and its rows; each piece has a deadline of its own, and a link that breaks ends the call.
-const FILL_DEADLINE: Duration = Duration::from_secs(24 * 3_600);
+const RESYNC_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 /// For the leader's new snapshot.
-const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(300);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Between two requests for one: none is taken while another is being written.
-const SNAPSHOT_ASKED_EVERY: Duration = Duration::from_secs(5);
+const SNAPSHOT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 /// Without a leader for so long, a closed replica may be the one that the others need for one.
 const LEADERLESS: Duration = Duration::from_secs(5);
 /// Between two looks at what has to end by itself.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Replicas of this node that are filled anew.
 #[derive(Default)]
-pub(crate) struct Refills {
-    under_way: Mutex<BTreeSet<ShardId>>,
+pub(crate) struct Resyncs {
+    in_progress: Mutex<BTreeSet<ShardId>>,
     /// When that began, or ended, last.
     at: Mutex<BTreeMap<ShardId, Instant>>,
     /// Takes the leader's state.
     receivers: Mutex<BTreeMap<ShardId, Arc<Receiver>>>,
 }
 
-impl Refills {
+impl Resyncs {
     /// Whether nobody works on the files of this replica. If so the caller does, until [`Self::end`].
     pub(crate) fn begin(&self, shard: ShardId) -> bool {
-        self.under_way.lock().insert(shard)
+        self.in_progress.lock().insert(shard)
     }
 
     pub(crate) fn end(&self, shard: ShardId) {
-        self.under_way.lock().remove(&shard);
+        self.in_progress.lock().remove(&shard);
     }
 
     /// What takes the pieces of a state for a replica, if it is filled now.
@@ -73,30 +73,30 @@ impl Refills {
 
 impl Inner {
     /// The majority says that this node's replica has diverged.
-    pub(crate) async fn refill(self: &Arc<Self>, shard: ShardId, with_rows: bool) {
+    pub(crate) async fn resync(self: &Arc<Self>, shard: ShardId, with_rows: bool) {
         let Some(replica) = self.replica(shard) else {
             return;
         };
-        self.close(&replica, Closed::Refill).await;
+        self.close(&replica, Closed::Resync).await;
         replica.until_unused().await;
-        let last = self.refills.at.lock().insert(shard, Instant::now());
+        let last = self.resyncs.at.lock().insert(shard, Instant::now());
         let pause = last
-            .and_then(|last| REFILL_PAUSE.checked_sub(last.elapsed()))
+            .and_then(|last| RESYNC_BACKOFF.checked_sub(last.elapsed()))
             .unwrap_or_default();
         if !pause.is_zero() {
             let wait_s = pause.as_secs();
             tracing::error!(%shard, wait_s, "the replica has diverged again: something is wrong with this node or its build");
         }
         if self.is_led_for(shard, pause).await {
-            let what = if with_rows { Refill::StateAndRows } else { Refill::State };
+            let what = if with_rows { Resync::StateAndRows } else { Resync::State };
             let open = self.opening.snapshots.clone();
             match self
                 .blocking
-                .run(move || open(shard)?.await_refill(what))
+                .run(move || open(shard)?.mark_resync_pending(what))
                 .await
                 .and_then(|noted| noted)
             {
-                Ok(()) => return self.fill_later(shard),
+                Ok(()) => return self.spawn_resync(shard),
                 Err(error) => tracing::error!(%shard, %error, "the replica cannot be filled anew now"),
             }
         }
@@ -119,7 +119,7 @@ impl Inner {
                 None if now.duration_since(*led.get_or_insert(now)) >= LEADERLESS => return false,
                 None => {}
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
@@ -130,23 +130,23 @@ impl Inner {
     }
 
     /// Fills a closed replica in the background, and opens it. One at a time for each shard.
-    pub(crate) fn fill_later(self: &Arc<Self>, shard: ShardId) {
-        if !self.refills.begin(shard) {
+    pub(crate) fn spawn_resync(self: &Arc<Self>, shard: ShardId) {
+        if !self.resyncs.begin(shard) {
             return;
         }
         let inner = self.clone();
-        self.look_after(async move {
-            inner.fill(shard).await;
-            inner.refills.end(shard);
+        self.spawn_maintenance(async move {
+            inner.run_resync(shard).await;
+            inner.resyncs.end(shard);
         });
     }
 
-    async fn fill(self: &Arc<Self>, shard: ShardId) {
-        let mut pause = MEND_PAUSE_MIN;
+    async fn run_resync(self: &Arc<Self>, shard: ShardId) {
+        let mut pause = RECOVERY_BACKOFF_MIN;
         while self.replica(shard).is_none() {
-            match self.fill_once(shard).await {
+            match self.try_resync(shard).await {
                 Ok(()) => {
-                    self.refills.at.lock().insert(shard, Instant::now());
+                    self.resyncs.at.lock().insert(shard, Instant::now());
                     tracing::info!(%shard, "the replica was filled anew and is open");
                     return;
                 }
@@ -159,26 +159,26 @@ impl Inner {
                 Err(error) => tracing::warn!(%shard, %error, "the replica is not filled yet"),
             }
             tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(MEND_PAUSE_MAX);
+            pause = (2 * pause).min(RECOVERY_BACKOFF_MAX);
         }
     }
 
-    async fn fill_once(self: &Arc<Self>, shard: ShardId) -> Result<(), StartError> {
+    async fn try_resync(self: &Arc<Self>, shard: ShardId) -> Result<(), StartError> {
         let (open, rows) = (self.opening.snapshots.clone(), self.rows.clone());
         let prepare = move || {
             let snapshots = open(shard)?;
-            let what = snapshots.awaits_refill()?;
-            if what == Some(Refill::StateAndRows) {
+            let what = snapshots.is_resync_pending()?;
+            if what == Some(Resync::StateAndRows) {
                 rows.clear(shard)?;
                 // What comes from now on is right: an attempt that is cut short need not begin with nothing.
-                snapshots.await_refill(Refill::State)?;
+                snapshots.mark_resync_pending(Resync::State)?;
             }
             io::Result::Ok((snapshots, what.is_some()))
         };
         let (snapshots, awaits) = self.blocking.run(prepare).await??;
         if awaits {
             self.take_state(shard, snapshots.clone()).await?;
-            self.blocking.run(move || snapshots.refilled()).await??;
+            self.blocking.run(move || snapshots.mark_resynced()).await??;
         }
         self.open(shard).await?;
         self.closed.lock().remove(&shard);
@@ -196,12 +196,12 @@ impl Inner {
             blocking: self.blocking,
             streams: self.opening.streams.clone(),
         }));
-        self.refills.receivers.lock().insert(shard, receiver.clone());
-        let asked = self.ask_to_be_filled(shard).await;
-        self.refills.receivers.lock().remove(&shard);
+        self.resyncs.receivers.lock().insert(shard, receiver.clone());
+        let asked = self.request_resync(shard).await;
+        self.resyncs.receivers.lock().remove(&shard);
         // A piece that nobody waits for any more may still be written.
         while Arc::strong_count(&receiver) > 1 {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
         asked?;
         match snapshots.newest()? {
@@ -210,14 +210,18 @@ impl Inner {
         }
     }
 
-    async fn ask_to_be_filled(&self, shard: ShardId) -> io::Result<()> {
+    async fn request_resync(&self, shard: ShardId) -> io::Result<()> {
         let leader = self
             .leader_elsewhere(shard)
             .ok_or_else(|| io::Error::other("no leader is known"))?;
         let question = pack(shard, &());
-        let asked = self
-            .transport
-            .call(leader, Purpose::Snapshots, kind::FILL, question, FILL_DEADLINE);
+        let asked = self.transport.call(
+            leader,
+            Purpose::Snapshots,
+            kind::RESYNC_REQUEST,
+            question,
+            RESYNC_TIMEOUT,
+        );
         let answer = asked.await.map_err(io::Error::other)?;
         match unpack::<Result<(), String>>(&answer) {
             Some((_, Ok(()))) => Ok(()),
@@ -227,27 +231,27 @@ impl Inner {
     }
 
     /// On the leader: sends a snapshot of now, and the rows that the other lacks.
-    pub(crate) async fn fill_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
+    pub(crate) async fn resync_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
         let replica = self.replica(shard).filter(|replica| self.leads(replica));
         let replica = replica.ok_or("not the leader")?;
         // Not older than anything that the other has purged from its log.
         let applied = replica.mark.borrow().index;
-        let snapshot = replica.snapshot_of_now(applied).await?;
+        let snapshot = replica.fresh_snapshot(applied).await?;
         let vote = replica.raft.server_metrics().borrow_watched().vote;
-        let sent = transfer::fill(&replica.links, peer, vote, snapshot).await;
+        let sent = transfer::send_for_resync(&replica.links, peer, vote, snapshot).await;
         sent.map_err(|error| error.to_string())
     }
 }
 
 impl Replica {
     /// A snapshot that stands at this index or later, taken now if there is none.
-    pub(crate) async fn snapshot_of_now(&self, at_least: u64) -> Result<Snapshot, String> {
-        let until = Instant::now() + SNAPSHOT_DEADLINE;
+    pub(crate) async fn fresh_snapshot(&self, at_least: u64) -> Result<Snapshot, String> {
+        let until = Instant::now() + SNAPSHOT_TIMEOUT;
         let is_new = |at: Option<LogId>| at.is_some_and(|at| at.index >= at_least);
         while !is_new(self.raft.metrics().borrow_watched().snapshot) {
             let asked = self.raft.trigger().snapshot().await;
             asked.map_err(|error| error.to_string())?;
-            let taken = self.raft.wait(Some(SNAPSHOT_ASKED_EVERY));
+            let taken = self.raft.wait(Some(SNAPSHOT_REQUEST_INTERVAL));
             match taken.metrics(|now| is_new(now.snapshot), "a snapshot of now").await {
                 Err(error) if Instant::now() >= until => return Err(error.to_string()),
                 _ => {}

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use super::super::simulated::{DiskBehaviour, SimulatedDisk};
+use super::super::simulated::{DiskBehavior, SimulatedDisk};
 use super::*;
 use crate::state_machine::ShardId;
 
@@ -346,7 +346,7 @@ async fn the_simulated_log_behaves_like_the_real_one() {
     for seed in 0..60 {
         let mut random = SmallRng::seed_from_u64(seed);
         let folder = folder();
-        let disk = SimulatedDisk::new(seed, DiskBehaviour::default());
+        let disk = SimulatedDisk::new(seed, DiskBehavior::default());
         let shard = ShardId(0);
         let (mut real, mut simulated) = (WalLog::open(folder.path()).unwrap(), disk.open_log(shard).unwrap());
         let mut term = 1;

@@ -10,21 +10,21 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::{Condvar, Mutex, RwLock};
 
-use super::super::durable_file::{FailStop, create_folder, forget_cached, sync_folder};
-use super::super::{StorageError, is_full, measures, rows_codec};
+use super::super::durable_file::{FailStop, create_folder, forget_cached, sync_dir};
+use super::super::{StorageError, instruments, is_full, rows_codec};
 use super::{Queue, RowsOpened, Shared, SledRows, SyncState, run_sled, writer};
 use crate::limits;
 use crate::state_machine::ShardId;
 
 /// sled's own folder.
-const SLED_FOLDER: &str = "sled";
+const SLED_DIR: &str = "sled";
 /// sled's own file in it.
 const SLED_FILE: &str = "db";
 /// Says that there has been a store, so that one that vanished is not taken for a new one.
 const CREATED_MARK: &str = "rows-created";
 const LOCK_FILE: &str = "lock";
 /// A closed sled may hold its file for so long.
-const SLED_LETS_GO: Duration = Duration::from_secs(5);
+const SLED_RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl SledRows {
     /// Opens the rows of this node, which live in `folder`; makes a new store when there has never been one.
@@ -35,7 +35,7 @@ impl SledRows {
         };
         create_folder(folder).map_err(failed)?;
         let lock = lock(folder)?;
-        let path = folder.join(SLED_FOLDER);
+        let path = folder.join(SLED_DIR);
         let mark = folder.join(CREATED_MARK);
         if !mark.exists() {
             if path.exists() {
@@ -43,9 +43,7 @@ impl SledRows {
                 fs::remove_dir_all(&path).map_err(failed)?;
             }
             let rows = Self::create(&path, lock).map_err(failed)?;
-            fs::write(&mark, b"")
-                .and_then(|()| sync_folder(folder))
-                .map_err(failed)?;
+            fs::write(&mark, b"").and_then(|()| sync_dir(folder)).map_err(failed)?;
             return Ok(RowsOpened::Ready(rows));
         }
         let error = match open_existing(&path) {
@@ -57,13 +55,13 @@ impl SledRows {
             Err(error) if is_damage(&error) => error,
             Err(error) => return Err(failed(error)),
         };
-        measures::corruption("rows");
-        let set_aside = set_aside(&path).map_err(failed)?;
+        instruments::corruption("rows");
+        let quarantine = quarantine(&path).map_err(failed)?;
         tracing::error!(folder = %folder.display(), %error, "the rows are damaged; they are set aside, to be refilled");
         let rows = Self::create(&path, lock).map_err(failed)?;
-        Ok(RowsOpened::Refill {
+        Ok(RowsOpened::Resync {
             rows,
-            set_aside,
+            quarantine,
             reason: error.to_string(),
         })
     }
@@ -73,7 +71,7 @@ impl SledRows {
         let db = open_sled(path)?;
         run_sled(|| db.insert(rows_codec::SCHEMA_KEY, &rows_codec::SCHEMA.to_be_bytes()))?;
         let rows = Self::start(path, db, BTreeMap::new(), lock)?;
-        sync_folder(path)?;
+        sync_dir(path)?;
         Ok(rows)
     }
 
@@ -141,7 +139,7 @@ fn open_sled(path: &Path) -> io::Result<sled::Db> {
         .flush_every_ms(None)
         .cache_capacity(limits::ROWS_CACHE_BYTES);
     // Our own lock is ours by now, so whoever still has sled's is a store that was closed: sled lets go in the background.
-    let until = Instant::now() + SLED_LETS_GO;
+    let until = Instant::now() + SLED_RELEASE_TIMEOUT;
     loop {
         match run_sled(|| config.open()) {
             Err(error) if error.to_string().contains("could not acquire lock") && Instant::now() < until => {
@@ -204,13 +202,13 @@ fn is_damage(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) && !is_full(error)
 }
 
-fn set_aside(path: &Path) -> io::Result<Option<PathBuf>> {
+fn quarantine(path: &Path) -> io::Result<Option<PathBuf>> {
     if !path.exists() {
         return Ok(None);
     }
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let aside = path.with_extension(format!("damaged-{}", since_epoch.as_millis()));
     fs::rename(path, &aside)?;
-    sync_folder(path.parent().unwrap_or(Path::new(".")))?;
+    sync_dir(path.parent().unwrap_or(Path::new(".")))?;
     Ok(Some(aside))
 }

@@ -13,7 +13,7 @@ const SHARD: ShardId = ShardId(3);
 fn open(folder: &Path) -> SledRows {
     match SledRows::open(folder).unwrap() {
         RowsOpened::Ready(rows) => rows,
-        RowsOpened::Refill { reason, .. } => panic!("refill: {reason}"),
+        RowsOpened::Resync { reason, .. } => panic!("refill: {reason}"),
     }
 }
 
@@ -357,8 +357,8 @@ fn damaged_rows_are_set_aside() {
         damage(&folder.path().join("sled"));
         match SledRows::open(folder.path()).unwrap() {
             RowsOpened::Ready(_) => panic!("case {case}: damage was not noticed"),
-            RowsOpened::Refill { rows, set_aside, .. } => {
-                assert_eq!(set_aside.is_some_and(|aside| aside.is_dir()), case > 0, "case {case}");
+            RowsOpened::Resync { rows, quarantine, .. } => {
+                assert_eq!(quarantine.is_some_and(|aside| aside.is_dir()), case > 0, "case {case}");
                 assert_eq!(rows.durable_index(SHARD).unwrap(), 0);
                 assert_eq!(rows.get(SHARD, 0, b"a").unwrap(), None);
                 rows.write(SHARD, 2, vec![row(0, b"a", Some("refilled"))]).unwrap();

@@ -3,28 +3,28 @@
 use std::sync::Arc;
 
 use super::super::rows_codec;
-use super::{Gathered, Shared};
-use crate::environment::give_way;
+use super::{Shared, WriteBatch};
+use crate::environment::yield_to_foreground;
 use crate::limits;
 
 /// Writes batch after batch, until the store closes and the queue is empty, or a write fails.
 pub(super) fn run(shared: &Arc<Shared>) {
     // With the threads of sled that it starts. The bursts of three nodes on two cores were seen in the p99 of messages.
-    give_way(limits::ROWS_WRITER_NICE);
-    while let Some(gathered) = next_batch(shared) {
+    yield_to_foreground(limits::ROWS_WRITER_NICE);
+    while let Some(write_batch) = next_batch(shared) {
         let mut batch = sled::Batch::default();
         let mut rows = 0;
-        for (key, kept) in gathered.reaching(&[]) {
+        for (key, kept) in write_batch.reaching(&[]) {
             batch.insert(key, kept);
             rows += 1;
         }
-        for (shard, index) in &gathered.applied {
+        for (shard, index) in &write_batch.applied {
             batch.insert(&rows_codec::applied_key(*shard), &index.to_be_bytes());
         }
         if shared.with_sled("rows_write", |db| apply(db, batch, rows)).is_err() {
             return;
         }
-        finish(shared, &gathered);
+        finish(shared, &write_batch);
     }
 }
 
@@ -36,7 +36,7 @@ pub(super) fn apply(db: &sled::Db, batch: sled::Batch, rows: usize) -> sled::Res
 }
 
 /// The oldest batch, once it is full or has waited for long enough.
-fn next_batch(shared: &Shared) -> Option<Arc<Gathered>> {
+fn next_batch(shared: &Shared) -> Option<Arc<WriteBatch>> {
     let mut queue = shared.queue.lock();
     while queue.is_empty() {
         if queue.is_closing {
@@ -46,7 +46,7 @@ fn next_batch(shared: &Shared) -> Option<Arc<Gathered>> {
     }
     // sled wakes all of its threads for every batch, however small.
     if !queue.hurries() {
-        shared.hurry.wait_for(&mut queue, limits::ROWS_GATHER);
+        shared.hurry.wait_for(&mut queue, limits::ROWS_BATCH_DELAY);
     }
     if queue.closed.is_empty() {
         queue.close_batch();
@@ -55,12 +55,12 @@ fn next_batch(shared: &Shared) -> Option<Arc<Gathered>> {
 }
 
 /// sled has the oldest batch.
-fn finish(shared: &Shared, gathered: &Gathered) {
+fn finish(shared: &Shared, write_batch: &WriteBatch) {
     let mut queue = shared.queue.lock();
     queue.closed.pop_front();
-    queue.bytes -= gathered.bytes;
-    queue.written = gathered.last_write;
-    queue.applied_written.extend(&gathered.applied);
+    queue.bytes -= write_batch.bytes;
+    queue.written = write_batch.last_write;
+    queue.applied_written.extend(&write_batch.applied);
     drop(queue);
     shared.written.notify_all();
 }

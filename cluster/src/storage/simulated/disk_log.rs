@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, early_if_put_in};
+use super::super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, early_if_bug_enabled};
 use super::Disk;
 use crate::known_bugs::put_in;
 use crate::state_machine::ShardId;
@@ -217,7 +217,7 @@ impl SimulatedLog {
     }
 
     /// When there is no room: stops, tells whoever waits, and fails.
-    fn check_room(&self) -> io::Result<()> {
+    fn check_disk_space(&self) -> io::Result<()> {
         let callbacks = {
             let mut disk = self.disk.lock();
             if !disk.full || disk.lives != self.life {
@@ -236,9 +236,9 @@ impl SimulatedLog {
     }
 
     fn change(&self, change: Change, flushed: OnFlushed) -> io::Result<()> {
-        self.check_room()?;
-        let lies = self.disk.lock().behaviour.acknowledge_before_flush;
-        let flushed = early_if_put_in(flushed);
+        self.check_disk_space()?;
+        let lies = self.disk.lock().behavior.acknowledge_before_flush;
+        let flushed = early_if_bug_enabled(flushed);
         let (now, later) = if lies {
             (Some(flushed), None)
         } else {

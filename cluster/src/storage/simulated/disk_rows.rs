@@ -67,7 +67,7 @@ impl RowFile {
         self.damaged = true;
     }
 
-    pub(super) fn set_aside_if_damaged(&mut self) -> bool {
+    pub(super) fn quarantine_if_damaged(&mut self) -> bool {
         let was_damaged = self.damaged;
         if was_damaged {
             *self = Self::default();

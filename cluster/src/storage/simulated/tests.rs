@@ -40,7 +40,7 @@ fn row(key: &str) -> Row {
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_keeps_what_was_acknowledged_and_nothing_else() {
-    let disk = SimulatedDisk::new(1, DiskBehaviour::default());
+    let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let flushed = Arc::new(AtomicU64::new(0));
     let log = disk.open_log(SHARD).unwrap();
     log.save_vote(Bytes::from_static(b"vote"), counting(&flushed)).unwrap();
@@ -68,11 +68,11 @@ async fn a_crash_keeps_what_was_acknowledged_and_nothing_else() {
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_lies_loses_what_it_acknowledged() {
-    let behaviour = DiskBehaviour {
+    let behavior = DiskBehavior {
         acknowledge_before_flush: true,
-        ..DiskBehaviour::default()
+        ..DiskBehavior::default()
     };
-    let disk = SimulatedDisk::new(1, behaviour);
+    let disk = SimulatedDisk::new(1, behavior);
     let flushed = Arc::new(AtomicU64::new(0));
     disk.open_log(SHARD)
         .unwrap()
@@ -85,7 +85,7 @@ async fn a_disk_that_lies_loses_what_it_acknowledged() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_flush_stops_the_log_until_it_is_opened_after_a_crash() {
-    let disk = SimulatedDisk::new(1, DiskBehaviour::default());
+    let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let flushed = Arc::new(AtomicU64::new(0));
     let log = disk.open_log(SHARD).unwrap();
     disk.fail_flushes(true);
@@ -102,7 +102,7 @@ async fn a_failed_flush_stops_the_log_until_it_is_opened_after_a_crash() {
 async fn a_torn_crash_keeps_a_beginning() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..40 {
-        let disk = SimulatedDisk::new(seed, DiskBehaviour::default());
+        let disk = SimulatedDisk::new(seed, DiskBehavior::default());
         let log = disk.open_log(SHARD).unwrap();
         for index in 0..4 {
             log.append(vec![entry(index)], Box::new(|_| {})).unwrap();
@@ -117,7 +117,7 @@ async fn a_torn_crash_keeps_a_beginning() {
 
 #[tokio::test(start_paused = true)]
 async fn rows_are_durable_from_their_barrier_on() {
-    let disk = SimulatedDisk::new(1, DiskBehaviour::default());
+    let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let rows = disk.open_rows();
     rows.write(SHARD, 1, vec![row("a")]).unwrap();
     rows.barrier(SHARD, 2).unwrap();
@@ -130,7 +130,7 @@ async fn rows_are_durable_from_their_barrier_on() {
     assert_eq!(rows.scan(SHARD, 0, b"", b"z", 9).unwrap().len(), 1);
     assert_eq!(rows.durable_index(SHARD).unwrap(), 2);
 
-    let other = SimulatedDisk::new(2, DiskBehaviour::default()).open_rows();
+    let other = SimulatedDisk::new(2, DiskBehavior::default()).open_rows();
     other
         .import(SHARD, &rows.export(SHARD, 0, 2, None, 100).unwrap().0)
         .unwrap();
@@ -150,7 +150,7 @@ async fn rows_are_durable_from_their_barrier_on() {
 async fn an_append_may_be_kept_in_part() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..40 {
-        let disk = SimulatedDisk::new(seed, DiskBehaviour::default());
+        let disk = SimulatedDisk::new(seed, DiskBehavior::default());
         let log = disk.open_log(SHARD).unwrap();
         log.append((0..4).map(entry).collect(), Box::new(|_| {})).unwrap();
         disk.crash_torn();
@@ -161,7 +161,7 @@ async fn an_append_may_be_kept_in_part() {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_disk_stops_the_log_and_loses_nothing() {
-    let disk = SimulatedDisk::new(1, DiskBehaviour::default());
+    let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let flushed = Arc::new(AtomicU64::new(0));
     let log = disk.open_log(SHARD).unwrap();
     log.append(vec![entry(0)], counting(&flushed)).unwrap();
@@ -181,13 +181,13 @@ async fn a_full_disk_stops_the_log_and_loses_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn damage_is_found_when_it_is_opened() {
-    let disk = SimulatedDisk::new(1, DiskBehaviour::default());
+    let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let rows = disk.open_rows();
     rows.write(SHARD, 1, vec![row("a")]).unwrap();
     rows.barrier(SHARD, 1).unwrap();
-    assert!(!disk.set_damaged_rows_aside());
+    assert!(!disk.quarantine_damaged_rows());
     disk.damage_rows();
-    assert!(disk.set_damaged_rows_aside());
+    assert!(disk.quarantine_damaged_rows());
     assert_eq!(disk.open_rows().durable_index(SHARD).unwrap(), 0);
     disk.damage_log(SHARD);
     disk.crash();

@@ -201,7 +201,7 @@ fn all_can_be_set_aside() {
     let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
     store.publish(meta(1), writer(1)).unwrap();
     store.publish(meta(2), writer(2)).unwrap();
-    store.set_all_aside().unwrap();
+    store.quarantine_all().unwrap();
     assert_eq!(store.latest(), None);
     assert_eq!(SnapshotStore::open(folder.path(), SHARD).unwrap().latest(), None);
     assert_eq!(names(folder.path()).len(), 2);

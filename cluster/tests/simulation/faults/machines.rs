@@ -77,7 +77,7 @@ async fn crash_several(world: &World, random: &mut SmallRng) {
 fn slow_disk(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.5);
     let fsync_max_us = [2_000, 20_000, 60_000][random.random_range(0..3)];
-    world.with_node(node, |node| node.disk.set_behaviour(disk_behaviour(fsync_max_us)));
+    world.with_node(node, |node| node.disk.set_behavior(disk_behaviour(fsync_max_us)));
     world.oracle.fired("disk slow");
 }
 

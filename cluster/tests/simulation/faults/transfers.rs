@@ -12,7 +12,7 @@ use super::machines::bring_back;
 use cluster::transport::NodeId;
 
 /// For a snapshot to begin to arrive, or to go on.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(world: World, mut random: SmallRng, end: Instant) {
     let random = &mut random;
@@ -38,7 +38,7 @@ async fn interrupt_transfer(world: &World, random: &mut SmallRng) {
     let arrived = pieces.borrow_and_update().count;
     let wanted = random.random_range(1..6);
     let enough = pieces.wait_for(|pieces| pieces.count >= arrived + wanted && pieces.to == receiver);
-    let Ok(Ok(piece)) = timeout(PATIENCE, enough).await.map(|piece| piece.map(|piece| *piece)) else {
+    let Ok(Ok(piece)) = timeout(TIMEOUT, enough).await.map(|piece| piece.map(|piece| *piece)) else {
         return;
     };
     world.oracle.fired("transfer interrupted");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Verdict, demand};
+use super::{CheckResult, demand};
 use cluster::storage::LogPosition;
 
 /// A vote as it is saved.
@@ -66,7 +66,7 @@ impl Logs {
         index: u64,
         term: u64,
         hash: u64,
-    ) -> Verdict {
+    ) -> CheckResult {
         let before = log.term_before(index);
         let known = self.known.entry((index, term)).or_insert((hash, before));
         demand(known.0 == hash, || {
@@ -79,7 +79,7 @@ impl Logs {
     }
 
     /// A leader has every entry that was committed in its term or before.
-    pub(in super::super) fn leader_completeness(&self, node: u64, term: u64, log: &Mirror) -> Verdict {
+    pub(in super::super) fn leader_completeness(&self, node: u64, term: u64, log: &Mirror) -> CheckResult {
         let first = log.purged.map_or(0, |purged| purged.index + 1);
         let earlier = self
             .committed
@@ -95,7 +95,7 @@ impl Logs {
     }
 
     /// What one replica applied, no other replaces.
-    pub(in super::super) fn committed_stays_committed(&mut self, node: u64, index: u64, term: u64) -> Verdict {
+    pub(in super::super) fn committed_stays_committed(&mut self, node: u64, index: u64, term: u64) -> CheckResult {
         let first = *self.committed.entry(index).or_insert(term);
         demand(first == term, || {
             format!("G: node {node} applied entry {index} of term {term}, another that of term {first}")
@@ -103,7 +103,7 @@ impl Logs {
     }
 
     /// No log cuts off an entry that is committed.
-    pub(in super::super) fn nothing_committed_is_cut(&self, node: u64, index: u64, term: u64) -> Verdict {
+    pub(in super::super) fn nothing_committed_is_cut(&self, node: u64, index: u64, term: u64) -> CheckResult {
         demand(self.committed.get(&index) != Some(&term), || {
             format!("G: node {node} cut off entry {index} of term {term}, which is committed")
         })
@@ -111,7 +111,7 @@ impl Logs {
 }
 
 /// A vote is never taken back. (A candidate may learn that a quorum gave its term to another.)
-pub(in super::super) fn votes_grow(node: u64, before: Option<SavedVote>, now: Option<SavedVote>) -> Verdict {
+pub(in super::super) fn votes_grow(node: u64, before: Option<SavedVote>, now: Option<SavedVote>) -> CheckResult {
     let grows = match (before, now) {
         (None, _) => true,
         (Some(_), None) => false,
@@ -127,7 +127,7 @@ pub(in super::super) fn votes_grow(node: u64, before: Option<SavedVote>, now: Op
 }
 
 /// What was said to be flushed is there when the log is opened again.
-pub(in super::super) fn flushed_stays(node: u64, before: &Mirror, now: &Mirror) -> Verdict {
+pub(in super::super) fn flushed_stays(node: u64, before: &Mirror, now: &Mirror) -> CheckResult {
     votes_grow(node, before.promised_vote, now.vote)?;
     let first = now.purged.map_or(0, |purged| purged.index + 1);
     for (index, promised) in before.promised.range(first..) {
@@ -139,7 +139,7 @@ pub(in super::super) fn flushed_stays(node: u64, before: &Mirror, now: &Mirror) 
 }
 
 /// Within one life, a number only grows.
-pub(in super::super) fn grows(what: &str, node: u64, before: u64, now: u64) -> Verdict {
+pub(in super::super) fn grows(what: &str, node: u64, before: u64, now: u64) -> CheckResult {
     demand(now >= before, || {
         format!("G: node {node}'s {what} went back from {before} to {now}")
     })

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::oracle::CommandId;
 use super::durability::Acknowledged;
-use super::{Verdict, demand};
+use super::{CheckResult, demand};
 
 /// What a read must show, taken when it begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl Reads {
     }
 
     /// No read goes back behind one that ended before it began.
-    pub(in super::super) fn no_read_goes_back(&self, node: u64, before: Before, index: u64) -> Verdict {
+    pub(in super::super) fn no_read_goes_back(&self, node: u64, before: Before, index: u64) -> CheckResult {
         demand(index >= before.index, || {
             format!(
                 "B: a read on node {node} stands at {index}, after {} was seen",
@@ -47,7 +47,7 @@ impl Reads {
         before: Before,
         acknowledged: &Acknowledged,
         state: &BTreeSet<CommandId>,
-    ) -> Verdict {
+    ) -> CheckResult {
         let mut wanted = acknowledged.0[..before.acknowledged].iter();
         match wanted.find(|command| !state.contains(command)) {
             None => Ok(()),

@@ -3,14 +3,19 @@
 
 use std::time::Duration;
 
-use super::{Verdict, demand};
+use super::{CheckResult, demand};
 
 /// One part in so many is added or left out at most, to come closer to the wall clock; with a bit to spare.
 const SLEW_DIVISOR: u64 = 18;
 const ROUNDING_MS: u64 = 3;
 
 /// Two looks at the clock of one leader, within one term.
-pub(in super::super) fn a_leaders_time_is_steady(node: u64, before_ms: u64, now_ms: u64, elapsed: Duration) -> Verdict {
+pub(in super::super) fn a_leaders_time_is_steady(
+    node: u64,
+    before_ms: u64,
+    now_ms: u64,
+    elapsed: Duration,
+) -> CheckResult {
     demand(now_ms >= before_ms, || {
         format!("time: node {node}'s stamps went back from {before_ms} to {now_ms}")
     })?;

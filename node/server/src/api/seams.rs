@@ -47,7 +47,7 @@ pub trait Backend: Core {
     async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError>;
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError>;
     async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError>;
-    async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError>;
+    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError>;
     async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError>;
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)>;
 }
@@ -127,7 +127,7 @@ impl Backend for Engine {
             placement::set_leaving(self, node, false).await?;
         }
         match placement.replicas {
-            Some(_) => self.shards().add_node_to_place(node, address).await,
+            Some(_) => self.shards().add_node_for_placement(node, address).await,
             None => self.shards().add_node(node, address).await,
         }
     }
@@ -151,8 +151,8 @@ impl Backend for Engine {
         self.shards().transfer_leader(shard, to).await
     }
 
-    async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
-        self.shards().switch_version(to).await
+    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
+        self.shards().enable_version(to).await
     }
 
     async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError> {

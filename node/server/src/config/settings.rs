@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cluster::config::RaftTimes;
+use cluster::config::RaftTimeouts;
 use cluster::transport::NodeId;
 
 use super::kinds::Kind;
@@ -98,7 +98,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "cluster",
         key: "keep_entries",
-        kind: Kind::Integer(0, 100_000_000, |d, v| d.config.cluster.keep_entries = v),
+        kind: Kind::Integer(0, 100_000_000, |d, v| d.config.cluster.retained_log_entries = v),
         default: "5000",
         needed: false,
         doc: "Log entries kept behind the snapshot before the newest, so that a follower that lags a little needs no snapshot.",
@@ -530,9 +530,9 @@ pub fn blank() -> NodeConfig {
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
     NodeConfig {
         cluster: ClusterSettings {
-            raft: RaftTimes::default(),
+            raft: RaftTimeouts::default(),
             snapshot_entries: 0,
-            keep_entries: 0,
+            retained_log_entries: 0,
             shard_count: 0,
             upgrade_after_s: 0,
             checkpoint_s: 0,

@@ -32,9 +32,9 @@ type Placed = BTreeMap<ShardId, BTreeSet<NodeId>>;
 
 /// What a replica adds to the squares: of its zone, then of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Crowd(i64, i64);
+struct NodeLoad(i64, i64);
 
-impl Sub for Crowd {
+impl Sub for NodeLoad {
     type Output = Self;
 
     fn sub(self, other: Self) -> Self {
@@ -52,8 +52,10 @@ pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Plac
         there.count() as i64
     };
     // (n + 1)² − n², and n² − (n − 1)².
-    let joins = |members: &BTreeSet<NodeId>, node: &NodeId| Crowd(2 * in_zone(members, node) + 1, 2 * held[node] + 1);
-    let leaves = |members: &BTreeSet<NodeId>, node: &NodeId| Crowd(2 * in_zone(members, node) - 1, 2 * held[node] - 1);
+    let joins =
+        |members: &BTreeSet<NodeId>, node: &NodeId| NodeLoad(2 * in_zone(members, node) + 1, 2 * held[node] + 1);
+    let leaves =
+        |members: &BTreeSet<NodeId>, node: &NodeId| NodeLoad(2 * in_zone(members, node) - 1, 2 * held[node] - 1);
     let wanted = replicas.min(nodes.len());
     let stay = |members: &BTreeSet<NodeId>| -> BTreeSet<NodeId> {
         members
@@ -90,7 +92,7 @@ pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Plac
     if nodes.values().any(|node| !node.answers) {
         return None;
     }
-    let mut best: Option<(Crowd, Step)> = None;
+    let mut best: Option<(NodeLoad, Step)> = None;
     for (shard, members) in placed {
         let stay = stay(members);
         for from in &stay {
@@ -98,7 +100,7 @@ pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Plac
             left.remove(from);
             for to in others(members) {
                 let gain = leaves(&stay, from) - joins(&left, &to);
-                if gain > best.map_or(Crowd(0, 0), |(gain, _)| gain) {
+                if gain > best.map_or(NodeLoad(0, 0), |(gain, _)| gain) {
                     best = Some((gain, Step::Add(*shard, to)));
                 }
             }

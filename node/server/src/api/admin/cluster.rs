@@ -39,7 +39,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .routes(routes!(remove_node))
         .routes(routes!(set_replicas))
         .routes(routes!(transfer_leader))
-        .routes(routes!(switch_version))
+        .routes(routes!(enable_version))
         .routes(routes!(back_up))
 }
 
@@ -388,11 +388,11 @@ pub struct Switched {
     post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = SwitchBody,
     responses((status = 200, body = Switched))
 )]
-pub async fn switch_version(
+pub async fn enable_version(
     State(state): State<ApiState>,
     _: Administrator,
     Given(SwitchBody { to }): Given<SwitchBody>,
 ) -> Reply<Switched> {
-    let version = state.backend.switch_version(to).await?;
+    let version = state.backend.enable_version(to).await?;
     Ok(axum::Json(Switched { version }))
 }

@@ -403,7 +403,7 @@ impl Backend for OneNode {
         Err(MembershipError::NoLeader(shard))
     }
 
-    async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
+    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         Ok(to.unwrap_or(VERSION))
     }
 }

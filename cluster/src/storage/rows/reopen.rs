@@ -14,7 +14,7 @@ use super::{RowsOpened, SledRows};
 use crate::state_machine::{Row, ShardId};
 
 /// How long calls that are under way may hold a store that failed.
-const LET_GO: Duration = Duration::from_secs(10);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The node's rows; what is behind it changes when they are opened again.
 pub(crate) struct ReopenedRows {
@@ -44,7 +44,7 @@ impl ReopenedRows {
         let Some(rows) = self.open.write().take() else {
             return Ok(());
         };
-        let until = Instant::now() + LET_GO;
+        let until = Instant::now() + RELEASE_TIMEOUT;
         let mut rows = Some(rows);
         while let Some(held) = rows.take() {
             match Arc::try_unwrap(held) {
@@ -136,7 +136,7 @@ impl RowStore for ReopenedRows {
         match SledRows::open(&self.folder)? {
             RowsOpened::Ready(rows) => *self.open.write() = Some(Arc::new(rows)),
             // With them go snapshots, and perhaps the whole node: that is for the start of a node to say.
-            RowsOpened::Refill { reason, .. } => return Err(io::Error::new(io::ErrorKind::InvalidData, reason)),
+            RowsOpened::Resync { reason, .. } => return Err(io::Error::new(io::ErrorKind::InvalidData, reason)),
         }
         Ok(())
     }

@@ -4,12 +4,12 @@ use std::io;
 use std::time::Duration;
 
 /// `kind`: `log`, `rows` or `snapshot`.
-pub(super) fn fsync_took(kind: &'static str, took: Duration) {
+pub(super) fn record_fsync(kind: &'static str, took: Duration) {
     metrics::histogram!("kaiwa_storage_fsync_duration_seconds", "kind" => kind).record(took.as_secs_f64());
 }
 
 /// From the call of `append` to its callback.
-pub(super) fn append_took(took: Duration) {
+pub(super) fn record_append(took: Duration) {
     metrics::histogram!("kaiwa_storage_append_duration_seconds").record(took.as_secs_f64());
 }
 

@@ -10,11 +10,11 @@ use crate::version::Unreadable;
 
 /// The first failure of a replica's storage. Clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct Trouble(Arc<Mutex<Option<Cause>>>);
+pub(crate) struct FailureSlot(Arc<Mutex<Option<FailureCause>>>);
 
 /// What it was.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum FailureCause {
     /// No room: as good as before once there is room again.
     Full,
     /// This build cannot read an entry or a snapshot. A build that can read it resumes from there.
@@ -30,22 +30,22 @@ pub(crate) enum Cause {
 #[error("the state machine panicked")]
 pub(crate) struct Panicked;
 
-impl Trouble {
+impl FailureSlot {
     /// Notes a failure on its way to openraft.
     pub(crate) fn note<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result {
-            self.0.lock().get_or_insert_with(|| Cause::of(error));
+            self.0.lock().get_or_insert_with(|| FailureCause::of(error));
         }
         result
     }
 
     /// The first, if there was one.
-    pub(crate) fn cause(&self) -> Option<Cause> {
+    pub(crate) fn cause(&self) -> Option<FailureCause> {
         self.0.lock().clone()
     }
 }
 
-impl Cause {
+impl FailureCause {
     /// What an error stands for.
     pub(crate) fn of(error: &io::Error) -> Self {
         match Unreadable::within(error) {

@@ -4,7 +4,7 @@ use std::task::Poll;
 
 /// Goes on when the tasks that are ready now have had their turn: at once, if there are none. tokio runs a task that is woken before
 /// all others, so that who gathers work would find one piece at a time.
-pub async fn behind_the_ready() {
+pub async fn yield_now() {
     let mut has_waited = false;
     std::future::poll_fn(|context| {
         if std::mem::replace(&mut has_waited, true) {

@@ -14,7 +14,7 @@ const ROW_OVERHEAD_BYTES: usize = 128;
 
 /// One batch of sled: whole writes, and the indexes that they come up to.
 #[derive(Default)]
-pub(super) struct Gathered {
+pub(super) struct WriteBatch {
     /// Number of the last write in it; 0: there is none.
     pub(super) last_write: u64,
     pub(super) applied: BTreeMap<ShardId, u64>,
@@ -35,7 +35,7 @@ struct Value {
     last: u64,
 }
 
-impl Gathered {
+impl WriteBatch {
     pub(super) fn is_empty(&self) -> bool {
         self.last_write == 0
     }
@@ -54,7 +54,7 @@ impl Gathered {
             Some(Err(_)) => {}
             None => {
                 let known = self.places.get(key).copied();
-                let place = known.unwrap_or_else(|| self.begin(key, limits::ROWS_RUN_USUAL));
+                let place = known.unwrap_or_else(|| self.begin(key, limits::ROWS_RUN_TYPICAL));
                 self.values[place].kept = stored.concat();
             }
         }
@@ -63,9 +63,9 @@ impl Gathered {
     /// Neighbours together, up to a size; a gap begins another run, so that the run of a row is the last that begins before it.
     fn put_in_run(&mut self, key: &[u8], (shared, number): (&[u8], u64), stored: [&[u8]; 2]) {
         let highest = self.runs.get(shared).map(|&place| (place, &self.values[place]));
-        let has_room = |run: &Value| run.kept.len() + stored[1].len() <= limits::ROWS_RUN_MAX_BYTES;
+        let has_disk_space = |run: &Value| run.kept.len() + stored[1].len() <= limits::ROWS_RUN_MAX_BYTES;
         let place = match highest {
-            Some((place, run)) if run.last.checked_add(1) == Some(number) && has_room(run) => place,
+            Some((place, run)) if run.last.checked_add(1) == Some(number) && has_disk_space(run) => place,
             // Another replica's rows, and the own log, may bring the same row; it never changes.
             Some((_, run)) if number <= run.last => match self.before(key) {
                 Some((first, run)) if first.starts_with(shared) && number <= run.last => return,
@@ -112,10 +112,10 @@ mod tests {
 
     #[test]
     fn runs_never_overlap_however_their_rows_come() {
-        let mut gathered = Gathered::default();
+        let mut write_batch = WriteBatch::default();
         for number in [4u64, 5, 1, 5, 2, 4, 6, 9, 1, 10] {
             let key = rows_codec::row_key(ShardId(1), RUN_TABLES_FROM, &number.to_be_bytes());
-            gathered.put(&key, [&[], &[number as u8]]);
+            write_batch.put(&key, [&[], &[number as u8]]);
         }
         let rows_of = |(key, kept)| {
             let mut rows: Vec<u8> = Vec::new();
@@ -126,7 +126,7 @@ mod tests {
             rows_codec::each_row(key, kept, each).unwrap();
             rows
         };
-        let runs: Vec<_> = gathered.reaching(&[]).map(rows_of).collect();
+        let runs: Vec<_> = write_batch.reaching(&[]).map(rows_of).collect();
         assert_eq!(runs, [vec![1], vec![2], vec![4, 5, 6], vec![9, 10]]);
     }
 }

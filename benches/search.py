@@ -32,7 +32,7 @@ name = "bench"
 channel = "web_chat"
 [channel.http]
 secrets = { key = "bench" }
-signature = { header = "x-key", by = "secret", secret = "key" }
+signature = { header = "x-key", algorithm = "secret", secret = "key" }
 receive = { id = "event.id", from = "event.from", text = "event.text" }
 send = { url = "'http://127.0.0.1:9/'", body = "{'to': to}" }
 """

@@ -77,7 +77,7 @@ await play("bots", async (scene) => {
     fallback = { queues = ["nobody"] }
     bot = [{ name = "robo", flow = "answers", people = "people" }]
     widget = [{ name = "shop", origins = ["${origin}"], articles = true }]
-    model = [{ name = "ours", url = "${origin}/v1", model = "stand-in" }]
+    llm_provider = [{ name = "ours", url = "${origin}/v1", model = "stand-in" }]
     tag = [{ name = "may leave" }, { name = "press" }]
     [[assistant]]
     name = "ours"

@@ -43,7 +43,7 @@ export const textMessagesTo = (site) => `
   channel = "sms"
   [channel.http]
   secrets = { key = "sms" }
-  signature = { header = "?key", by = "secret", secret = "key" }
+  signature = { header = "?key", algorithm = "secret", secret = "key" }
   receive = { id = "event.id", from = "event.from", text = "event.text" }
   send = { url = "'${site}'", body = "{'to': to, 'text': text}" }
 `;

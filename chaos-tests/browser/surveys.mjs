@@ -17,7 +17,7 @@ const mugs = (site, later) => `
   queues = ["support"]
   supervisor = true
   channels = { web_chat = { concurrent_max = 9 }, sms = { concurrent_max = 1 } }
-  [[mask]]
+  [[redaction_rule]]
   name = "keys"
   pattern = '[A-Za-z0-9_-]{32,}'
   ${textMessagesTo(site)}

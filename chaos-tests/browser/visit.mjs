@@ -39,7 +39,7 @@ const mugs = (days, origin) => `
   queues = ["returns"]
   [fallback]
   queues = ["front"]
-  [[macro]]
+  [[canned_response]]
   name = "the way"
   text = "Our shop"
   place = "35.6812, 139.7671"
@@ -67,13 +67,13 @@ const mugs = (days, origin) => `
   channel = "pigeon"
   [channel.http]
   secrets = { key = "pigeon" }
-  signature = { header = "?key", by = "secret", secret = "key" }
+  signature = { header = "?key", algorithm = "secret", secret = "key" }
   window_hours = 24
   receive = { id = "event.text", from = "event.from", text = "event.text" }
-  send = { url = "'${origin}/pigeon'", body = "{'to': to, 'text': text}", text_messages = true }
-  [[system]]
+  send = { url = "'${origin}/pigeon'", body = "{'to': to, 'text': text}", sms = true }
+  [[integration]]
   name = "orders"
-  shows = { url = "'${origin}/orders'", cards = "answer" }
+  lookup = { url = "'${origin}/orders'", cards = "answer" }
 `;
 
 await play("visit", async (scene) => {

@@ -106,17 +106,17 @@ value = '''{self.key.decode()}'''
 [[channel]]
 name = "mail"
 channel = "email"
-[channel.mail]
+[channel.email]
 address = "{SHOP}"
 name = "The shop"
 smtp = "smtp://127.0.0.1:{self.smtp}"
-goes_on_with_chats = true
+email_continuity = true
 dkim = {{ domain = "shop.test", selector = "kaiwa", secret = "dkim" }}
 
 [[channel]]                     # one that no mail server brings
 name = "orders"
 channel = "email"
-[channel.mail]
+[channel.email]
 address = "{FETCHED}"
 smtp = "smtp://127.0.0.1:{self.smtp}"
 imap = "imap://127.0.0.1:{self.imap}"

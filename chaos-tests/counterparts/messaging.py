@@ -47,7 +47,7 @@ class Services:
             + cluster.shipped("slack", slack_signing_secret=SECRET, slack_bot_token="token")
             + cluster.shipped("telegram", telegram_bot_token=TELEGRAM_TOKEN, telegram_webhook_secret=SECRET)
         )
-        return re.sub(r"file_from = .*", f'file_from = ["{self.address}"]', re.sub(r"https://[a-z.-]+", self.address, text))
+        return re.sub(r"allowed_file_hosts = .*", f'allowed_file_hosts = ["{self.address}"]', re.sub(r"https://[a-z.-]+", self.address, text))
 
     def start(self, cluster):
         services = self

@@ -101,7 +101,7 @@ channels = {{ web_chat = {{ concurrent_max = 1 }} }}
 [[secret]]
 name = "llama"
 value = "sesame"
-[[model]]
+[[llm_provider]]
 name = "local"
 url = "http://127.0.0.1:{self.port}/v1"
 model = "{MODEL}"

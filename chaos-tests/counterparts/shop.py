@@ -34,7 +34,7 @@ class Shop:
         self.told = next(json.loads(line) for line in self.process.stdout if line.startswith(b"{"))
 
     def document(self, cluster):
-        text = (ROOT / "ops/systems/vendure.toml").read_text().replace("https://YOUR-SHOP", f"http://127.0.0.1:{self.port}")
+        text = (ROOT / "ops/integrations/vendure.toml").read_text().replace("https://YOUR-SHOP", f"http://127.0.0.1:{self.port}")
         return text.replace('value = "…"', f'value = "{self.told["key"]}"')
 
     def stop(self):

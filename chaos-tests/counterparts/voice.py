@@ -78,7 +78,7 @@ class Line(Edge):
 [[secret]]
 name = "line"
 value = "{SECRET}"
-[[model]]
+[[llm_provider]]
 name = "speech"
 url = "http://127.0.0.1:{self.model.server_port}/v1"
 model = "hums"
@@ -91,11 +91,11 @@ relay_only = true
 [[channel]]
 name = "mail"
 channel = "email"
-mail = {{ address = "help@shop.test", smtp = "smtp://127.0.0.1:{self.smtp}" }}
+email = {{ address = "help@shop.test", smtp = "smtp://127.0.0.1:{self.smtp}" }}
 [[widget]]
 name = "shop"
 origins = ["http://127.0.0.1:{self.site}"]
-[[telephone]]
+[[voice_line]]
 name = "main"
 secret = "line"
 country = "81"

@@ -63,7 +63,7 @@ def main():
         ]
         node.ask("POST", f"/v1/admin/tenants/{tenant}/documents", {"changes": changes})
         for number in range(5):
-            said = {"kind": "macro", "name": f"number {number}", "document": {"text": "Grüße, 会話"}}
+            said = {"kind": "canned_response", "name": f"number {number}", "document": {"text": "Grüße, 会話"}}
             node.ask("POST", f"/v1/admin/tenants/{tenant}/documents", {"changes": [said]})
         if not enough.wait(30):
             sys.exit(f"only {len(came)} events have come")

@@ -53,13 +53,13 @@ name = "{name}"
 channel = "{channel}"
 [channel.http]
 secrets = {{ key = "pigeons" }}
-signature = {{ header = "x-key", by = "secret", secret = "key" }}
+signature = {{ header = "x-key", algorithm = "secret", secret = "key" }}
 receive = {{ id = "event.id", from = "event.from", text = "event.text" }}
 [channel.http.send]
 url = "'{address}/{name}'"
 headers = {{ x-repeat = "key" }}
 body = "{{'to': to, 'text': text}}"
-repeats = {}
+idempotent = {}
 "#,
             name == ACCOUNTS[0]
         )

@@ -54,7 +54,7 @@ pub(crate) struct BridgeArgs {
     /// The tenant's id
     #[arg(long, value_name = "ID")]
     tenant: String,
-    /// The name of its document of the kind `telephone`
+    /// The name of its document of the kind `voice_line`
     #[arg(long, value_name = "NAME")]
     telephone: String,
     /// Folder with music and announcements; `ops/telephone/sounds.sh` makes one

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use client::Client;
-use policy::documents::{CustomerField, Disposition, Document, Macro, Tag};
+use policy::documents::{CannedResponse, CustomerField, Disposition, Document, Tag};
 use policy::tenant_file::TenantFile;
 use protocol::token::{KeyAlgorithm, Role, SigningKey, TenantKey};
 use rand::Rng;
@@ -30,7 +30,7 @@ const KID: &str = "practice";
 /// Sees what becomes of the customers.
 const COACH: &str = "the coach";
 /// What of another tenant is there, too.
-const KINDS: [&str; 4] = [Macro::KIND, Disposition::KIND, Tag::KIND, CustomerField::KIND];
+const KINDS: [&str; 4] = [CannedResponse::KIND, Disposition::KIND, Tag::KIND, CustomerField::KIND];
 
 /// What somebody comes with.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -238,7 +238,10 @@ mod tests {
         };
         assert!(served("practice") && !served("billing"));
         let kinds: BTreeSet<&str> = file.documents.iter().map(|one| one.document.kind.as_str()).collect();
-        assert!(kinds.contains("macro") && !kinds.contains("widget"), "{kinds:?}");
+        assert!(
+            kinds.contains("canned_response") && !kinds.contains("widget"),
+            "{kinds:?}"
+        );
     }
 
     #[test]

@@ -99,7 +99,7 @@ impl Chat {
         self.nodes.admin(Method::PUT, "documents/secret/key", Some(key)).await;
         let service = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"},
-            "signature": {"header": "?key", "by": "secret", "secret": "key"},
+            "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
             "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
             "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to.nowhere}"},
         }});

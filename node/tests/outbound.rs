@@ -82,7 +82,7 @@ async fn an_email_that_staff_write_first_is_sent_or_fails_visibly() {
     let smtp = format!("smtp://{}", listener.local_addr().unwrap());
     let (sender, mut inbox) = mpsc::unbounded_channel();
     let server = tokio::spawn(smtp_server(listener, sender));
-    let mut account = json!({"channel": "email", "mail": {"address": "help@shop.example", "smtp": smtp}});
+    let mut account = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});
     let put = async |path: &str, body: &Value| {
         let path = format!("documents/{path}");
         nodes.admin(Method::PUT, &path, Some(body.clone())).await;
@@ -102,7 +102,7 @@ async fn an_email_that_staff_write_first_is_sent_or_fails_visibly() {
     // A second account, so that no sender with the earlier settings is still running.
     nodes.admin(Method::DELETE, "documents/channel/help", None).await;
     put("secret/dkim", &json!({"value": "not a key"})).await;
-    account["mail"]["dkim"] = json!({"domain": "shop.example", "selector": "kaiwa", "secret": "dkim"});
+    account["email"]["dkim"] = json!({"domain": "shop.example", "selector": "kaiwa", "secret": "dkim"});
     put("channel/signed", &account).await;
     let why = failure(&nodes, &write_first(&nodes, json!({"text": "Signed."})).await).await;
     assert!(why.contains("`signed` is misconfigured"), "{why}");

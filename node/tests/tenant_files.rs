@@ -84,12 +84,12 @@ async fn a_queue_with_another_name_in_the_file_is_the_same_queue_or_nothing_is_d
 async fn what_a_file_says_is_what_export_writes_down() {
     let mut nodes = Nodes::start(3).await;
     let written = file("\"support\"")
-        + "[[macro]]\nname = \"good day\"\ntext = \"Good day,\\n{{ customer }}.\"\nqueues = [\"support\"]\n\
+        + "[[canned_response]]\nname = \"good day\"\ntext = \"Good day,\\n{{ customer }}.\"\nqueues = [\"support\"]\n\
            [[disposition]]\nname = \"返金\"\n";
     let loaded = load(&nodes.cluster, &written);
     let said = String::from_utf8_lossy(&loaded.stdout).into_owned();
     assert!(
-        loaded.status.success() && said.contains("macro `good day`"),
+        loaded.status.success() && said.contains("canned_response `good day`"),
         "{loaded:?}"
     );
     let export = |cluster: &LocalCluster, node| {
@@ -111,7 +111,7 @@ async fn what_a_file_says_is_what_export_writes_down() {
     let said = String::from_utf8_lossy(&again.stdout).into_owned();
     assert!(again.status.success(), "{again:?}");
     assert!(
-        !said.contains("macro") && said.contains("policy version"),
+        !said.contains("canned_response") && said.contains("policy version"),
         "nothing of it has changed: {said}"
     );
 

@@ -12,7 +12,7 @@ use crate::ids::{Millis, QueueId};
 /// Which document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DocumentId {
-    /// `macro`, `tag`, …
+    /// `canned_response`, `tag`, …
     pub kind: String,
     /// Its own within its kind. At most [`crate::limits::NAME_MAX_BYTES`], without control characters.
     pub name: String,

@@ -67,7 +67,7 @@ fn document() -> Value {
         "channel": "web_chat",
         "http": {
             "secrets": { "key": "pigeon" },
-            "signature": { "header": "x-key", "by": "secret", "secret": "key" },
+            "signature": { "header": "x-key", "algorithm": "secret", "secret": "key" },
             "receive": { "id": "event.id", "from": "event.from", "text": "event.text" },
             "send": { "url": "'http://127.0.0.1:9/'", "body": "{'to': to, 'text': text}" },
         },
@@ -78,7 +78,7 @@ const MAILBOX: &str = "support@shop.example";
 
 /// A mailbox behind a mail server.
 fn mailbox() -> Value {
-    json!({ "channel": "web_chat", "mail": { "address": MAILBOX, "smtp": "smtp://127.0.0.1:9" } })
+    json!({ "channel": "web_chat", "email": { "address": MAILBOX, "smtp": "smtp://127.0.0.1:9" } })
 }
 
 struct Service {

@@ -17,19 +17,19 @@ mod article;
 mod assistant;
 mod bot;
 mod campaign;
-mod canned_answer;
+mod canned_response;
 mod channel;
 mod customer_field;
 mod disposition;
 mod flow;
-mod mask;
-mod model;
+mod integration;
+mod llm_provider;
+mod redaction_rule;
 mod retention_rule;
 mod secret;
 mod survey;
-mod system;
 mod tag;
-mod telephone;
+mod voice_line;
 mod webhook;
 mod webrtc;
 mod widget;
@@ -38,43 +38,43 @@ pub use article::Article;
 pub use assistant::Assistant;
 pub use bot::Bot;
 pub use campaign::{Campaign, CampaignMessage};
-pub use canned_answer::Macro;
+pub use canned_response::CannedResponse;
 pub use channel::{
-    ChannelAccount, Dkim, HttpService, MailBox, PushService, Receipts, Receives, Sends, SentAs, Signature, SignedBy,
-    Written, variables,
+    ChannelAccount, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, PushService, ReceiptMapping,
+    RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
 };
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
     Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandOver, FlowLookUp, FlowOption, FlowStep,
 };
-pub use mask::{Mask, Masks};
-pub use model::Model;
+pub use integration::{Integration, IntegrationLookup, IntegrationNotes, over};
+pub use llm_provider::LlmProvider;
+pub use redaction_rule::{RedactionRule, Redactor};
 pub use retention_rule::RetentionRule;
 pub use secret::Secret;
 pub use survey::{Survey, SurveyAsks, SurveyLater, SurveyQuestion};
-pub use system::{Notes, Shows, System, over};
 pub use tag::Tag;
-pub use telephone::Telephone;
+pub use voice_line::VoiceLine;
 pub use webhook::Webhook;
 pub use webrtc::WebRtc;
 pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
 
 /// Every kind; what names others stands behind them.
 pub const KINDS: [Kind; 20] = [
-    Kind::of::<Macro>(),
+    Kind::of::<CannedResponse>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
     Kind::of::<Tag>(),
-    Kind::of::<Mask>(),
+    Kind::of::<RedactionRule>(),
     Kind::of::<RetentionRule>(),
     Kind::of::<Secret>(),
-    Kind::of::<Model>(),
+    Kind::of::<LlmProvider>(),
     Kind::of::<Webhook>(),
     Kind::of::<ChannelAccount>(),
-    Kind::of::<Telephone>(),
+    Kind::of::<VoiceLine>(),
     Kind::of::<WebRtc>(),
-    Kind::of::<System>(),
+    Kind::of::<Integration>(),
     Kind::of::<Article>(),
     Kind::of::<Flow>(),
     Kind::of::<Bot>(),
@@ -86,7 +86,7 @@ pub const KINDS: [Kind; 20] = [
 
 /// A type that documents of one kind have.
 pub trait Document: ToSchema + Serialize + DeserializeOwned + 'static {
-    /// In URLs and in files: `[[macro]]`.
+    /// In URLs and in files: `[[canned_response]]`.
     const KIND: &'static str;
 
     /// Whether agents and supervisors read them.
@@ -183,7 +183,9 @@ mod tests {
         let said = json!({"text": "Good day, {{ customer }}.", "queues": [queue]});
         let mut faults = Vec::new();
         let tree = json_tree(said.to_string().as_bytes()).expect("JSON");
-        let read = Kind::named("macro").expect("a kind").read(&tree, &NoNames, &mut faults);
+        let read = Kind::named("canned_response")
+            .expect("a kind")
+            .read(&tree, &NoNames, &mut faults);
         let read = read.unwrap_or_else(|| panic!("{faults:?}"));
         assert_eq!(read.needs, [Needed::Queue(queue)]);
         assert!(read.body.contains(&queue.to_string()), "{}", read.body);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
-use policy::documents::{Assistant, Document, Mask, Masks, Model, Secret, id_of};
+use policy::documents::{Assistant, Document, LlmProvider, RedactionRule, Redactor, Secret, id_of};
 use routing::documents::{DocumentId, DocumentVersion};
 use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
@@ -166,18 +166,18 @@ impl<'a> Helper<'a> {
 
     /// Also by the tenant's masks: a first message and a draft have not been through the log.
     async fn masked(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
-        let all = documents_of(self.core, self.tenant, Mask::KIND).await?;
-        let all: Result<Vec<Mask>, _> = all
+        let all = documents_of(self.core, self.tenant, RedactionRule::KIND).await?;
+        let all: Result<Vec<RedactionRule>, _> = all
             .iter()
             .filter_map(|one| one.body.as_deref())
             .map(serde_json::from_str)
             .collect();
-        let cards = Mask {
+        let cards = RedactionRule {
             card_numbers: true,
             pattern: None,
             instead: String::new(),
         };
-        let masks: Masks = all
+        let masks: Redactor = all
             .map_err(|_| Problem::internal())?
             .into_iter()
             .chain(self.set.hide.clone())
@@ -228,7 +228,7 @@ impl<'a> Helper<'a> {
             schema,
         }: Prompt,
     ) -> Result<Said, Problem> {
-        let model: Model = self
+        let model: LlmProvider = self
             .document(self.set.model.as_ref())
             .await?
             .ok_or_else(|| away("none is named"))?;
@@ -271,7 +271,7 @@ impl<'a> Helper<'a> {
     }
 }
 
-async fn call(model: &Model, key: Option<Secret>, body: &Value) -> Result<Said, String> {
+async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Said, String> {
     let mut request = client()?.post(model.endpoint("chat/completions")).json(body);
     if let Some(key) = key {
         request = request.bearer_auth(key.value);

@@ -80,9 +80,9 @@ pub(crate) async fn find(state: &ApiState, tenant: TenantId, name: &str) -> Resu
 }
 
 async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
-    let said: Option<policy::documents::System> = state.document(tenant, name).await?;
+    let said: Option<policy::documents::Integration> = state.document(tenant, name).await?;
     let said = said.ok_or_else(|| {
-        let kind = policy::documents::System::KIND;
+        let kind = policy::documents::Integration::KIND;
         Problem::not_found(
             "unknown_system",
             format!("there is no document `{name}` of the kind `{kind}`"),
@@ -154,23 +154,28 @@ pub(crate) async fn customer(
 }
 
 impl System {
-    fn new(name: &str, said: &policy::documents::System, secrets: Value) -> Result<Self, String> {
-        let shows = &said.shows;
+    fn new(name: &str, said: &policy::documents::Integration, secrets: Value) -> Result<Self, String> {
+        let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
-            let request = Request::new((&notes.url, Some(&notes.body)), &notes.headers, notes.how, &over::NOTE)?;
-            let taken = notes.taken.as_ref().map(|taken| expression(taken, &over::SHOWN));
+            let request = Request::new(
+                (&notes.url, Some(&notes.body)),
+                &notes.headers,
+                notes.encoding,
+                &over::NOTE,
+            )?;
+            let taken = notes.success_when.as_ref().map(|taken| expression(taken, &over::SHOWN));
             Ok::<_, String>((request, taken.transpose()?))
         });
         Ok(Self {
             name: name.to_owned(),
             secrets,
             shows: Request::new(
-                (&shows.url, shows.body.as_ref()),
-                &shows.headers,
-                shows.how,
+                (&lookup.url, lookup.body.as_ref()),
+                &lookup.headers,
+                lookup.encoding,
                 &over::ASKED,
             )?,
-            cards: expression(&shows.cards, &over::SHOWN)?,
+            cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,
             turns: Arc::new(Semaphore::new(AT_ONCE)),
         })

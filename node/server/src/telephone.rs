@@ -8,7 +8,7 @@ pub mod wire;
 
 use std::sync::Arc;
 
-use policy::documents::Telephone;
+use policy::documents::VoiceLine;
 use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::frames::Text;
@@ -116,7 +116,7 @@ pub struct Line {
     pub(crate) state: ApiState,
     pub(crate) tenant: TenantId,
     pub(crate) name: String,
-    pub(crate) said: Telephone,
+    pub(crate) said: VoiceLine,
 }
 
 impl Line {

@@ -41,7 +41,7 @@ const lookedUp = new Set(); // ids whose names were asked for
 let search = "";
 let found = { queues: [], agents: [] }; // what may be chosen: the first that the search means
 let deskParts = []; // of the desk that comes next
-const documents = { macro: [], disposition: [], tag: [], customer_field: [], system: [], assistant: [], webrtc: [] }; // what the tenant has set: [{ name, document }]
+const documents = { canned_response: [], disposition: [], tag: [], customer_field: [], integration: [], assistant: [], webrtc: [] }; // what the tenant has set: [{ name, document }]
 const refused = [];
 const NEWS_MAX = 20;
 const news = []; // what became of this agent and their work without them, until they say that they have read it
@@ -84,7 +84,7 @@ function begin({ token }) {
   sendsFiles($("file"), $("talk"), api, () => chosen, (name, why = say.no_connection) => notice(name ? say.file_not_sent(name, why) : ""));
   beside = new Beside(api, say, notice);
   countParts = beside.counts($("text"), () => chats.get(chosen)?.channel);
-  const panes = (conversation, who) => [...beside.panes(conversation, who, documents.system), assist.pane];
+  const panes = (conversation, who) => [...beside.panes(conversation, who, documents.integration), assist.pane];
   person = new Person($("person"), past, say, { fields: () => documents.customer_field, panes });
   Object.assign(person, { changed: show, failed: notice });
   $("page").hidden = false;
@@ -497,7 +497,7 @@ function showTalk() {
   $("summary").className = speaks ? "" : "primary";
   $("text").placeholder = $("text").ariaLabel = speaks || !sums ? say.write : say.sum_up;
   $("file").hidden = !speaks;
-  $("canned").hidden = !speaks || !documents.macro.length;
+  $("canned").hidden = !speaks || !documents.canned_response.length;
   $("note").hidden = !whispers;
   $("whisper").hidden = !whispers || (!known.role && !known.participants.length);
   showParticipants(known);
@@ -721,7 +721,7 @@ function accept(at) {
 function answers() {
   const known = chats.get(chosen);
   const names = { customer: titled(known), agent: myName };
-  return forQueue("macro", known).map(({ name, document }) => {
+  return forQueue("canned_response", known).map(({ name, document }) => {
     const text = document.text.replace(/\{\{ *(customer|agent) *\}\}/g, (_, who) => names[who]);
     return { text: name, hint: text, does: () => composer.add(text, document) };
   });

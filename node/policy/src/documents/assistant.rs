@@ -5,7 +5,7 @@ use routing::limits::NAME_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Mask, Model, Tag, id_of};
+use super::{Document, LlmProvider, RedactionRule, Tag, id_of};
 
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
@@ -56,7 +56,7 @@ pub struct Assistant {
     /// What is hidden from the model, beside card numbers and what the tenant's masks hide from everybody.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
-    pub hide: Vec<Mask>,
+    pub hide: Vec<RedactionRule>,
 }
 
 fn labels_within_ms() -> u64 {
@@ -72,7 +72,7 @@ impl Document for Assistant {
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
-        let model = self.model.as_deref().map(id_of::<Model>);
+        let model = self.model.as_deref().map(id_of::<LlmProvider>);
         let tags = self.tags.iter().map(|name| id_of::<Tag>(name));
         tags.chain(model).map(Needed::Document).collect()
     }
@@ -97,6 +97,9 @@ impl Document for Assistant {
                 format!("at most {INTENTS_MAX}, of {NAME_MAX_BYTES} bytes each, explained in {MEANING_MAX_BYTES}");
             return Some(("intents", right));
         }
-        self.hide.iter().find_map(Mask::mistake).map(|(_, why)| ("hide", why))
+        self.hide
+            .iter()
+            .find_map(RedactionRule::mistake)
+            .map(|(_, why)| ("hide", why))
     }
 }

@@ -19,9 +19,9 @@ pub struct ChannelAccount {
     /// A messaging service that calls over HTTP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpService>,
-    /// Mail.
+    /// An email account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub mail: Option<MailBox>,
+    pub email: Option<EmailService>,
     /// Notifications in browsers, for customers who have left the page of their chat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub push: Option<PushService>,
@@ -43,19 +43,19 @@ pub struct HttpService {
     /// all others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
-    pub hello: Option<String>,
+    pub verification: Option<String>,
     /// Set this if addresses are phone numbers, to normalize them to E.164. It is the country of numbers that have no country calling code:
     /// an ISO 3166 code (`JP`) or a calling code (`81`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 3)]
     pub country: Option<String>,
     /// What customers say.
-    pub receive: Receives,
+    pub receive: InboundMapping,
     /// What became of answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub receipts: Option<Receipts>,
+    pub receipts: Option<ReceiptMapping>,
     /// How they are answered.
-    pub send: Sends,
+    pub send: OutboundMapping,
     /// How long after their last message a customer may be answered, in hours; always, if it is not said.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 720)]
@@ -69,12 +69,12 @@ pub struct Signature {
     /// The header that has it; `?name`: a parameter of the address.
     #[schema(min_length = 1, max_length = 64, example = "x-line-signature")]
     pub header: String,
-    /// Of what.
+    /// How the signature is computed.
     #[serde(default)]
-    pub by: SignedBy,
-    /// How it is written.
+    pub algorithm: SignatureAlgorithm,
+    /// The text format of the signature.
     #[serde(default)]
-    pub written: Written,
+    pub format: SignatureFormat,
     /// What stands before it: `sha256=`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 16)]
@@ -82,7 +82,7 @@ pub struct Signature {
     /// Expression over `headers`: what is signed before the body.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
-    pub before: Option<String>,
+    pub signed_prefix: Option<String>,
     /// Which of the secrets it is made with.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
@@ -91,7 +91,7 @@ pub struct Signature {
 /// What a signature is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum SignedBy {
+pub enum SignatureAlgorithm {
     /// HMAC-SHA-256 of the body.
     #[default]
     HmacSha256,
@@ -104,7 +104,7 @@ pub enum SignedBy {
 /// How bytes are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Written {
+pub enum SignatureFormat {
     /// `6b61…`
     #[default]
     Hex,
@@ -115,7 +115,7 @@ pub enum Written {
 /// What customers say. `body` is what was sent, JSON or a form, or the parameters of the address; one call may have several messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Receives {
+pub struct InboundMapping {
     /// Expressions that give lists, each over the items of the one before: `["body.entry", "item.changes", "item.value.messages"]`. The last items are the
     /// messages, `event` below; those around them are `outer`, from the outside in. None: the call is one message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -146,19 +146,19 @@ pub struct Receives {
     /// Over `answer` and `secrets`, for services that first say where a file is: its address, out of what `file` has answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
-    pub file_then: Option<String>,
+    pub file_download_url: Option<String>,
     /// Hosts that files are fetched from, `.example.org` with all below it: an address may be one that a customer wrote. By HTTPS, but for a server of
     /// your own that is named as `http://HOST:PORT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
-    pub file_from: Vec<String>,
+    pub allowed_file_hosts: Vec<String>,
 }
 
 /// What became of answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Receipts {
-    /// As of [`Receives`].
+pub struct ReceiptMapping {
+    /// As of [`InboundMapping`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 4)]
     pub events: Vec<String>,
@@ -178,7 +178,7 @@ pub struct Receipts {
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
-    pub why: Option<String>,
+    pub reason: Option<String>,
 }
 
 /// How customers are answered: expressions over `to`, `text`, `choices` (answers to choose among), `key` (the same for a repeat), `secrets`; of text
@@ -188,7 +188,7 @@ pub struct Receipts {
 /// words by which this service knows one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Sends {
+pub struct OutboundMapping {
     /// Where to.
     #[schema(max_length = 2048, example = "'https://api.line.me/v2/bot/message/push'")]
     pub url: String,
@@ -200,11 +200,11 @@ pub struct Sends {
     pub body: String,
     /// How it goes: as JSON, as a form, or as parameters of the address.
     #[serde(default)]
-    pub how: SentAs,
+    pub encoding: RequestEncoding,
     /// Over `answer`: whether the service has taken it; left out: when it answers 2xx.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
-    pub taken: Option<String>,
+    pub success_when: Option<String>,
     /// Over `answer` and `key`: what it calls it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
@@ -212,10 +212,10 @@ pub struct Sends {
     /// The service drops a repeat with the same `key`. Otherwise what may have been sent, when a server died in that moment, is not sent again, and
     /// the agent is told.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub repeats: bool,
+    pub idempotent: bool,
     /// It carries text messages: they are cut here, as the network wants them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub text_messages: bool,
+    pub sms: bool,
     /// So many answers to choose among, of so many characters each; others are written into the text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choices_max: Option<(u8, u8)>,
@@ -232,7 +232,7 @@ pub struct Sends {
 /// How an answer goes to a service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum SentAs {
+pub enum RequestEncoding {
     /// POST, with a JSON object.
     #[default]
     Json,
@@ -245,7 +245,7 @@ pub enum SentAs {
 /// A mailbox: mail comes in by LMTP (`node.lmtp_listen`), and answers go out by SMTP.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct MailBox {
+pub struct EmailService {
     /// Its address. The mail server must also bring what is written to `NAME+anything@HOST`.
     #[schema(min_length = 3, max_length = 254, example = "support@shop.example")]
     pub address: String,
@@ -270,7 +270,7 @@ pub struct MailBox {
     pub password: Option<String>,
     /// Chats go on by mail: who has left the page, and an address (attribute `email`), is answered from here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub goes_on_with_chats: bool,
+    pub email_continuity: bool,
     /// Signs what goes out (RFC 6376), where the mail server does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dkim: Option<Dkim>,
@@ -346,7 +346,7 @@ pub mod variables {
     /// Of the files of a message.
     pub const FILE: [&str; 4] = ["event", "outer", "body", "secrets"];
     /// Of what a service says about a file.
-    pub const FILE_THEN: [&str; 2] = ["answer", "secrets"];
+    pub const FILE_DOWNLOAD_URL: [&str; 2] = ["answer", "secrets"];
     /// Of what comes back.
     pub const ANSWER: [&str; 2] = ["answer", "key"];
 }
@@ -354,7 +354,7 @@ pub mod variables {
 impl HttpService {
     /// Every expression, with where it is and what it may look at.
     fn expressions(&self) -> Vec<(&'static str, &str, &'static [&'static str])> {
-        use variables::{ANSWER, CALL, EVENT, FILE, FILE_THEN, ITEM, SEND};
+        use variables::{ANSWER, CALL, EVENT, FILE, FILE_DOWNLOAD_URL, ITEM, SEND};
         let receives = &self.receive;
         let mut all = vec![
             ("http.receive.id", &*receives.id, &EVENT[..]),
@@ -364,13 +364,17 @@ impl HttpService {
             ("http.send.body", &self.send.body, &SEND),
         ];
         let optional: [(_, &Option<String>, &[&str]); 8] = [
-            ("http.hello", &self.hello, &CALL),
-            ("http.signature.before", &self.signature.before, &CALL),
+            ("http.verification", &self.verification, &CALL),
+            ("http.signature.signed_prefix", &self.signature.signed_prefix, &CALL),
             ("http.receive.when", &receives.when, &EVENT),
             ("http.receive.name", &receives.name, &EVENT),
             ("http.receive.file", &receives.file, &FILE),
-            ("http.receive.file_then", &receives.file_then, &FILE_THEN),
-            ("http.send.taken", &self.send.taken, &ANSWER),
+            (
+                "http.receive.file_download_url",
+                &receives.file_download_url,
+                &FILE_DOWNLOAD_URL,
+            ),
+            ("http.send.success_when", &self.send.success_when, &ANSWER),
             ("http.send.id", &self.send.id, &ANSWER),
         ];
         all.extend(
@@ -392,7 +396,7 @@ impl HttpService {
         );
         if let Some(receipts) = &self.receipts {
             let parts = [&receipts.id, &receipts.to, &receipts.state].into_iter();
-            let parts = parts.chain(&receipts.when).chain(&receipts.why);
+            let parts = parts.chain(&receipts.when).chain(&receipts.reason);
             all.extend(parts.map(|text| ("http.receipts", &**text, &EVENT[..])));
             all.extend(
                 receipts
@@ -409,7 +413,7 @@ impl ChannelAccount {
     /// Documents of the kind `secret` that it names.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let http = self.http.iter().flat_map(|http| http.secrets.values());
-        let mail = self.mail.iter();
+        let mail = self.email.iter();
         let mail = mail.flat_map(|mail| mail.password.iter().chain(mail.dkim.iter().map(|dkim| &dkim.secret)));
         let push = self.push.iter().map(|push| &push.key);
         http.chain(mail).chain(push).map(String::as_str)
@@ -425,7 +429,7 @@ impl Document for ChannelAccount {
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
-        match (&self.http, &self.mail, &self.push) {
+        match (&self.http, &self.email, &self.push) {
             (None, None, Some(_)) => None,
             (Some(http), None, None) => {
                 if !http.secrets.contains_key(&http.signature.secret) {
@@ -435,10 +439,10 @@ impl Document for ChannelAccount {
                 if let Some(Err(error)) = http.country.as_deref().map(str::parse::<Country>) {
                     return Some(("http", format!("http.country: {error}")));
                 }
-                if http.receive.file.is_some() && http.receive.file_from.is_empty() {
+                if http.receive.file.is_some() && http.receive.allowed_file_hosts.is_empty() {
                     return Some((
                         "http",
-                        "`receive.file_from` names the hosts that files come from".to_owned(),
+                        "`receive.allowed_file_hosts` names the hosts that files come from".to_owned(),
                     ));
                 }
                 http.expressions().into_iter().find_map(|(at, text, over)| {
@@ -452,26 +456,26 @@ impl Document for ChannelAccount {
                     .split_once('@')
                     .is_some_and(|(name, host)| !name.is_empty() && !host.is_empty());
                 if !is_address {
-                    return Some(("mail", format!("`{}` is no address of a mailbox", mail.address)));
+                    return Some(("email", format!("`{}` is no address of a mailbox", mail.address)));
                 }
                 let wrong = mail
                     .imap
                     .as_ref()
                     .is_some_and(|url| !url.starts_with("imap://") && !url.starts_with("imaps://"));
                 if wrong {
-                    return Some(("mail", "imap is written imaps://HOST or imap://HOST:PORT".to_owned()));
+                    return Some(("email", "imap is written imaps://HOST or imap://HOST:PORT".to_owned()));
                 }
                 let known = ["smtp://", "smtps://"]
                     .iter()
                     .any(|scheme| mail.smtp.starts_with(scheme));
                 (!known).then(|| {
                     (
-                        "mail",
+                        "email",
                         "smtp is written smtp://HOST:PORT or smtps://HOST:PORT".to_owned(),
                     )
                 })
             }
-            _ => Some(("channel", "it has one of `http`, `mail` and `push`".to_owned())),
+            _ => Some(("channel", "it has one of `http`, `email` and `push`".to_owned())),
         }
     }
 }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use text::template::Template;
 use utoipa::ToSchema;
 
-use super::mask::{compiled, wrong};
-use super::{Document, Secret, SentAs, id_of};
+use super::redaction_rule::{compiled, wrong};
+use super::{Document, RequestEncoding, Secret, id_of};
 use crate::language::{folded, is_unspaced, narrowed};
 use crate::mapping::Mapping;
 
@@ -154,13 +154,13 @@ pub struct FlowLookUp {
     /// By name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// A map, sent as `how` says; left out: it is asked with GET.
+    /// A map, sent as `encoding` says; left out: it is asked with GET.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub body: Option<String>,
     /// How it goes.
     #[serde(default)]
-    pub how: SentAs,
+    pub encoding: RequestEncoding,
     /// Attributes for staff, and expressions for their values, over `answer` and not over `secrets`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,

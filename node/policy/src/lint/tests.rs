@@ -343,7 +343,7 @@ fn the_worked_policy_is_clean() {
 
 #[test]
 fn a_channel_needs_an_agent_in_the_queue_that_gets_its_messages() {
-    let mailbox = "[[channel]]\nname = \"inbox\"\nchannel = \"email\"\nmail = { address = \"a@b.example\", smtp = \"smtp://127.0.0.1\" }\n";
+    let mailbox = "[[channel]]\nname = \"inbox\"\nchannel = \"email\"\nemail = { address = \"a@b.example\", smtp = \"smtp://127.0.0.1\" }\n";
     let warnings = |agents: &str| -> Vec<String> {
         let text = format!("[tenant]\nname = \"t\"\n{mailbox}{QUEUE}[[queue]]\nname = \"other\"\n{FALLBACK}{agents}");
         let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));

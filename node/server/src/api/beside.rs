@@ -68,8 +68,8 @@ pub async fn accounts(State(state): State<ApiState>, Staff(identity): Staff) -> 
         let said: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
         said.push.is_none().then(|| ChannelName {
             name: document.document.name,
-            mail: said.mail.is_some(),
-            text_messages: said.http.is_some_and(|http| http.send.text_messages),
+            mail: said.email.is_some(),
+            text_messages: said.http.is_some_and(|http| http.send.sms),
             channel: said.channel,
             state: goes.state,
             answer: goes.answer.clone(),
@@ -167,7 +167,7 @@ pub async fn outsider(
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct SystemAsked {
-    /// A document of the kind `system`.
+    /// A document of the kind `integration`.
     pub name: String,
 }
 
@@ -186,7 +186,7 @@ pub struct SystemShown {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SystemNote {
-    /// A document of the kind `system`.
+    /// A document of the kind `integration`.
     #[schema(min_length = 1, max_length = 64, example = "shop")]
     pub system: String,
     /// What it says.

@@ -17,7 +17,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
 /// Documents of a kind by name, for agents and supervisors.
 #[utoipa::path(
     get, path = "/v1/documents/{kind}", tag = "documents",
-    params(("kind" = String, Path, description = "`macro`, `disposition`, …"), DocumentsAsked),
+    params(("kind" = String, Path, description = "`canned_response`, `disposition`, …"), DocumentsAsked),
     responses((status = 200, body = AnyDocumentPage))
 )]
 pub async fn list(

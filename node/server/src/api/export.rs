@@ -128,11 +128,11 @@ pub async fn mail(
     let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let mailbox = accounts.iter().find_map(|account| {
         let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
-        let mail = said.mail.filter(|_| !said.paused)?;
+        let mail = said.email.filter(|_| !said.paused)?;
         Some((account.document.name.as_str(), said.channel, mail.name))
     });
     let (account, channel, name) = mailbox.ok_or_else(|| {
-        let detail = "this tenant has no mailbox: a document of the kind `channel` with `mail`";
+        let detail = "this tenant has no mailbox: a document of the kind `channel` with `email`";
         Problem::unprocessable("no_mailbox", detail)
     })?;
     let address = match address {

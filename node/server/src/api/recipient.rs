@@ -82,7 +82,7 @@ impl Recipient {
         let (channel, address) = campaigns::reached(state, tenant, &name, address.trim().to_owned()).await?;
         // `reachable` would quote a list of addresses, or a display name, into one local part.
         let is_single = address.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<']);
-        let is_wellformed = account.mail.is_none() || (is_single && mail::reachable(&address).is_some());
+        let is_wellformed = account.email.is_none() || (is_single && mail::reachable(&address).is_some());
         if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !is_wellformed {
             let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
             return Err(Problem::invalid("invalid_address", "/to/address", detail));
@@ -97,13 +97,13 @@ impl Recipient {
         let owners = customers(state, tenant, question).await?;
         // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
         let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
-        if is_foreign && account.mail.is_none() {
+        if is_foreign && account.email.is_none() {
             let detail =
                 "this address belongs to another customer: start the conversation for that customer, or merge the two";
             return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
         }
         let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
-        if let Some(subject) = subject.filter(|_| account.mail.is_some()) {
+        if let Some(subject) = subject.filter(|_| account.email.is_some()) {
             start.attributes.insert(SUBJECT.to_owned(), subject);
         }
         let reach = Reach {
@@ -111,7 +111,7 @@ impl Recipient {
             address: address.into(),
         };
         // The address may be one that a visitor merely claimed. Saving it would show them its real owner's later email.
-        let is_new = owners.is_empty() && account.mail.is_none();
+        let is_new = owners.is_empty() && account.email.is_none();
         Ok(Some(Self { reach, is_new }))
     }
 
@@ -182,8 +182,8 @@ async fn choose_account(
 
 /// Returns the address from the conversation's attributes, the customer's profile or the customer ID, in this order.
 fn known_address(start: &Start, account: &ChannelAccount, profile: Option<&Profile>) -> Result<String, Problem> {
-    let uses_numbers = (account.http.as_ref()).is_some_and(|http| http.country.is_some() || http.send.text_messages);
-    let field = match account.mail {
+    let uses_numbers = (account.http.as_ref()).is_some_and(|http| http.country.is_some() || http.send.sms);
+    let field = match account.email {
         Some(_) => Some(EMAIL),
         None => uses_numbers.then_some(PHONE),
     };
@@ -206,7 +206,7 @@ fn known_address(start: &Start, account: &ChannelAccount, profile: Option<&Profi
     let from_id = || {
         let id = start.customer.0.as_str();
         let generated = id.strip_prefix(named(&start.channel.0, "").0.as_str());
-        let address = generated.or((account.mail.is_some() && id.contains('@')).then_some(id));
+        let address = generated.or((account.email.is_some() && id.contains('@')).then_some(id));
         address.map(str::to_owned)
     };
     let address = addresses.pop_first().or_else(from_field).or_else(from_id);

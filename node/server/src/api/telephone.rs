@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use policy::documents::{Secret, Telephone};
+use policy::documents::{Secret, VoiceLine};
 use protocol::limits::PAGE_MAX;
 use routing::event::Phase;
 use routing::ids::{ConversationId, TenantId};
@@ -53,7 +53,7 @@ impl FromRequestParts<ApiState> for Line {
         if !state.backend.directory().tenants.contains_key(&tenant) {
             return Err(refused());
         }
-        let said: Telephone = state.document(tenant, &name).await?.ok_or_else(refused)?;
+        let said: VoiceLine = state.document(tenant, &name).await?.ok_or_else(refused)?;
         let secret: Secret = state.document(tenant, &said.secret).await?.ok_or_else(refused)?;
         let state = state.clone();
         is_secret(&given, &secret.value)

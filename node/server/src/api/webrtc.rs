@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
-use policy::documents::{Document, Secret, Telephone, WebRtc};
+use policy::documents::{Document, Secret, VoiceLine, WebRtc};
 use protocol::access::{Action, Identity, other_end};
 use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
@@ -150,7 +150,7 @@ pub async fn softphone(
         let detail = format!("the bridge of the telephone `{line}` did not connect the desk: {why}");
         Problem::new(StatusCode::BAD_GATEWAY, "bridge_away", detail)
     };
-    let said: Option<Telephone> = state.document(identity.tenant, line).await?;
+    let said: Option<VoiceLine> = state.document(identity.tenant, line).await?;
     let said = said.ok_or_else(|| away("its document was removed".to_owned()))?;
     let secret: Secret = state
         .document(identity.tenant, &said.secret)

@@ -351,7 +351,7 @@ impl Run<'_> {
             .chain([("secrets", &secrets)])
             .collect();
         let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
-        let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.how, &names)?;
+        let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
         let answer = timeout_at(self.deadline, request.call(&over)).await;
         let answer = answer
             .map_err(|_| "the look-up was not answered in time".to_owned())?

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use policy::documents::{ChannelAccount, Document, MailBox};
+use policy::documents::{ChannelAccount, Document, EmailService};
 use routing::channels::{Fate, Sent};
 use routing::ids::TenantId;
 
@@ -23,7 +23,7 @@ pub(crate) struct MailBoxOf {
     /// The name of its document.
     pub account: String,
     pub channel: String,
-    pub said: MailBox,
+    pub said: EmailService,
 }
 
 pub(crate) type ByAddress = Arc<HashMap<String, MailBoxOf>>;
@@ -60,7 +60,7 @@ impl Boxes {
                     .body
                     .as_deref()
                     .and_then(|said| serde_json::from_str::<ChannelAccount>(said).ok());
-                if let Some((said, mail)) = said.and_then(|said| Some((said.channel, said.mail?))) {
+                if let Some((said, mail)) = said.and_then(|said| Some((said.channel, said.email?))) {
                     let address = mail.address.to_lowercase();
                     let one = MailBoxOf {
                         tenant,

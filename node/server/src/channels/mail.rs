@@ -313,7 +313,7 @@ impl Mailer {
     pub fn new(account: &Account) -> anyhow::Result<Self> {
         let said = account
             .said
-            .mail
+            .email
             .as_ref()
             .ok_or_else(|| anyhow::anyhow!("it is no mailbox"))?;
         let secret = |name: &String| account.secrets.get(name).cloned().unwrap_or_default();

@@ -117,7 +117,7 @@ pub struct Sender {
     pages: Arc<Pages>,
     tenant: TenantId,
     name: String,
-    goes_on_with_chats: bool,
+    email_continuity: bool,
     sends_notifications: bool,
     by: By,
     /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
@@ -142,7 +142,7 @@ impl Sender {
     ) -> anyhow::Result<Self> {
         let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
         let by = match &account.said {
-            ChannelAccount { mail: Some(_), .. } => Mailer::new(&account)
+            ChannelAccount { email: Some(_), .. } => Mailer::new(&account)
                 .map(|mailer| By::Mail(Box::new(mailer)))
                 .map_err(|error| error.to_string()),
             ChannelAccount { push: Some(_), .. } => Pusher::new(&account).map(|pusher| By::Push(Box::new(pusher))),
@@ -152,9 +152,9 @@ impl Sender {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
             By::Misconfigured(format!("the channel account `{name}` is misconfigured: {why}"))
         });
-        let goes_on = |said: &ChannelAccount| said.mail.as_ref().is_some_and(|mail| mail.goes_on_with_chats);
-        let mut goes_on_with_chats = goes_on(&account.said);
-        if goes_on_with_chats {
+        let goes_on = |said: &ChannelAccount| said.email.as_ref().is_some_and(|mail| mail.email_continuity);
+        let mut email_continuity = goes_on(&account.said);
+        if email_continuity {
             // Two would answer twice: the first by name does it.
             let before: Vec<String> = {
                 let state = leader.state.read();
@@ -166,7 +166,7 @@ impl Sender {
             };
             for other in before {
                 let other: Option<ChannelAccount> = pages.document(&other)?;
-                goes_on_with_chats &= !other.is_some_and(|other| goes_on(&other) && !other.paused);
+                email_continuity &= !other.is_some_and(|other| goes_on(&other) && !other.paused);
             }
         }
         Ok(Self {
@@ -174,7 +174,7 @@ impl Sender {
             pages,
             tenant,
             name: name.to_owned(),
-            goes_on_with_chats,
+            email_continuity,
             sends_notifications: account.said.push.is_some(),
             by,
             tried: Mutex::default(),
@@ -197,7 +197,7 @@ impl Sender {
 
     /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
     pub fn may_yet_want(&self, event: &Event) -> bool {
-        let follows_chats = self.goes_on_with_chats || self.sends_notifications;
+        let follows_chats = self.email_continuity || self.sends_notifications;
         follows_chats && !self.going_when(event, true).is_empty()
     }
 
@@ -321,7 +321,7 @@ impl Sender {
         });
         let (account, address) = match notified {
             Some(notified) if self.sends_notifications => notified,
-            None if self.goes_on_with_chats => {
+            None if self.email_continuity => {
                 let address = word(view, EMAIL).filter(|address| address.contains('@'))?;
                 (self.name.clone(), address)
             }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use policy::documents::SentAs;
+use policy::documents::RequestEncoding;
 use policy::mapping::Mapping;
 use reqwest::{Client, RequestBuilder, Response, header, redirect};
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ pub(crate) struct Request {
     url: Mapping,
     headers: Vec<(String, Mapping)>,
     body: Option<Mapping>,
-    how: SentAs,
+    how: RequestEncoding,
 }
 
 /// What came back.
@@ -86,7 +86,7 @@ impl Request {
     pub(crate) fn new(
         (url, body): (&str, Option<&String>),
         headers: &BTreeMap<String, String>,
-        how: SentAs,
+        how: RequestEncoding,
         over: &[&str],
     ) -> Result<Self, String> {
         let headers = headers
@@ -140,9 +140,9 @@ impl Request {
         };
         let request = match self.how {
             _ if self.body.is_none() => http.get(url),
-            SentAs::Query => http.get(url).query(&fields()),
-            SentAs::Json => http.post(url).json(&body),
-            SentAs::Form => http.post(url).form(&fields()),
+            RequestEncoding::Query => http.get(url).query(&fields()),
+            RequestEncoding::Json => http.post(url).json(&body),
+            RequestEncoding::Form => http.post(url).form(&fields()),
         };
         let answer = self.with_headers(request, over).send().await;
         let answer = answer.map_err(|error| match error.is_connect() || error.is_builder() {
@@ -231,13 +231,19 @@ mod tests {
     #[test]
     fn what_people_write_does_not_change_where_a_call_goes() {
         let url = "'https://shop.example/' + secrets.path + '?email=' + customer.email";
-        let request = Request::new((url, None), &BTreeMap::new(), SentAs::Json, &["customer", "secrets"]).unwrap();
+        let request = Request::new(
+            (url, None),
+            &BTreeMap::new(),
+            RequestEncoding::Json,
+            &["customer", "secrets"],
+        )
+        .unwrap();
         let (customer, secrets) = (json!({"email": "a+b@c.example&all=1"}), json!({"path": "v1/orders"}));
         let address = request.address(&[("customer", &customer), ("secrets", &secrets)]);
         let written = "https://shop.example/v1/orders?email=a%2Bb%40c.example%26all%3D1";
         assert_eq!(address, Ok(Some(written.to_owned())));
         let url = "'https://shop.example/orders/' + text + '/status'";
-        let request = Request::new((url, None), &BTreeMap::new(), SentAs::Json, &["text"]).unwrap();
+        let request = Request::new((url, None), &BTreeMap::new(), RequestEncoding::Json, &["text"]).unwrap();
         for (text, is_taken) in [("..", false), (".", false), ("../all", true), ("1.2", true)] {
             assert_eq!(request.address(&[("text", &json!(text))]).is_ok(), is_taken, "{text}");
         }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
-use policy::documents::{HttpService, Signature, SignedBy, Written, variables};
+use policy::documents::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
 use policy::mapping::Mapping;
 use reqwest::{Url, header};
 use serde_json::{Map, Value, json};
@@ -118,7 +118,7 @@ struct Receiving {
     text: Mapping,
     name: Option<Mapping>,
     file: Option<Mapping>,
-    file_then: Option<Mapping>,
+    file_download_url: Option<Mapping>,
 }
 
 struct Receipts {
@@ -151,7 +151,7 @@ pub struct Service {
     /// The time between two calls, and when the next may be made.
     pace: Option<(Duration, Mutex<Instant>)>,
     country: Option<Country>,
-    file_from: Vec<String>,
+    allowed_file_hosts: Vec<String>,
     secrets: Value,
     signature: Signature,
     before: Option<Mapping>,
@@ -169,12 +169,12 @@ impl Service {
     /// # Errors
     /// It is not of this kind, or an expression is wrong: in words.
     pub fn new(account: &Account) -> Result<Self, String> {
-        use variables::{ANSWER, CALL, EVENT, FILE, FILE_THEN, ITEM, SEND};
+        use variables::{ANSWER, CALL, EVENT, FILE, FILE_DOWNLOAD_URL, ITEM, SEND};
         let said = account.said.http.as_ref().ok_or("it is not called over HTTP")?;
         let HttpService {
             secrets,
             signature,
-            hello,
+            verification,
             country,
             receive,
             receipts,
@@ -185,7 +185,7 @@ impl Service {
         let some = |text: &Option<String>, over: &[&str]| text.as_ref().map(|text| of(text, over)).transpose();
         let all = |texts: &[String], over: &[&str]| texts.iter().map(|text| of(text, over)).collect::<Result<_, _>>();
         let known = |(name, document): (&String, &String)| (name.clone(), json!(account.secrets.get(document)));
-        let request = Request::new((&send.url, Some(&send.body)), &send.headers, send.how, &SEND)?;
+        let request = Request::new((&send.url, Some(&send.body)), &send.headers, send.encoding, &SEND)?;
         let receipts = receipts.as_ref().map(|receipts| {
             Ok::<_, String>(Receipts {
                 events: all(&receipts.events, &ITEM)?,
@@ -193,7 +193,7 @@ impl Service {
                 id: of(&receipts.id, &EVENT)?,
                 to: of(&receipts.to, &EVENT)?,
                 state: of(&receipts.state, &EVENT)?,
-                why: some(&receipts.why, &EVENT)?,
+                why: some(&receipts.reason, &EVENT)?,
             })
         });
         let country = country.as_deref().map(str::parse::<Country>).transpose();
@@ -201,15 +201,15 @@ impl Service {
             channel: account.said.channel.clone(),
             window_hours: *window_hours,
             country: country.map_err(|error| error.to_string())?,
-            file_from: receive.file_from.clone(),
-            text_messages: send.text_messages,
+            allowed_file_hosts: receive.allowed_file_hosts.clone(),
+            text_messages: send.sms,
             choices_max: send.choices_max,
-            repeats: send.repeats,
+            repeats: send.idempotent,
             length_max: send.length_max.map(usize::from),
             secrets: Value::Object(secrets.iter().map(known).collect()),
             signature: signature.clone(),
-            before: some(&signature.before, &CALL)?,
-            hello: some(hello, &CALL)?,
+            before: some(&signature.signed_prefix, &CALL)?,
+            hello: some(verification, &CALL)?,
             receives: Receiving {
                 events: all(&receive.events, &ITEM)?,
                 when: some(&receive.when, &EVENT)?,
@@ -218,7 +218,7 @@ impl Service {
                 text: of(&receive.text, &EVENT)?,
                 name: some(&receive.name, &EVENT)?,
                 file: some(&receive.file, &FILE)?,
-                file_then: some(&receive.file_then, &FILE_THEN)?,
+                file_download_url: some(&receive.file_download_url, &FILE_DOWNLOAD_URL)?,
             },
             receipts: receipts.transpose()?,
             takes_files: request.uses("file"),
@@ -230,7 +230,7 @@ impl Service {
                 )
             }),
             request,
-            taken: some(&send.taken, &ANSWER)?,
+            taken: some(&send.success_when, &ANSWER)?,
             id: some(&send.id, &ANSWER)?,
         })
     }
@@ -326,8 +326,8 @@ impl Service {
     fn is_signed(&self, call: &Call<'_>, over: &[(&str, &Value)]) -> bool {
         let Signature {
             header,
-            by,
-            written,
+            algorithm,
+            format,
             prefix,
             secret,
             ..
@@ -354,14 +354,14 @@ impl Service {
             },
             None => String::new(),
         };
-        let bytes = || match written {
-            Written::Base64 => STANDARD.decode(given).unwrap_or_default(),
-            Written::Hex => unhex(given),
+        let bytes = || match format {
+            SignatureFormat::Base64 => STANDARD.decode(given).unwrap_or_default(),
+            SignatureFormat::Hex => unhex(given),
         };
-        match by {
-            SignedBy::Secret => given.as_bytes().ct_eq(secret.as_bytes()).into(),
-            SignedBy::HmacSha256 => signs::<Hmac<Sha256>>(secret, &before, call.body, &bytes()),
-            SignedBy::HmacSha1 => signs::<Hmac<Sha1>>(secret, &before, call.body, &bytes()),
+        match algorithm {
+            SignatureAlgorithm::Secret => given.as_bytes().ct_eq(secret.as_bytes()).into(),
+            SignatureAlgorithm::HmacSha256 => signs::<Hmac<Sha256>>(secret, &before, call.body, &bytes()),
+            SignatureAlgorithm::HmacSha1 => signs::<Hmac<Sha1>>(secret, &before, call.body, &bytes()),
         }
     }
 
@@ -434,7 +434,7 @@ impl Service {
     /// It could not be had: in words.
     pub async fn fetch(&self, url: &str) -> Result<Bytes, String> {
         let first = self.get(url).await?;
-        let Some(then) = &self.receives.file_then else {
+        let Some(then) = &self.receives.file_download_url else {
             return Ok(first);
         };
         let answer = serde_json::from_slice(&first).unwrap_or_default();
@@ -449,9 +449,9 @@ impl Service {
             Some(above) => host == above || host.ends_with(from.as_str()),
             None => host == from,
         };
-        let is_named = self.file_from.contains(&url.origin().ascii_serialization());
-        if !is_named && (url.scheme() != "https" || !self.file_from.iter().any(is_theirs)) {
-            return Err(format!("`{host}` is not in `file_from`"));
+        let is_named = self.allowed_file_hosts.contains(&url.origin().ascii_serialization());
+        if !is_named && (url.scheme() != "https" || !self.allowed_file_hosts.iter().any(is_theirs)) {
+            return Err(format!("`{host}` is not in `allowed_file_hosts`"));
         }
         let nothing = Value::Null;
         let over = ["to", "text", "choices", "key", "part", "file"].map(|name| (name, &nothing));

@@ -1,4 +1,4 @@
-//! What a tenant has hidden of what people write, before it is a command of the log ([`Masks`]). Every way in leads through here.
+//! What a tenant has hidden of what people write, before it is a command of the log ([`Redactor`]). Every way in leads through here.
 //!
 //! No other node is asked for a message. One that has a replica of the tenant sees there whether the masks are still those that it knows;
 //! another reads them again after [`KEPT`]. Who changes them is answered when every node that can be reached has them.
@@ -16,7 +16,7 @@ use cluster::transport::NodeId;
 use foldhash::HashMap;
 use futures::future::join_all;
 use parking_lot::RwLock;
-use policy::documents::{Document, Mask, Masks};
+use policy::documents::{Document, RedactionRule, Redactor};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
 use routing::customers::{Known as Told, Verdict};
 use routing::ids::TenantId;
@@ -41,7 +41,7 @@ type Mark = (usize, u64);
 pub(super) struct KnownMasks(RwLock<HashMap<TenantId, Known>>);
 
 struct Known {
-    masks: Arc<Masks>,
+    masks: Arc<Redactor>,
     mark: Mark,
     asked: Instant,
     /// The version of all documents at which this node's replica last had that mark.
@@ -54,7 +54,7 @@ impl Known {
         if self.held_at.load(Ordering::Relaxed) == version {
             return true;
         }
-        let holds = self.mark == mark(tenant.documents(Mask::KIND, "").map(|(_, version)| version));
+        let holds = self.mark == mark(tenant.documents(RedactionRule::KIND, "").map(|(_, version)| version));
         if holds {
             self.held_at.store(version, Ordering::Relaxed);
         }
@@ -135,7 +135,7 @@ pub(super) fn are_set(command: &Command) -> bool {
     let Command::ChangeDocuments { changes, .. } = command else {
         return false;
     };
-    changes.iter().any(|change| change.document.kind == Mask::KIND)
+    changes.iter().any(|change| change.document.kind == RedactionRule::KIND)
 }
 
 impl Engine {
@@ -157,7 +157,7 @@ impl Engine {
         Ok(())
     }
 
-    fn known_masks(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Masks>> {
+    fn known_masks(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
         let state = self.inner.replicas.state(shard);
         let state = state.filter(|_| self.inner.shards.is_here(shard));
         let state = state.as_ref().map(|state| state.read());
@@ -171,12 +171,12 @@ impl Engine {
     }
 
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
-    async fn read_masks(&self, tenant: TenantId) -> Result<Arc<Masks>, EngineError> {
+    async fn read_masks(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
-        let documents = documents_of(self, tenant, Mask::KIND).await?;
+        let documents = documents_of(self, tenant, RedactionRule::KIND).await?;
         let mark = mark(documents.iter().map(|document| document.version));
         let said = documents.iter().filter_map(|document| document.body.as_deref());
-        let masks: Result<Masks, _> = said.map(serde_json::from_str::<Mask>).collect();
+        let masks: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
         let masks = Arc::new(masks.map_err(|error| EngineError::Internal(error.to_string()))?);
         let mut known = self.inner.masks.0.write();
         if known.get(&tenant).is_none_or(|known| known.asked <= asked) {

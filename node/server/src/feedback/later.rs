@@ -190,7 +190,7 @@ impl Sender<'_> {
         let account = &self.campaign.account;
         let account: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
         let (customer, _) = systems::customer(state, tenant, &view).await?;
-        let by_mail = customer["email"].as_str().filter(|_| account.mail.is_some());
+        let by_mail = customer["email"].as_str().filter(|_| account.email.is_some());
         let address = customer["addresses"][&account.channel].as_str().or(by_mail);
         let Some(address) = address.filter(|address| !address.is_empty()) else {
             return Ok(None);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use axum::http::{StatusCode, header};
 use bytes::Bytes;
-use policy::documents::{Model, Secret};
+use policy::documents::{LlmProvider, Secret};
 use protocol::frames::Text;
 use routing::command::{Author, Command};
 use routing::event::EntryKind;
@@ -39,7 +39,7 @@ impl Line {
         let Some(named) = &self.said.transcribe_with else {
             return Ok(());
         };
-        let model: Model = self
+        let model: LlmProvider = self
             .state
             .document(self.tenant, named)
             .await?
@@ -91,7 +91,7 @@ impl Line {
     }
 }
 
-async fn transcribe(model: &Model, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
+async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
     #[derive(Deserialize)]
     struct Written {
         text: String,

@@ -91,6 +91,6 @@ export const BOT_KINDS = {
   },
   flow: { title: t("Flows"), doc: "bots.md", first: ["steps"], fresh: () => ({ steps: [{ say: { [language]: "" } }] }), beside: trial },
   bot: { title: t("Bots"), doc: "bots.md", naming: { flow: "flow", secret: "secret" } },
-  model: { title: t("Models"), doc: "models.md", naming: { key: "secret" } },
-  assistant: { title: t("Assistant"), doc: "models.md", naming: { model: "model" } },
+  llm_provider: { title: t("LLM providers"), doc: "models.md", naming: { key: "secret" } },
+  assistant: { title: t("Assistant"), doc: "models.md", naming: { model: "llm_provider" } },
 };

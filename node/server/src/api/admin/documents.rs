@@ -125,7 +125,7 @@ pub struct Noted {
 #[serde(deny_unknown_fields)]
 pub struct DocumentChangeBody {
     /// Its kind.
-    #[schema(example = "macro")]
+    #[schema(example = "canned_response")]
     pub kind: String,
     /// Its name.
     #[schema(min_length = 1, max_length = 64)]
@@ -218,7 +218,7 @@ pub(in crate::api) async fn page(
 /// Documents of a kind, by name.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/documents/{kind}", tag = "documents",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`macro`, …"), DocumentsAsked),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"), DocumentsAsked),
     responses((status = 200, body = AnyDocumentPage))
 )]
 pub async fn list(
@@ -234,7 +234,7 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}", tag = "documents",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`macro`, …"),
+        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), VersionAsked
     ),
     responses((status = 200, body = AnyDocumentVersion))
@@ -261,7 +261,7 @@ pub async fn get(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}/versions", tag = "documents",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`macro`, …"),
+        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), VersionsAsked
     ),
     responses((status = 200, body = AnyDocumentHistory))
@@ -317,7 +317,7 @@ async fn save(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}", tag = "documents", request_body = AnyDocument,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`macro`, …"),
+        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), Noted
     ),
     responses((status = 200, body = ReceiptBody))
@@ -345,7 +345,7 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}", tag = "documents",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`macro`, …"),
+        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), Noted
     ),
     responses((status = 200, body = ReceiptBody))

@@ -20,7 +20,7 @@ impl Rig {
         self.document("secret", "key", json!({"value": "ours"})).await.ok();
         let pigeon = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"}, "country": "81",
-            "signature": {"header": "?key", "by": "secret", "secret": "key"},
+            "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
             "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
             "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
         }});
@@ -95,17 +95,19 @@ async fn a_shop_shows_orders_and_takes_notes() {
     let (address, seen) = shop().await;
     let system = |address: &str| {
         json!({
-            "shows": {
-                "url": format!("'{address}/orders'"), "body": "{'customer': customer.id}", "how": "query",
+            "lookup": {
+                "url": format!("'{address}/orders'"), "body": "{'customer': customer.id}", "encoding": "query",
                 "cards": "answer.orders.map(o, {'title': o.number, 'text': o.state})",
             },
             "notes": {"url": format!("'{address}/notes'"), "body": "{'to': answer.id, 'note': agent + ': ' + text}"},
         })
     };
-    rig.document("system", "shop", system(&address)).await.ok();
-    rig.document("system", "away", system("http://127.0.0.1:1")).await.ok();
-    let wrong = json!({"shows": {"url": "'x'", "cards": "anser.orders"}});
-    assert_eq!(rig.document("system", "wrong", wrong).await.status, 422);
+    rig.document("integration", "shop", system(&address)).await.ok();
+    rig.document("integration", "away", system("http://127.0.0.1:1"))
+        .await
+        .ok();
+    let wrong = json!({"lookup": {"url": "'x'", "cards": "anser.orders"}});
+    assert_eq!(rig.document("integration", "wrong", wrong).await.status, 422);
 
     let (id, _) = rig.anns_with_aiko().await;
     let path = format!("/v1/conversations/{id}/system");
@@ -214,7 +216,7 @@ async fn a_conversation_is_mailed_to_its_customer() {
     let transcript = format!("{path}/transcript");
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "no_mailbox"));
-    let mail = json!({"channel": "web_chat", "mail": {"address": "support@shop.example", "name": "The shop", "smtp": "smtp://127.0.0.1:9"}});
+    let mail = json!({"channel": "web_chat", "email": {"address": "support@shop.example", "name": "The shop", "smtp": "smtp://127.0.0.1:9"}});
     rig.document("channel", "mail", mail).await.ok();
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "invalid_value"), "nobody knows where to");

@@ -13,7 +13,7 @@ fn path(rest: &str) -> String {
 async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
     let rig = Rig::new().await;
     let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
-    let greeting = path("/macro/good%20day");
+    let greeting = path("/canned_response/good%20day");
     let with = async |method: &str, header: (&str, &str), body: Option<&Value>| {
         let mut request = Rig::request(method, &greeting, Some(API_KEY), body.map(Value::to_string));
         request.headers_mut().insert(
@@ -60,7 +60,7 @@ async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
 #[tokio::test]
 async fn several_documents_change_together_or_not_at_all() {
     let rig = Rig::new().await;
-    let macros = |text: Value| json!({ "kind": "macro", "name": "hello", "document": { "text": text } });
+    let macros = |text: Value| json!({ "kind": "canned_response", "name": "hello", "document": { "text": text } });
     let refunded = json!({ "kind": "disposition", "name": "refunded", "document": {} });
     let wrong = json!({ "changes": [refunded, macros(json!(5))] });
     let refused = rig.admin("POST", &path(""), Some(wrong)).await;
@@ -68,7 +68,7 @@ async fn several_documents_change_together_or_not_at_all() {
     assert_eq!(refused.json["errors"][0]["pointer"], "/changes/1/document/text");
 
     let nowhere = "que_00000000000000000000000000000099";
-    let lost = json!({ "kind": "macro", "name": "lost", "document": { "text": "x", "queues": [nowhere] } });
+    let lost = json!({ "kind": "canned_response", "name": "lost", "document": { "text": "x", "queues": [nowhere] } });
     let refused = rig
         .admin("POST", &path(""), Some(json!({ "changes": [refunded, lost] })))
         .await;
@@ -79,7 +79,7 @@ async fn several_documents_change_together_or_not_at_all() {
 
     let both = json!({ "changes": [refunded, macros(json!("Hello."))], "note": "the first" });
     rig.admin("POST", &path(""), Some(both)).await.ok();
-    for kind in ["macro", "disposition"] {
+    for kind in ["canned_response", "disposition"] {
         let page = rig.admin("GET", &page(kind), None).await.ok();
         assert_eq!(page["documents"][0]["version"], 1, "{kind}");
         for who in [agent("aiko"), supervisor()] {
@@ -89,7 +89,11 @@ async fn several_documents_change_together_or_not_at_all() {
     }
     let unknown = rig.admin("GET", &path("/makro"), None).await;
     assert_eq!(unknown.problem(), (404, "unknown_kind"));
-    assert!(unknown.text.contains("macro, disposition"), "{}", unknown.text);
+    assert!(
+        unknown.text.contains("canned_response, disposition"),
+        "{}",
+        unknown.text
+    );
 }
 
 #[tokio::test]
@@ -98,11 +102,11 @@ async fn a_queue_that_a_document_names_stays() {
     let other = format!("/v1/admin/tenants/{OURS}/queues/que_00000000000000000000000000000021");
     rig.admin("PUT", &other, Some(json!({ "name": "other" }))).await.ok();
     let said = json!({ "text": "x", "queues": ["que_00000000000000000000000000000021"] });
-    rig.admin("PUT", &path("/macro/x"), Some(said)).await.ok();
+    rig.admin("PUT", &path("/canned_response/x"), Some(said)).await.ok();
     let refused = rig.admin("DELETE", &other, None).await;
     assert_eq!(refused.problem(), (409, "in_use"));
-    assert!(refused.text.contains("macro `x`"), "{}", refused.text);
-    rig.admin("DELETE", &path("/macro/x"), None).await.ok();
+    assert!(refused.text.contains("canned_response `x`"), "{}", refused.text);
+    rig.admin("DELETE", &path("/canned_response/x"), None).await.ok();
     rig.admin("DELETE", &other, None).await.ok();
 }
 

@@ -38,7 +38,7 @@ async fn model(rig: &Rig, answers: &'static [&'static str]) -> Arc<Mutex<Vec<Str
     tokio::spawn(axum::serve(listener, Router::new().route("/v1/chat/completions", post(answer))).into_future());
     put(
         rig,
-        "model",
+        "llm_provider",
         "ours",
         json!({ "url": url, "model": "tiny", "deadline_ms": 60_000 }),
     )
@@ -68,7 +68,7 @@ async fn labels_are_checked_masked_recorded_and_within_the_budget() {
         ],
     )
     .await;
-    put(&rig, "mask", "iban", json!({ "pattern": "DE[0-9]+" })).await;
+    put(&rig, "redaction_rule", "iban", json!({ "pattern": "DE[0-9]+" })).await;
     let assistant = json!({
         "model": "ours", "detect_language": true, "intents": { "billing": "money" }, "angry_priority": 8,
         "calls_per_day": 3, "labels_within_ms": 60_000, "hide": [{ "pattern": "Tanaka" }],

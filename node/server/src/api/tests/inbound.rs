@@ -23,7 +23,7 @@ async fn with_accounts() -> Rig {
     put(&rig, "documents/secret/key", json!({"value": "ours"})).await;
     let sms = json!({"channel": "sms", "http": {
         "secrets": {"key": "key"},
-        "signature": {"header": "?key", "by": "secret", "secret": "key"},
+        "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
         "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
         "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
     }});
@@ -31,7 +31,7 @@ async fn with_accounts() -> Rig {
     put(
         &rig,
         "documents/channel/mailbox",
-        json!({"channel": "email", "mail": mailbox()}),
+        json!({"channel": "email", "email": mailbox()}),
     )
     .await;
     rig
@@ -45,7 +45,7 @@ fn mailbox() -> Value {
 async fn a_new_mailbox_is_known_at_once() {
     let (rig, boxes) = (Rig::new().await, Boxes::default());
     assert!(boxes.all(&rig.state).await.unwrap().is_empty());
-    let account = json!({"channel": "email", "mail": mailbox()});
+    let account = json!({"channel": "email", "email": mailbox()});
     put(&rig, "documents/channel/mailbox", account).await;
     let known = boxes.including(&rig.state, "support@shop.example").await.unwrap();
     assert!(known.contains_key("support@shop.example"));

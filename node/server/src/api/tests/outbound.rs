@@ -17,7 +17,7 @@ async fn delete(rig: &Rig, document: &str) {
 }
 
 fn mailbox(paused: bool) -> Value {
-    json!({"channel": "email", "paused": paused, "mail": {"address": "help@shop.example", "smtp": "smtp://127.0.0.1:9"}})
+    json!({"channel": "email", "paused": paused, "email": {"address": "help@shop.example", "smtp": "smtp://127.0.0.1:9"}})
 }
 
 /// Adds the account `gateway`, which knows customers by their Japanese phone numbers.
@@ -25,9 +25,9 @@ async fn add_gateway(rig: &Rig, channel: &str) {
     put(rig, "secret/key", json!({"value": "ours"})).await;
     let gateway = json!({"channel": channel, "http": {
         "secrets": {"key": "key"}, "country": "81",
-        "signature": {"header": "?key", "by": "secret", "secret": "key"},
+        "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
         "receive": {"when": "has(event.text)", "id": "event.id", "from": "event.from", "text": "event.text"},
-        "receipts": {"when": "has(event.state)", "id": "event.id", "to": "event.to", "state": "event.state", "why": "'blocked'"},
+        "receipts": {"when": "has(event.state)", "id": "event.id", "to": "event.to", "state": "event.state", "reason": "'blocked'"},
         "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
     }});
     put(rig, "channel/gateway", gateway).await;
@@ -170,7 +170,7 @@ async fn the_answer_to_a_started_conversation_joins_it() {
 async fn writing_to_an_email_address_does_not_assign_it_to_the_customer() {
     let rig = Rig::new().await;
     let mailbox = json!({"address": "help@shop.example", "smtp": "smtp://127.0.0.1:25"});
-    put(&rig, "channel/help", json!({"channel": "email", "mail": mailbox})).await;
+    put(&rig, "channel/help", json!({"channel": "email", "email": mailbox})).await;
     id_of(start(&rig, "email", "visitor", json!({"to": {"address": "hana@example.org"}})).await);
 
     // Otherwise all later email from this address would be readable with the visitor's token.

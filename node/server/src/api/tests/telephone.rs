@@ -23,7 +23,7 @@ async fn rig() -> Rig {
     let rig = Rig::new().await;
     for name in ["main", "other"] {
         set(&rig, &format!("documents/secret/{name}"), json!({"value": name})).await;
-        set(&rig, &format!("documents/telephone/{name}"), line(name)).await;
+        set(&rig, &format!("documents/voice_line/{name}"), line(name)).await;
     }
     let mut aiko = rig.get("/v1/me", &agent("aiko")).await.ok()["agent"]["settings"].take();
     aiko["capacity"]["channels"]["voice"] = aiko["capacity"]["channels"]["web_chat"].clone();
@@ -58,7 +58,7 @@ async fn answered(rig: &Rig) -> (String, u64) {
 #[tokio::test]
 async fn a_line_needs_a_known_country() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OURS}/documents/telephone/main");
+    let path = format!("/v1/admin/tenants/{OURS}/documents/voice_line/main");
     for (country, status) in [("JP", 200), ("UK", 422)] {
         let mut settings = line("main");
         settings["country"] = json!(country);
@@ -191,14 +191,14 @@ async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
     let rig = rig().await;
     set(
         &rig,
-        "documents/model/speech",
+        "documents/llm_provider/speech",
         json!({"url": url, "model": "m", "deadline_ms": 60_000}),
     )
     .await;
     let mut records = line("main");
     (records["record"], records["transcribe_with"]) = (json!(true), json!("speech"));
-    set(&rig, "documents/telephone/main", records).await;
-    let mail = json!({"channel": "email", "mail": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    set(&rig, "documents/voice_line/main", records).await;
+    let mail = json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
     set(&rig, "documents/channel/mail", mail).await;
     let (id, turn) = answered(&rig).await;
     leg(&rig, &id, turn, "hung_up").await;

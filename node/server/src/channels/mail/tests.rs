@@ -1,4 +1,4 @@
-use policy::documents::{ChannelAccount, MailBox};
+use policy::documents::{ChannelAccount, EmailService};
 use routing::channels::Reach;
 
 use super::*;
@@ -149,7 +149,7 @@ fn html_becomes_text_and_attachments_become_files() {
 }
 
 fn mailer() -> Mailer {
-    let mail = MailBox {
+    let mail = EmailService {
         address: "Support@shop.example".to_owned(),
         name: "山田商店".to_owned(),
         smtp: "smtp://127.0.0.1:25".to_owned(),
@@ -157,12 +157,12 @@ fn mailer() -> Mailer {
         user: None,
         password: None,
         dkim: None,
-        goes_on_with_chats: false,
+        email_continuity: false,
     };
     let said = ChannelAccount {
         channel: "email".to_owned(),
         http: None,
-        mail: Some(mail),
+        email: Some(mail),
         push: None,
         paused: false,
     };

@@ -237,7 +237,7 @@ async fn files_are_fetched_from_the_service_alone() {
         "nonsense",
     ] {
         let why = messenger.fetch(url).await.unwrap_err();
-        assert!(why.contains("file_from") || why.contains("address"), "{why}");
+        assert!(why.contains("allowed_file_hosts") || why.contains("address"), "{why}");
     }
 }
 

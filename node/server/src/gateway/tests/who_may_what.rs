@@ -480,7 +480,7 @@ async fn everybody_at_everything_else() {
         for (who, token) in &people {
             let mut outcomes = Vec::new();
             if let Some(route) = row.route {
-                let route = route.replace("{kind}", "macro").replace("{customer}", "ann");
+                let route = route.replace("{kind}", "canned_response").replace("{customer}", "ann");
                 let (method, path) = route.split_once(' ').unwrap();
                 let body = (method != "GET").then(|| match path {
                     "/v1/conversations" if *who == "customer" => json!({"channel": "web_chat"}),

@@ -3,12 +3,12 @@ use serde::{Deserialize, Serialize};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{Document, Model, Secret, id_of};
+use super::{Document, LlmProvider, Secret, id_of};
 
 /// A telephone line: the calls that one `kaiwa bridge` holds. They are conversations of the channel `voice`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Telephone {
+pub struct VoiceLine {
     /// The name of the secret by which the bridge and the nodes know each other.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
@@ -39,11 +39,11 @@ fn announce_every_ms() -> u64 {
     45_000
 }
 
-impl Document for Telephone {
-    const KIND: &'static str = "telephone";
+impl Document for VoiceLine {
+    const KIND: &'static str = "voice_line";
 
     fn needs(&self) -> Vec<Needed> {
-        let model = self.transcribe_with.as_deref().map(id_of::<Model>);
+        let model = self.transcribe_with.as_deref().map(id_of::<LlmProvider>);
         let all = model.into_iter().chain([id_of::<Secret>(&self.secret)]);
         all.map(Needed::Document).collect()
     }

@@ -15,7 +15,7 @@ const CARD_DIGITS_SHOWN: usize = 4;
 /// Something that is hidden in what people write, before anything of it is kept: numbers of payment cards, or whatever a pattern finds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Mask {
+pub struct RedactionRule {
     /// Numbers of payment cards: 13 to 19 digits, also with spaces and hyphens between, whose check digit is right. The last four stay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub card_numbers: bool,
@@ -64,14 +64,15 @@ pub(super) fn wrong(error: &regex::Error) -> String {
     }
 }
 
-impl Document for Mask {
-    const KIND: &'static str = "mask";
+impl Document for RedactionRule {
+    const KIND: &'static str = "redaction_rule";
 
     fn mistake(&self) -> Option<(&'static str, String)> {
         match &self.pattern {
-            Some(_) if self.card_numbers => {
-                Some(("pattern", "this is for another mask: one hides one thing".to_owned()))
-            }
+            Some(_) if self.card_numbers => Some((
+                "pattern",
+                "this is for another redaction rule: each rule has either `pattern` or `card_numbers`".to_owned(),
+            )),
             None if !self.card_numbers => {
                 Some(("pattern", "either this is wanted, or `card_numbers = true`".to_owned()))
             }
@@ -87,13 +88,13 @@ impl Document for Mask {
 
 /// All masks of a tenant, ready for use.
 #[derive(Debug, Default)]
-pub struct Masks {
+pub struct Redactor {
     card_numbers: bool,
     patterns: Vec<(Regex, String)>,
 }
 
-impl FromIterator<Mask> for Masks {
-    fn from_iter<T: IntoIterator<Item = Mask>>(masks: T) -> Self {
+impl FromIterator<RedactionRule> for Redactor {
+    fn from_iter<T: IntoIterator<Item = RedactionRule>>(masks: T) -> Self {
         let mut all = Self::default();
         for mask in masks {
             all.card_numbers |= mask.card_numbers;
@@ -105,7 +106,7 @@ impl FromIterator<Mask> for Masks {
     }
 }
 
-impl Masks {
+impl Redactor {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         !self.card_numbers && self.patterns.is_empty()
@@ -221,15 +222,15 @@ fn hide_cards(text: &mut String) {
 mod tests {
     use super::*;
 
-    fn mask(pattern: &str, instead: &str) -> Mask {
-        Mask {
+    fn mask(pattern: &str, instead: &str) -> RedactionRule {
+        RedactionRule {
             card_numbers: false,
             pattern: Some(pattern.to_owned()),
             instead: instead.to_owned(),
         }
     }
 
-    fn hidden(masks: &Masks, text: &str) -> String {
+    fn hidden(masks: &Redactor, text: &str) -> String {
         let mut text = text.to_owned();
         masks.hide(&mut text);
         text
@@ -237,7 +238,7 @@ mod tests {
 
     #[test]
     fn cards_are_known_by_their_check_digit() {
-        let cards = Masks::from_iter([Mask {
+        let cards = Redactor::from_iter([RedactionRule {
             card_numbers: true,
             pattern: None,
             instead: stars(),
@@ -267,7 +268,7 @@ mod tests {
 
     #[test]
     fn patterns_hide_what_they_find() {
-        let masks = Masks::from_iter([
+        let masks = Redactor::from_iter([
             mask(r"\bKD-\d{6}\b", "[customer number]"),
             mask("(?i)secret(?-i)", "$0"),
         ]);
@@ -297,7 +298,7 @@ mod tests {
         let large = wrong(r"\w{500}").expect("it is refused");
         assert!(large.contains("repeat less"), "{large}");
         assert!(wrong(r"\d*").is_some(), "it would be everywhere");
-        let nothing = Mask {
+        let nothing = RedactionRule {
             pattern: None,
             ..mask("", "")
         };

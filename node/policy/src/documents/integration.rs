@@ -4,29 +4,29 @@ use routing::documents::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Secret, SentAs, id_of};
+use super::{Document, RequestEncoding, Secret, id_of};
 use crate::mapping::Mapping;
 
 /// A system of yours that knows customers: a shop, bookings, a CRM. What it shows of a customer stands beside their conversation, and agents write notes
 /// into it. Texts marked as expressions are CEL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct System {
+pub struct Integration {
     /// Documents of the kind `secret`, by the names that expressions know: `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
     /// What is asked of it when a conversation is looked at.
-    pub shows: Shows,
+    pub lookup: IntegrationLookup,
     /// How a note is written into it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notes: Option<Notes>,
+    pub notes: Option<IntegrationNotes>,
 }
 
 /// What a system shows of a customer: expressions over `customer` (their `id`, and their `name`, `email` and `phone` as far as they are known, empty
 /// otherwise; `fields`; `addresses`, by channel) and `secrets`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Shows {
+pub struct IntegrationLookup {
     /// Where to ask. What stands there of the customer is written as addresses have it (`%40`); `null`: nobody is asked.
     #[schema(
         max_length = 2048,
@@ -36,13 +36,13 @@ pub struct Shows {
     /// By name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// A map, sent as `how` says; left out: it is asked with GET.
+    /// A map, sent as `encoding` says; left out: it is asked with GET.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 4096)]
     pub body: Option<String>,
     /// How it goes.
     #[serde(default)]
-    pub how: SentAs,
+    pub encoding: RequestEncoding,
     /// Over `answer`, too: a list of maps with `title`, and `text` and `link` where there are any.
     #[schema(
         max_length = 4096,
@@ -55,7 +55,7 @@ pub struct Shows {
 /// name) and `conversation`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Notes {
+pub struct IntegrationNotes {
     /// Where to.
     #[schema(max_length = 2048)]
     pub url: String,
@@ -67,11 +67,11 @@ pub struct Notes {
     pub body: String,
     /// How it goes.
     #[serde(default)]
-    pub how: SentAs,
+    pub encoding: RequestEncoding,
     /// Over `answer`, which is that to the note here: whether it was taken; left out: when the system answers 2xx.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
-    pub taken: Option<String>,
+    pub success_when: Option<String>,
 }
 
 /// What expressions may look at.
@@ -84,8 +84,8 @@ pub mod over {
     pub const NOTE: [&str; 6] = ["customer", "secrets", "answer", "text", "agent", "conversation"];
 }
 
-impl Document for System {
-    const KIND: &'static str = "system";
+impl Document for Integration {
+    const KIND: &'static str = "integration";
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
@@ -96,15 +96,15 @@ impl Document for System {
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
-        let shows = &self.shows;
-        let asked = shows.headers.values().chain([&shows.url]).chain(&shows.body);
-        let asked = asked.map(|text| ("shows", text, &over::ASKED[..]));
+        let lookup = &self.lookup;
+        let asked = lookup.headers.values().chain([&lookup.url]).chain(&lookup.body);
+        let asked = asked.map(|text| ("lookup", text, &over::ASKED[..]));
         let notes = self.notes.iter().flat_map(|notes| {
             let texts = notes.headers.values().chain([&notes.url, &notes.body]);
             let texts = texts.map(|text| ("notes", text, &over::NOTE[..]));
-            texts.chain(notes.taken.iter().map(|text| ("notes", text, &over::SHOWN[..])))
+            texts.chain(notes.success_when.iter().map(|text| ("notes", text, &over::SHOWN[..])))
         });
-        let mut all = asked.chain([("shows", &shows.cards, &over::SHOWN[..])]).chain(notes);
+        let mut all = asked.chain([("lookup", &lookup.cards, &over::SHOWN[..])]).chain(notes);
         all.find_map(|(at, text, over)| Some((at, format!("`{text}`: {}", Mapping::new(text, over).err()?))))
     }
 }

@@ -7,7 +7,7 @@ use super::{Document, Secret, id_of};
 /// A model behind an OpenAI-compatible API, on your own machines or somebody else's. It is asked only for what other documents name it for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Model {
+pub struct LlmProvider {
     /// The API's base URL: what stands before `/chat/completions`.
     #[schema(min_length = 1, max_length = 2000, example = "http://127.0.0.1:8080/v1")]
     pub url: String,
@@ -28,15 +28,15 @@ fn deadline_ms() -> u64 {
     10_000
 }
 
-impl Model {
+impl LlmProvider {
     /// The URL of one of its endpoints: `chat/completions`.
     pub fn endpoint(&self, path: &str) -> String {
         format!("{}/{path}", self.url.trim_end_matches('/'))
     }
 }
 
-impl Document for Model {
-    const KIND: &'static str = "model";
+impl Document for LlmProvider {
+    const KIND: &'static str = "llm_provider";
 
     fn needs(&self) -> Vec<Needed> {
         let key = self.key.as_deref().map(id_of::<Secret>);

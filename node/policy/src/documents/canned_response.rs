@@ -17,7 +17,7 @@ static PLACEHOLDER: LazyLock<Regex> =
 /// A canned answer: what agents say often, and choose by its name. They may change it before they send it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Macro {
+pub struct CannedResponse {
     /// The text. `{{ customer }}` and `{{ agent }}` insert their names. Other template syntax is not supported here.
     #[schema(
         min_length = 1,
@@ -43,8 +43,8 @@ pub struct Macro {
     pub queues: Vec<QueueId>,
 }
 
-impl Document for Macro {
-    const KIND: &'static str = "macro";
+impl Document for CannedResponse {
+    const KIND: &'static str = "canned_response";
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     fn error_of(text: &str) -> Option<String> {
-        let response: Macro = serde_json::from_value(serde_json::json!({ "text": text })).unwrap();
+        let response: CannedResponse = serde_json::from_value(serde_json::json!({ "text": text })).unwrap();
         response.mistake().map(|(_, error)| error)
     }
 

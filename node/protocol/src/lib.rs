@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod attribute;
+pub mod bridge;
 pub mod conversation;
 pub mod frames;
 pub mod limits;

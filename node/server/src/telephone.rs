@@ -4,13 +4,13 @@
 //! No node keeps anything of a call, so the death of one costs a repeated request, and no sound.
 
 pub(crate) mod recording;
-pub mod wire;
 
 use std::sync::Arc;
 
 use policy::documents::VoiceLine;
 use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
+use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
 use routing::command::{
@@ -23,7 +23,6 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 use text::phone;
 
-use self::wire::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::channels::named;

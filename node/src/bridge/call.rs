@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use routing::ids::AgentId;
-use server::telephone::wire::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use server::wall_clock::now_ms;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 

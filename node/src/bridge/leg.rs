@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use server::telephone::wire::LegState;
+use protocol::bridge::LegState;
 use tokio::sync::watch;
 
 use super::rtp::{FRAME, Frame, Peer, Stream};

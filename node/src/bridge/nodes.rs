@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail};
 use axum::body::Bytes;
 use backon::{ExponentialBuilder, Retryable};
+use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use routing::ids::ConversationId;
 use routing::limits::CALL_KEPT_MS;
-use server::telephone::wire::{CallPlan, CallReport, OpenCalls};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use hound::{SampleFormat, WavReader, WavSpec, WavWriter};
-use server::telephone::wire::CallPlan;
+use protocol::bridge::CallPlan;
 
 const FORMAT: WavSpec = WavSpec {
     channels: 1,

@@ -22,8 +22,8 @@ use super::input::{Asked, At, Given, deadline, whole};
 use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::query::{Answer, ConversationFilter, Query, is_full};
-use crate::telephone::wire::{CallPlan, CallReport, OpenCalls};
 use crate::telephone::{DIALED, Line, PHONE, is_secret, mark, text_of};
+use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 
 /// For so long a change is waited for.
 const WAIT_MAX: Duration = Duration::from_secs(4);

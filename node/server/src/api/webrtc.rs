@@ -22,9 +22,9 @@ use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::channels::request::{at_most, client, short};
 use crate::requests::documents_of;
-use crate::telephone::wire::DeskOffer;
 use crate::telephone::{phone_of, seats, text_of};
 use crate::wall_clock::now_ms;
+use protocol::bridge::DeskOffer;
 
 /// For so long a TURN server takes a credential, in seconds.
 const CREDENTIAL_S: u64 = 4 * 3_600;

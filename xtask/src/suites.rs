@@ -100,6 +100,7 @@ pub(crate) const TEST_LOADS: &[(&str, Load)] = &[
     ("kaiwa-routing/routing", Load::Background),
     ("kaiwa-routing/lib", Load::Background),
     ("kaiwa-policy/lib", Load::Background),
+    ("kaiwa-replay/lib", Load::Background),
     ("kaiwa-protocol/lib", Load::Background),
     ("xtask/bin", Load::Background),
 ];

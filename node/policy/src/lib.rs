@@ -1,5 +1,4 @@
-//! What a tenant has set: queues, agents, rules, calendars. As people write it, what is wrong with it, what it would change, and what
-//! it would have done on a recorded day.
+//! Tenant configuration: queues, agents, rules and calendars. Parses, validates, lints and compares it.
 
 pub mod articles;
 pub mod calendars;
@@ -10,7 +9,6 @@ pub mod language;
 pub mod limits;
 pub mod lint;
 pub mod mapping;
-pub mod replay;
 pub mod rules;
 pub mod settings;
 pub mod tenant_file;

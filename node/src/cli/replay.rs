@@ -12,12 +12,12 @@ use routing::view::Presence;
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, named};
 use super::{CliError, block_on, duration, read_file, say, say_json};
-use policy::replay::figures::{Figures, recorded};
-use policy::replay::people::People;
-use policy::replay::rehearsal::{Plan, as_it_was, of_file, rehearse};
-use policy::replay::trace::{Setting, TRACE_FORMAT, Trace};
-use policy::replay::{plot, table};
 use policy::tenant_file::{Existing, TenantFile};
+use replay::figures::{Figures, recorded};
+use replay::people::People;
+use replay::rehearsal::{Plan, as_it_was, of_file, rehearse};
+use replay::trace::{Setting, TRACE_FORMAT, Trace};
+use replay::{plot, table};
 use server::api::admin::trace::{PresencePage, TracePage};
 use server::wall_clock;
 

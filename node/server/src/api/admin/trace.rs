@@ -16,8 +16,8 @@ use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::limits::ENTRIES_PAGE_MAX;
 use crate::query::{Answer, Query, is_full};
-use policy::replay::trace::{Setting, TracedConversation};
 use protocol::limits::PAGE_MAX;
+use replay::trace::{Setting, TracedConversation};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {

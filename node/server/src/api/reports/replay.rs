@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use axum::http::StatusCode;
-use policy::replay::figures::{Figures, Numbers, recorded};
-use policy::replay::people::People;
-use policy::replay::rehearsal::{RehearsalError, of_file, rehearse_until};
-use policy::replay::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use policy::rules::check_all;
 use policy::settings::PolicyBody;
+use replay::figures::{Figures, Numbers, recorded};
+use replay::people::People;
+use replay::rehearsal::{RehearsalError, of_file, rehearse_until};
+use replay::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use routing::ids::TenantId;
 use routing::settings::Policy;
 use serde::{Deserialize, Serialize};

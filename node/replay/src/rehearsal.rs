@@ -14,8 +14,8 @@ use routing::view::Presence;
 use super::figures::{Figures, Gatherer, Queues};
 use super::people::People;
 use super::trace::{Trace, TracedConversation};
-use crate::calendars::{CalendarError, prepare};
-use crate::rules::{Classifier, Situation, Wishes, fallback_of, split_draw};
+use policy::calendars::{CalendarError, prepare};
+use policy::rules::{Classifier, Situation, Wishes, fallback_of, split_draw};
 
 /// More offers of one conversation that came to nothing are not played again.
 const OFFERS_FAILED_MAX: u32 = 16;

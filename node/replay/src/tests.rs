@@ -14,8 +14,8 @@ use super::people::People;
 use super::rehearsal::{as_it_was, of_file, rehearse, rehearse_until};
 use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use super::{plot, table};
-use crate::calendars::made;
-use crate::rules::split_draw;
+use policy::calendars::made;
+use policy::rules::split_draw;
 
 const SUPPORT: QueueId = QueueId(1);
 const MINUTE_MS: u64 = 60_000;

@@ -130,7 +130,7 @@ fn policy() -> Policy {
         calendars: BTreeMap::from([(OFFICE, calendar)]),
         ..Policy::default()
     };
-    crate::calendars::prepare(&mut policy, None, FROM_MS).expect("hours");
+    policy::calendars::prepare(&mut policy, None, FROM_MS).expect("hours");
     policy
 }
 

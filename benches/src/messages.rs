@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use client::local::LocalOptions;
+use local_cluster::LocalOptions;
 use serde_json::json;
 
 use crate::machine;

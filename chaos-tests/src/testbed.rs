@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use client::local::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, Place};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 

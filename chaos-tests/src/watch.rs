@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use client::local::Scrape;
+use local_cluster::Scrape;
 use parking_lot::Mutex;
 use protocol::status::{ShardBody, StatusBody};
 use tokio::task::JoinHandle;

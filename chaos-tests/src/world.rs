@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use client::local::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, Place};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 use tempfile::TempDir;

@@ -1,6 +1,6 @@
 //! `kaiwa demo`: three nodes on loopback, a sample tenant, simulated customers and agents, and a page that shows it all.
 //!
-//! The nodes are real processes ([`client::local`]); everybody else is a task of this one and talks to them as anybody
+//! The nodes are real processes ([`local_cluster`]); everybody else is a task of this one and talks to them as anybody
 //! would: WebSocket, REST, admin API. Every message that was acknowledged to a simulated client is written into a book
 //! ([`ledger`]) and asked for again once its conversation has ended ([`audit`]). One agent and one queue of the sample
 //! tenant are left to the person who looks, so that who opens chat and desk in two tabs meets themself.
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use client::local::{LocalCluster, LocalOptions};
+use local_cluster::{LocalCluster, LocalOptions};
 use protocol::token::Role;
 use server::config::NodeConfig;
 use server::doors::{self, DoorLimits};

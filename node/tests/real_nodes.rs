@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use client::local::{LocalCluster, LocalOptions, Place};
 use futures::{SinkExt, StreamExt};
+use local_cluster::{LocalCluster, LocalOptions, Place};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use reqwest::Method;
 use routing::ids::TenantId;

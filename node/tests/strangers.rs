@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::local::{LocalCluster, LocalOptions, Place};
 use cluster::descriptors::Descriptors;
+use local_cluster::{LocalCluster, LocalOptions, Place};
 use reqwest::Method;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::json;

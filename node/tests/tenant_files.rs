@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use client::local::LocalCluster;
+use local_cluster::LocalCluster;
 use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use client::local::LocalCluster;
+use local_cluster::LocalCluster;
 use reqwest::Method;
 use routing::command::VERSION;
 use routing::ids::QueueId;

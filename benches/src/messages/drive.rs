@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use client::local::Scrape;
+use local_cluster::Scrape;
 
 use super::ledger::{Ledger, MessageId, Outcome, Window};
 use super::schedule::{Arrivals, Schedule};

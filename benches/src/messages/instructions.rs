@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use client::local::{LocalOptions, Place};
+use local_cluster::{LocalOptions, Place};
 
 use super::drive::{say, settle};
 use super::ledger::{Ledger, Window};

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use client::local::Spread;
 use hdrhistogram::Histogram;
+use local_cluster::Spread;
 use serde_json::{Value, json};
 
 use super::drive::Run;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use client::local::{LocalCluster, LocalOptions};
+use local_cluster::{LocalCluster, LocalOptions};
 use protocol::frames::{ClientFrame, WantedPresence, web_chat};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;

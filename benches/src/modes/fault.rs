@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use client::local::LocalCluster;
+use local_cluster::LocalCluster;
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
-use client::local::Scrape;
+use local_cluster::Scrape;
 use protocol::frames::ClientFrame;
 use serde_json::json;
 use tokio::sync::watch;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use client::local::Scrape;
+use local_cluster::Scrape;
 use serde::{Deserialize, Serialize};
 
 use super::live::Live;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use client::local::{self, LocalCluster, LocalOptions};
 use futures::{StreamExt, TryStreamExt};
+use local_cluster::{LocalCluster, LocalOptions, Place};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, TenantFile};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
@@ -152,9 +152,9 @@ impl Stage {
     async fn own(binary: &Path, dir: &Path, nodes: u64) -> Result<Self> {
         let mail = (0..nodes).map(|_| cluster::ports::reserve());
         let mail: Vec<SocketAddr> = mail.collect::<std::io::Result<_>>()?;
-        let takes_mail = |address: &SocketAddr| local::Place {
+        let takes_mail = |address: &SocketAddr| Place {
             environment: [("KAIWA_NODE__LMTP_LISTEN".to_owned(), address.to_string().into())].into(),
-            ..local::Place::default()
+            ..Place::default()
         };
         let options = LocalOptions {
             shards: SHARDS,

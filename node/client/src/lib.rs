@@ -21,7 +21,6 @@ use protocol::frames::{
 };
 
 mod connection;
-pub mod local;
 mod outbox;
 
 /// Commands of one client that wait for their acknowledgement; past it [`ClientError::TooMany`].

@@ -11,7 +11,7 @@ use super::stage::Personas;
 use crate::mint::Mint;
 
 use crate::cli::tenant;
-use client::local::{LocalCluster, kept_secret};
+use local_cluster::{LocalCluster, kept_secret};
 use policy::tenant_file::TenantFile;
 use protocol::token::SigningKey;
 use protocol::token::{KeyAlgorithm, TenantKey};

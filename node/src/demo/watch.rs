@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::stage::Stage;
 use super::ticker::Kind;
-use client::local::LocalCluster;
+use local_cluster::LocalCluster;
 use protocol::status::{ShardBody, StatusBody};
 use server::wall_clock::now_ms;
 

@@ -22,9 +22,7 @@ use serde_json::{Value, json};
 use cluster::{ports, private};
 use protocol::status::StatusBody;
 
-mod scrape;
-
-pub use scrape::{Scrape, Spread};
+use crate::scrape::Scrape;
 
 /// A node that gives its metrics gives them at once.
 const METRICS_PATIENCE: Duration = Duration::from_secs(2);

@@ -54,7 +54,7 @@ enum Command {
     /// Runs one node
     Serve(ServeArgs),
     /// Holds the calls of a telephone line, beside Kamailio and rtpengine: music, ringing, mixing, recording
-    Bridge(crate::bridge::BridgeArgs),
+    Bridge(bridge::BridgeArgs),
     /// Makes a cluster, looks at it, changes it
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -229,7 +229,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Demo(args) => demo(args),
         Command::Start(args) => start::run(&args),
         Command::Serve(args) => serve(args, async { Ok(()) }),
-        Command::Bridge(args) => Ok(block_on(crate::bridge::run(args))??),
+        Command::Bridge(args) => Ok(block_on(bridge::run(args))??),
         Command::Cluster(command) => cluster::run(command),
         Command::Backup(command) => backup::run(command),
         Command::Restore(args) => backup::restore(&args),

@@ -1,6 +1,5 @@
 //! The binary `kaiwa`.
 
-mod bridge;
 mod cli;
 mod demo;
 mod mint;

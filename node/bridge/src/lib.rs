@@ -45,9 +45,10 @@ const SECRET: &str = "KAIWA_TELEPHONE_SECRET";
 /// For hanging up and for the last recordings, when it is stopped.
 const STOP_MAX: Duration = Duration::from_secs(20);
 
+/// Arguments of `kaiwa bridge`.
 #[derive(Debug, Args)]
 #[command(after_help = "The line's secret is taken from the environment: KAIWA_TELEPHONE_SECRET")]
-pub(crate) struct BridgeArgs {
+pub struct BridgeArgs {
     /// The public address of a node; give it once for each
     #[arg(long = "node", value_name = "URL", required = true)]
     nodes: Vec<reqwest::Url>,
@@ -110,8 +111,12 @@ impl Bridge {
     }
 }
 
-/// Until the process is told to stop.
-pub(crate) async fn run(args: BridgeArgs) -> Result<()> {
+/// Runs the bridge until the process receives SIGTERM or SIGINT.
+///
+/// # Errors
+///
+/// Fails if the secret or the sounds are missing, a port cannot be bound, or calls are still open 20 seconds after the signal.
+pub async fn run(args: BridgeArgs) -> Result<()> {
     let filter = "info,rsipstack=error".to_owned();
     server::logging::install(&LogSettings {
         filter,

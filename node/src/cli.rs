@@ -14,7 +14,7 @@ mod replay;
 mod report;
 mod start;
 mod status;
-pub(crate) mod tenant;
+mod tenant;
 mod token;
 mod why;
 
@@ -26,10 +26,10 @@ use std::time::Duration;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::demo::DemoOptions;
 use ::cluster::transport::tls::{TlsError, certificate_expiry_unix};
 use ::policy::tenant_file::TenantFileErrors;
 use ::policy::toml_input::duration_ms;
+use demo::DemoOptions;
 use protocol::status::ReloadBody;
 use protocol::token::unix_now_s;
 use server::certificate::{BETWEEN_NODES, Certificate, FOR_CLIENTS};
@@ -275,7 +275,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
         nodes,
         customers_per_minute,
     };
-    Ok(block_on(crate::demo::run(options))??)
+    Ok(block_on(demo::run(options, tenant::load_file))??)
 }
 
 /// `beside` runs with the node, and ends it if it fails.

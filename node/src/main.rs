@@ -1,9 +1,6 @@
 //! The binary `kaiwa`.
 
 mod cli;
-mod demo;
-mod mint;
-mod practice;
 
 /// What one thread makes another frees, which the C library's allocator does under a lock.
 #[global_allocator]

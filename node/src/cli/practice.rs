@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::admin::AdminArgs;
 use super::{CliError, block_on, read_file, say, tenant};
-use crate::practice::{Lesson, Outcome, Wanted, customers};
+use demo::practice::{Lesson, Outcome, Wanted, customers};
 
 #[derive(Debug, Args)]
 pub(super) struct PracticeArgs {
@@ -51,7 +51,7 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
     };
     let key = args.admin.key.key.unwrap_or_default();
     block_on(async {
-        let lesson = Lesson::prepare((&args.admin.admin, &key), vec![args.api], wanted).await?;
+        let lesson = Lesson::prepare(tenant::load_file, (&args.admin.admin, &key), vec![args.api], wanted).await?;
         say(&format!(
             "Open the desk, and choose Available:\n\n  {}\n",
             lesson.desk()?

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use backon::{ConstantBuilder, Retryable};
 use clap::{Args, Subcommand};
+use futures::future::BoxFuture;
 use reqwest::Method;
 use routing::documents::{DocumentId, Needed};
 use routing::ids::{AgentId, TenantId};
@@ -221,16 +222,17 @@ async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// What `kaiwa tenant load` does, without a word.
-pub(crate) async fn load_file(url: &str, key: &str, file: &TenantFile) -> Result<TenantId, CliError> {
+/// Applies a tenant file as `kaiwa tenant load` does, without output. This is the demo's [`demo::TenantLoader`].
+pub(super) fn load_file(url: String, key: String, file: TenantFile) -> BoxFuture<'static, anyhow::Result<TenantId>> {
     let args = AdminArgs {
-        admin: url.to_owned(),
-        key: KeyArg {
-            key: Some(key.to_owned()),
-        },
+        admin: url,
+        key: KeyArg { key: Some(key) },
     };
-    let (tenant, _) = apply(&Admin::new(&args)?, file, None, How::default(), |_| {}).await?;
-    Ok(tenant)
+    Box::pin(async move {
+        let admin = Admin::new(&args)?;
+        let (tenant, _) = apply(&admin, &file, None, How::default(), |_| {}).await?;
+        anyhow::Ok(tenant)
+    })
 }
 
 /// How a file is loaded.

@@ -2,7 +2,7 @@
 //!
 //! The nodes are real processes ([`local_cluster`]); everybody else is a task of this one and talks to them as anybody
 //! would: WebSocket, REST, admin API. Every message that was acknowledged to a simulated client is written into a book
-//! ([`ledger`]) and asked for again once its conversation has ended ([`audit`]). One agent and one queue of the sample
+//! (`ledger`) and asked for again once its conversation has ended (`audit`). One agent and one queue of the sample
 //! tenant are left to the person who looks, so that who opens chat and desk in two tabs meets themself.
 
 use std::io::Write;
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch as channel;
@@ -19,7 +20,9 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use local_cluster::{LocalCluster, LocalOptions};
+use policy::tenant_file::TenantFile;
 use protocol::token::Role;
+use routing::ids::TenantId;
 use server::config::NodeConfig;
 use server::doors::{self, DoorLimits};
 
@@ -28,8 +31,10 @@ mod audit;
 mod customers;
 mod folder;
 mod ledger;
+mod mint;
 mod page;
 mod personas;
+pub mod practice;
 mod stage;
 mod story;
 mod ticker;
@@ -46,9 +51,13 @@ const CLOSING: Duration = Duration::from_secs(15);
 /// The `sub` of the token that the page's link to the chat carries; the sample tenant has a rule for it.
 const VISITOR: &str = "visitor";
 
-/// What can be chosen about a demo.
+/// Applies a tenant file through a node's admin API and returns the tenant's id. The CLI supplies its `tenant load`.
+pub type TenantLoader =
+    fn(admin_url: String, admin_key: String, file: TenantFile) -> BoxFuture<'static, Result<TenantId>>;
+
+/// Options of the demo.
 #[derive(Clone, Debug)]
-pub(crate) struct DemoOptions {
+pub struct DemoOptions {
     /// Empties `data` first. Refused for a folder that is not a demo's.
     pub fresh: bool,
     /// Folder for everything that the demo keeps.
@@ -76,9 +85,12 @@ impl Default for DemoOptions {
     }
 }
 
-/// Runs a demo until Ctrl-C (`Ok`), or for the time that was asked for; an error when anything was lost, or when nothing
-/// happened in that time.
-pub(crate) async fn run(options: DemoOptions) -> Result<()> {
+/// Runs the demo until Ctrl-C or for the configured time. The nodes are child processes of the current executable.
+///
+/// # Errors
+///
+/// Fails if the cluster does not start, a message is lost or duplicated, or a timed run completes no conversation.
+pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> {
     let folder = folder::prepare(&options.data, options.fresh)?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -93,7 +105,7 @@ pub(crate) async fn run(options: DemoOptions) -> Result<()> {
     });
     // Dropped half-way, the nodes end with it.
     let result = tokio::select! {
-        demo = open(&options) => match demo {
+        demo = open(&options, load_tenant) => match demo {
             Ok(demo) => demo.run(&options, &interrupted).await,
             Err(error) => Err(error),
         },
@@ -111,9 +123,10 @@ struct RunningDemo {
     sight: Sight,
     page: TcpListener,
     tokens: Arc<(String, String)>,
+    load_tenant: TenantLoader,
 }
 
-async fn open(options: &DemoOptions) -> Result<RunningDemo> {
+async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<RunningDemo> {
     let base = options.port_base;
     let folder = options.data.display();
     // Nodes know each other by their addresses.
@@ -136,7 +149,7 @@ async fn open(options: &DemoOptions) -> Result<RunningDemo> {
         ..LocalOptions::new(std::env::current_exe()?, &options.data, options.nodes)
     })
     .await?;
-    let (mint, personas) = personas::load(&cluster, &options.data)
+    let (mint, personas) = personas::load(&cluster, &options.data, load_tenant)
         .await
         .context("the sample tenant was not loaded")?;
     let tokens = Arc::new((
@@ -159,6 +172,7 @@ async fn open(options: &DemoOptions) -> Result<RunningDemo> {
         sight: Sight::default(),
         page,
         tokens,
+        load_tenant,
     })
 }
 
@@ -171,6 +185,7 @@ impl RunningDemo {
             sight,
             page: listener,
             tokens,
+            load_tenant,
         } = self;
         let mut watching = JoinSet::new();
         watching.spawn(watch::run(Arc::clone(&stage), Arc::clone(&nodes), Arc::clone(&sight)));
@@ -179,6 +194,7 @@ impl RunningDemo {
             nodes: Arc::clone(&nodes),
             sight,
             tokens,
+            load_tenant,
             began_ms: server::wall_clock::now_ms(),
         };
         watching.spawn(async move {

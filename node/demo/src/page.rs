@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::stage::Stage;
 use super::ticker::Kind;
 use super::watch::{Nodes, Sight};
+use crate::TenantLoader;
 use crate::practice::{Lesson, Wanted, customers};
 use server::wall_clock::now_ms;
 
@@ -40,6 +41,8 @@ pub(super) struct Page {
     pub tokens: Arc<(String, String)>,
     /// When this demo began: a page that was opened before loads itself again.
     pub began_ms: u64,
+    /// Creates the tenant of a practice session.
+    pub load_tenant: TenantLoader,
 }
 
 /// The page's routes.
@@ -154,7 +157,7 @@ async fn practice(State(page): State<Page>) -> Response {
             customers: customers(None)?,
             like: None,
         };
-        let lesson = Lesson::prepare((&url, &key), page.stage.urls.clone(), wanted).await?;
+        let lesson = Lesson::prepare(page.load_tenant, (&url, &key), page.stage.urls.clone(), wanted).await?;
         let desk = lesson.desk()?;
         // It ends with the demo, or when the last customer has gone.
         tokio::spawn(async move { lesson.give(|_| {}).await });

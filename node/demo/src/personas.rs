@@ -8,9 +8,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::stage::Personas;
+use crate::TenantLoader;
 use crate::mint::Mint;
-
-use crate::cli::tenant;
 use local_cluster::{LocalCluster, kept_secret};
 use policy::tenant_file::TenantFile;
 use protocol::token::SigningKey;
@@ -24,7 +23,7 @@ const KID: &str = "demo";
 const YOURS: &str = "yours";
 
 /// Makes the tenant what the sample says (again, if it is there), with a key that stays in the data folder.
-pub(super) async fn load(cluster: &LocalCluster, data: &Path) -> Result<(Mint, Personas)> {
+pub(super) async fn load(cluster: &LocalCluster, data: &Path, load_tenant: TenantLoader) -> Result<(Mint, Personas)> {
     let secret = kept_secret(&data.join("tenant.key"))?;
     let mut file = TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?;
     file.keys = vec![TenantKey {
@@ -32,7 +31,7 @@ pub(super) async fn load(cluster: &LocalCluster, data: &Path) -> Result<(Mint, P
         algorithm: KeyAlgorithm::Hs256,
         material: secret.clone(),
     }];
-    let tenant = tenant::load_file(&cluster.admin_url(1)?, cluster.admin_key(), &file).await?;
+    let tenant = load_tenant(cluster.admin_url(1)?, cluster.admin_key().to_owned(), file).await?;
     let personas = read_personas(cluster, &format!("/v1/admin/tenants/{tenant}")).await?;
     let mint = Mint {
         tenant,

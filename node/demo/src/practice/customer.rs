@@ -24,7 +24,7 @@ const ASKED_EVERY: Duration = Duration::from_secs(1);
 
 /// How it went with one customer.
 #[derive(Clone, Debug)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// Who.
     pub name: String,
     /// From their first word to the first of the agent.

@@ -17,15 +17,15 @@ use server::login::secret;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-pub(crate) use self::customer::Outcome;
+pub use self::customer::Outcome;
 use self::customer::Told;
-use crate::cli::tenant;
+use crate::TenantLoader;
 use crate::mint::Mint;
 
 /// Customers to practise with; the file is an example for people, too.
-const CUSTOMERS: &str = include_str!("../../ops/practice.toml");
+const CUSTOMERS: &str = include_str!("../../../ops/practice.toml");
 /// A tenant whose canned answers, tags and so on there are, unless another is named.
-const SAMPLE: &str = include_str!("../../ops/demo-tenant.toml");
+const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
 const KID: &str = "practice";
 /// Sees what becomes of the customers.
 const COACH: &str = "the coach";
@@ -35,7 +35,7 @@ const KINDS: [&str; 4] = [CannedResponse::KIND, Disposition::KIND, Tag::KIND, Cu
 /// What somebody comes with.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Customer {
+pub struct Customer {
     name: String,
     begins: String,
     #[serde(default)]
@@ -74,7 +74,7 @@ fn duration<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Duration, D::Er
 }
 
 /// Customers of a file; without one those that come with the program.
-pub(crate) fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
+pub fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
     let Customers { customer: all } = toml::from_str(text.unwrap_or(CUSTOMERS))?;
     anyhow::ensure!(!all.is_empty(), "there is no [[customer]]");
     let lost = all.iter().find(|one| one.wants.is_empty() && one.belongs_to.is_none());
@@ -85,7 +85,7 @@ pub(crate) fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
 }
 
 /// Who practises, and with whom.
-pub(crate) struct Wanted {
+pub struct Wanted {
     /// The agent's name.
     pub agent: String,
     /// Customers at the same time.
@@ -97,7 +97,7 @@ pub(crate) struct Wanted {
 }
 
 /// Everything is there, and nobody has come yet.
-pub(crate) struct Lesson {
+pub struct Lesson {
     urls: Vec<String>,
     mint: Mint,
     wanted: Wanted,
@@ -145,7 +145,12 @@ fn file(wanted: &Wanted, key: TenantKey) -> Result<TenantFile> {
 
 impl Lesson {
     /// Makes the tenant. `urls`: where the nodes' API is reached.
-    pub(crate) async fn prepare(admin: (&str, &str), urls: Vec<String>, wanted: Wanted) -> Result<Self> {
+    pub async fn prepare(
+        load_tenant: TenantLoader,
+        admin: (&str, &str),
+        urls: Vec<String>,
+        wanted: Wanted,
+    ) -> Result<Self> {
         let material = secret();
         let key = TenantKey {
             kid: KID.to_owned(),
@@ -153,7 +158,7 @@ impl Lesson {
             material: material.clone(),
         };
         let file = file(&wanted, key)?;
-        let tenant = tenant::load_file(admin.0, admin.1, &file)
+        let tenant = load_tenant(admin.0.to_owned(), admin.1.to_owned(), file)
             .await
             .context("the tenant for the practice was not made")?;
         let mint = Mint {
@@ -165,14 +170,14 @@ impl Lesson {
     }
 
     /// The agent's desk, signed in.
-    pub(crate) fn desk(&self) -> Result<String> {
+    pub fn desk(&self) -> Result<String> {
         let url = self.urls.first().context("no node is known")?;
         let token = self.mint.token(Role::Agent, &self.wanted.agent)?;
         Ok(format!("{}/desk#token={token}", url.trim_end_matches('/')))
     }
 
     /// Lets customers come as soon as the agent is available, until all have gone. `tell` hears how it went for each.
-    pub(crate) async fn give(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
+    pub async fn give(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
         let coach = self.mint.token(Role::Supervisor, COACH)?;
         let told = Arc::new(Told::new(self.urls.clone(), coach));
         told.until_somebody_is_there().await;

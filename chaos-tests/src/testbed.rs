@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use local_cluster::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -501,7 +501,7 @@ fn make_disk(options: &ArenaOptions, id: u64, kind: DiskKind) -> Result<Disk> {
     })
 }
 
-fn place(net: &Net, options: &ArenaOptions, id: u64, disk: &Disk) -> Place {
+fn place(net: &Net, options: &ArenaOptions, id: u64, disk: &Disk) -> NodeSetup {
     let mut launcher = net.command_in(host(id), "env");
     launcher.arg("--");
     let words = std::iter::once(launcher.get_program()).chain(launcher.get_args());
@@ -513,7 +513,7 @@ fn place(net: &Net, options: &ArenaOptions, id: u64, disk: &Disk) -> Place {
     if let Some(failpoints) = &options.failpoints {
         environment.insert("FAILPOINTS".into(), failpoints.into());
     }
-    Place {
+    NodeSetup {
         address: host(id).address().into(),
         data: disk.data(),
         launcher: words.map(OsString::from).collect(),

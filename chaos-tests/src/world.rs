@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use local_cluster::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 use tempfile::TempDir;
@@ -155,9 +155,9 @@ fn local(folder: &TempDir, nodes: u64) -> LocalOptions {
         let environment = environment.clone();
         (
             id,
-            Place {
+            NodeSetup {
                 environment,
-                ..Place::default()
+                ..NodeSetup::default()
             },
         )
     };

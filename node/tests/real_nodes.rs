@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
-use local_cluster::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use reqwest::Method;
 use routing::ids::TenantId;
@@ -95,9 +95,9 @@ impl Nodes {
         let folder = tempfile::tempdir().unwrap();
         let environment = environment.iter();
         let environment = environment.map(|(name, value)| ((*name).to_owned(), value.into()));
-        let place = Place {
+        let place = NodeSetup {
             environment: environment.collect(),
-            ..Place::default()
+            ..NodeSetup::default()
         };
         let options = LocalOptions {
             places: (1..=nodes).map(|id| (id, place.clone())).collect(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::descriptors::Descriptors;
-use local_cluster::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use reqwest::Method;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::json;
@@ -21,9 +21,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// One node, started by a shell that says `first` before.
 async fn start(folder: &Path, first: &str, more: &str) -> LocalCluster {
     let script = format!("{first}; exec \"$0\" \"$@\"");
-    let place = Place {
+    let place = NodeSetup {
         launcher: ["sh", "-c", &script].map(Into::into).into(),
-        ..Place::default()
+        ..NodeSetup::default()
     };
     let options = LocalOptions {
         more: more.to_owned(),

@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use local_cluster::{LocalOptions, Place};
+use local_cluster::{LocalOptions, NodeSetup};
 
 use super::drive::{say, settle};
 use super::ledger::{Ledger, Window};
@@ -97,7 +97,7 @@ pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
 async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
     let dir = tempfile::tempdir()?;
     let out = format!("--callgrind-out-file={}/profile", dir.path().display());
-    let place = Place {
+    let place = NodeSetup {
         launcher: [
             "valgrind",
             "--tool=callgrind",
@@ -112,7 +112,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         .into(),
         // Its threads take turns anyway, and the figure should not depend on the number of cores.
         environment: [("TOKIO_WORKER_THREADS".to_owned(), "1".into())].into(),
-        ..Place::default()
+        ..NodeSetup::default()
     };
     let options = LocalOptions {
         places: [(1, place)].into(),

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use futures::{StreamExt, TryStreamExt};
-use local_cluster::{LocalCluster, LocalOptions, Place};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, TenantFile};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
@@ -152,9 +152,9 @@ impl Stage {
     async fn own(binary: &Path, dir: &Path, nodes: u64) -> Result<Self> {
         let mail = (0..nodes).map(|_| cluster::ports::reserve());
         let mail: Vec<SocketAddr> = mail.collect::<std::io::Result<_>>()?;
-        let takes_mail = |address: &SocketAddr| Place {
+        let takes_mail = |address: &SocketAddr| NodeSetup {
             environment: [("KAIWA_NODE__LMTP_LISTEN".to_owned(), address.to_string().into())].into(),
-            ..Place::default()
+            ..NodeSetup::default()
         };
         let options = LocalOptions {
             shards: SHARDS,

@@ -37,7 +37,7 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
         agents: BTreeMap::new(),
         rung: BTreeSet::new(),
         dials: 0,
-        room: None,
+        callback_slot: None,
         recording: Vec::new(),
         recording_at_ms: 0,
     };
@@ -160,7 +160,7 @@ struct Call {
     /// How often the caller was called back.
     dials: u8,
     /// Among the callbacks.
-    room: Option<OwnedSemaphorePermit>,
+    callback_slot: Option<OwnedSemaphorePermit>,
     recording: Vec<i16>,
     recording_at_ms: u64,
 }
@@ -226,14 +226,14 @@ impl Call {
 
     /// A callback is offered while there is room for one, and takes that room with the key. One that the cluster has already is made in any case.
     fn attend(&mut self) {
-        let room = &self.bridge.room_for_callbacks;
+        let slots = &self.bridge.callback_slots;
         let needs = self
             .caller
             .as_ref()
             .is_none_or(|caller| caller.leg.stream.key == Some(CALLBACK_KEY));
-        if self.room.is_none() && self.plan.callback.is_some() && self.plan.stage == CallStage::Wait {
-            self.room = needs.then(|| room.clone().try_acquire_owned().ok()).flatten();
-            if self.room.is_none() && (needs || room.available_permits() == 0) {
+        if self.callback_slot.is_none() && self.plan.callback.is_some() && self.plan.stage == CallStage::Wait {
+            self.callback_slot = needs.then(|| slots.clone().try_acquire_owned().ok()).flatten();
+            if self.callback_slot.is_none() && (needs || slots.available_permits() == 0) {
                 self.plan.callback = None;
             }
         }
@@ -363,7 +363,7 @@ impl Call {
                 bridge.nodes.upload(conversation, at_ms, wav.into()).await
             };
             if let Err(error) = sent.await {
-                bridge.figures.recordings_lost.increment(1);
+                bridge.metrics.recordings_lost.increment(1);
                 tracing::error!(%conversation, "a recording or its transcript is given up: {error:#}");
             }
         });

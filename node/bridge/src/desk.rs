@@ -37,7 +37,7 @@ pub(super) fn router(bridge: Arc<Bridge>) -> Router {
     let alive = async |State(bridge): State<Arc<Bridge>>| Json(json!({ "calls": bridge.calls.lock().len() }));
     Router::new()
         .route("/livez", get(alive))
-        .route("/metrics", get(super::figures::render))
+        .route("/metrics", get(super::telemetry::render))
         .route("/softphone", post(softphone))
         .with_state(bridge)
 }

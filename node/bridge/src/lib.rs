@@ -12,12 +12,12 @@
 
 mod call;
 mod desk;
-mod figures;
 mod leg;
 mod nodes;
 mod rtp;
 mod sip;
 mod sounds;
+mod telemetry;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -36,10 +36,10 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::figures::Figures;
 use self::nodes::Nodes;
 use self::sip::Sip;
 use self::sounds::Sounds;
+use self::telemetry::Metrics;
 
 const SECRET: &str = "KAIWA_TELEPHONE_SECRET";
 /// For hanging up and for the last recordings, when it is stopped.
@@ -90,10 +90,10 @@ struct Bridge {
     /// Where desks are handed to their calls.
     calls: Mutex<HashMap<ConversationId, mpsc::Sender<desk::Arrival>>>,
     /// For those who call.
-    room: Arc<Semaphore>,
+    caller_slots: Arc<Semaphore>,
     calls_max: usize,
-    room_for_callbacks: Arc<Semaphore>,
-    figures: Figures,
+    callback_slots: Arc<Semaphore>,
+    metrics: Metrics,
     stopping: CancellationToken,
     /// What is waited for at the end.
     tasks: TaskTracker,
@@ -102,7 +102,7 @@ struct Bridge {
 impl Bridge {
     /// Those who have called, and are on the line.
     fn callers(&self) -> usize {
-        self.calls_max - self.room.available_permits()
+        self.calls_max - self.caller_slots.available_permits()
     }
 
     /// All other calls: they wait to be called back, or have been.
@@ -137,10 +137,10 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         sounds,
         rtpengine: args.rtpengine,
         calls: Mutex::default(),
-        room: Arc::new(Semaphore::new(args.calls_max.into())),
+        caller_slots: Arc::new(Semaphore::new(args.calls_max.into())),
         calls_max: args.calls_max.into(),
-        room_for_callbacks: Arc::new(Semaphore::new(args.callbacks_max.into())),
-        figures: Figures::install()?,
+        callback_slots: Arc::new(Semaphore::new(args.callbacks_max.into())),
+        metrics: Metrics::install()?,
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),
     });
@@ -155,7 +155,7 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         _ = terminate.recv() => {}
         _ = tokio::signal::ctrl_c() => {}
     }
-    bridge.room.close();
+    bridge.caller_slots.close();
     bridge.stopping.cancel();
     bridge.tasks.close();
     let stopped = tokio::time::timeout(STOP_MAX, bridge.tasks.wait()).await;

@@ -111,8 +111,8 @@ async fn answer(bridge: Arc<Bridge>, mut invite: Transaction) -> Result<()> {
     let Some(peer) = Peer::read(&invite.original.body) else {
         return Ok(invite.reply(StatusCode::NotAcceptableHere).await?);
     };
-    let (Ok(room), Ok((leg, tell))) = (bridge.room.clone().try_acquire_owned(), Leg::new(false)) else {
-        bridge.figures.busy.increment(1);
+    let (Ok(slot), Ok((leg, tell))) = (bridge.caller_slots.clone().try_acquire_owned(), Leg::new(false)) else {
+        bridge.metrics.busy.increment(1);
         tracing::warn!("a caller hears that the line is busy: see --calls-max, and the limit of open files");
         return Ok(invite.reply(StatusCode::BusyHere).await?);
     };
@@ -142,7 +142,7 @@ async fn answer(bridge: Arc<Bridge>, mut invite: Transaction) -> Result<()> {
         line.follow(followed, changes).await;
         // Until the cluster knows that it is over: while no node answers, calls must not pile up.
         line.tell.closed().await;
-        drop(room);
+        drop(slot);
     });
     Ok(dialog.handle(&mut invite).await?)
 }

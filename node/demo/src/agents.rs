@@ -11,10 +11,10 @@ use routing::ids::{ConversationId, Epoch, QueueId};
 use routing::view::Presence;
 use tokio::time::{sleep_until, timeout};
 
-use super::ledger::Speaker;
-use super::stage::{Connected, Stage, between, percent};
-use super::story::{self, Language};
+use super::fixture::{Connected, Fixture, between, percent};
+use super::scenario::{self, Language};
 use super::ticker::Kind;
+use super::tracker::Speaker;
 use client::{Client, ClientEvent};
 use protocol::frames::WantedPresence;
 use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry};
@@ -29,13 +29,17 @@ const SILENCE_LATE: Duration = Duration::from_secs(9);
 const ALONE_MS: u64 = 8_000;
 
 /// Plays one agent until the curtain falls.
-pub(super) async fn play(stage: Arc<Stage>, name: String) {
-    let (client, events) = match stage.client(Role::Agent, &name, Default::default()) {
+pub(super) async fn play(fixture: Arc<Fixture>, name: String) {
+    let (client, events) = match fixture.client(Role::Agent, &name, Default::default()) {
         Ok(connected) => connected,
-        Err(error) => return stage.ticker.tell(Kind::Fault, format!("No token for {name}: {error}")),
+        Err(error) => {
+            return fixture
+                .ticker
+                .tell(Kind::Fault, format!("No token for {name}: {error}"));
+        }
     };
     let mut desk = Desk {
-        stage: &stage,
+        fixture: &fixture,
         client: &client,
         name: &name,
         todo: BTreeMap::new(),
@@ -70,7 +74,7 @@ struct Conversing {
 }
 
 struct Desk<'a> {
-    stage: &'a Stage,
+    fixture: &'a Fixture,
     client: &'a Client,
     name: &'a str,
     todo: BTreeMap<(Instant, u64), Todo>,
@@ -82,12 +86,12 @@ struct Desk<'a> {
 
 impl Desk<'_> {
     async fn run(&mut self, mut events: Connected) {
-        let curtain = self.stage.curtain.clone();
+        let shutdown = self.fixture.shutdown.clone();
         loop {
             let next = self.todo.first_key_value().map(|((at, _), _)| *at);
             let far = Instant::now() + Duration::from_secs(3_600);
             tokio::select! {
-                event = events.next(self.stage) => match event {
+                event = events.next(self.fixture) => match event {
                     None | Some(ClientEvent::Refused { .. }) => return,
                     Some(ClientEvent::Frame(frame)) => self.heard(frame),
                     Some(_) => {}
@@ -97,7 +101,7 @@ impl Desk<'_> {
                         self.act(todo).await;
                     }
                 }
-                () = curtain.cancelled() => {
+                () = shutdown.cancelled() => {
                     let _ = timeout(Duration::from_secs(3), self.client.sign_out()).await;
                     return;
                 }
@@ -111,7 +115,7 @@ impl Desk<'_> {
     }
 
     fn tell(&self, kind: Kind, text: String) {
-        self.stage.ticker.tell(kind, text);
+        self.fixture.ticker.tell(kind, text);
     }
 
     fn heard(&mut self, frame: ServerFrame) {
@@ -131,7 +135,7 @@ impl Desk<'_> {
                 customer,
                 ..
             } => {
-                let queue = self.stage.queue(queue);
+                let queue = self.fixture.queue(queue);
                 self.tell(
                     Kind::Offered,
                     format!("{customer} ({queue}) is offered to {}", self.name),
@@ -146,7 +150,7 @@ impl Desk<'_> {
                 customer,
                 ..
             } => {
-                let name = self.stage.queue(queue);
+                let name = self.fixture.queue(queue);
                 self.tell(Kind::Assigned, format!("{} has {customer} ({name})", self.name));
                 self.take(conversation, epoch, Some(queue));
                 self.later(between(500, 2_000), Todo::Reply(conversation));
@@ -200,7 +204,7 @@ impl Desk<'_> {
         if let Some(chat) = self.chats.get_mut(&frame.conversation)
             && !frame.attributes.is_empty()
         {
-            chat.language = story::language(&frame.attributes);
+            chat.language = scenario::language(&frame.attributes);
         }
     }
 
@@ -282,7 +286,7 @@ impl Desk<'_> {
                 let signed_in = match self.presence {
                     Presence::Away(_) | Presence::Draining => self.say_presence(WantedPresence::Available).await,
                     Presence::Available => true,
-                    _ => self.stage.done(self.client.sign_in()).await.is_ok(),
+                    _ => self.fixture.done(self.client.sign_in()).await.is_ok(),
                 };
                 if !signed_in {
                     self.later(between(1_000, 3_000), Todo::SignIn);
@@ -297,8 +301,8 @@ impl Desk<'_> {
                 }
             }
             Todo::FinishWrapUp(conversation, epoch) => {
-                let _ = self.stage.done(self.client.finish_wrap_up(conversation, epoch)).await;
-                if percent(6) && self.presence == Presence::Available && !self.stage.closing_time.is_cancelled() {
+                let _ = self.fixture.done(self.client.finish_wrap_up(conversation, epoch)).await;
+                if percent(6) && self.presence == Presence::Available && !self.fixture.draining.is_cancelled() {
                     let reason = "tea".to_owned();
                     self.say_presence(WantedPresence::Away { reason }).await;
                 }
@@ -308,18 +312,18 @@ impl Desk<'_> {
 
     async fn say_presence(&self, presence: WantedPresence) -> bool {
         let frame = ClientFrame::Presence { number: 0, presence };
-        self.stage.done(self.client.command(frame)).await.is_ok()
+        self.fixture.done(self.client.command(frame)).await.is_ok()
     }
 
     /// Of a hundred offers, 88 are accepted, 8 declined, 4 left alone until they expire.
     async fn decide(&mut self, conversation: ConversationId, epoch: Epoch) {
-        let hurry = self.stage.closing_time.is_cancelled();
+        let hurry = self.fixture.draining.is_cancelled();
         // A refusal means that the offer is gone; what became of it comes over the stream.
         if hurry || percent(88) {
-            let _ = self.stage.done(self.client.accept(conversation, epoch)).await;
+            let _ = self.fixture.done(self.client.accept(conversation, epoch)).await;
         } else if percent(66) {
             let why = "at lunch in a minute";
-            let _ = self.stage.done(self.client.decline(conversation, epoch, why)).await;
+            let _ = self.fixture.done(self.client.decline(conversation, epoch, why)).await;
         }
     }
 
@@ -330,15 +334,15 @@ impl Desk<'_> {
         let (n, heard, language) = (chat.replies, chat.heard, chat.language);
         chat.replies += 1;
         let epoch = chat.epoch;
-        let passes_on = n == 1 && percent(8) && !self.stage.closing_time.is_cancelled();
+        let passes_on = n == 1 && percent(8) && !self.fixture.draining.is_cancelled();
         if passes_on && self.pass_on(conversation).await {
             return;
         }
         // The epoch makes the sentence this assignment's own, should the conversation come back to the same agent.
-        let text = story::answer(language, n, &format!("{}·{}", self.name, epoch.0));
-        self.stage.say(self.client, conversation, Speaker::Agent, &text).await;
+        let text = scenario::answer(language, n, &format!("{}·{}", self.name, epoch.0));
+        self.fixture.say(self.client, conversation, Speaker::Agent, &text).await;
         self.client.typing(conversation, false);
-        if n >= 5 || self.stage.closing_time.is_cancelled() {
+        if n >= 5 || self.fixture.draining.is_cancelled() {
             self.later(between(2_000, 4_000), Todo::Close(conversation));
         } else {
             let silence = if n > 1 { SILENCE_LATE } else { SILENCE_EARLY };
@@ -349,7 +353,7 @@ impl Desk<'_> {
     /// To a colleague in the same queue, who has it alone for a while.
     async fn pass_on(&mut self, conversation: ConversationId) -> bool {
         let queue = self.chats.get(&conversation).and_then(|chat| chat.queue);
-        let colleagues = queue.and_then(|queue| self.stage.personas.members.get(&queue));
+        let colleagues = queue.and_then(|queue| self.fixture.personas.members.get(&queue));
         let colleagues: Vec<_> = colleagues
             .into_iter()
             .flatten()
@@ -359,7 +363,7 @@ impl Desk<'_> {
             return false;
         };
         let transfer = self.client.transfer_to_agent(conversation, *colleague, ALONE_MS);
-        let passed = self.stage.done(transfer).await;
+        let passed = self.fixture.done(transfer).await;
         if passed.is_ok() {
             self.chats.remove(&conversation);
             self.tell(
@@ -375,12 +379,12 @@ impl Desk<'_> {
             return;
         }
         if self
-            .stage
+            .fixture
             .done(self.client.close_conversation(conversation))
             .await
             .is_ok()
         {
-            self.stage.ledger.closed(conversation);
+            self.fixture.tracker.closed(conversation);
             self.tell(Kind::Closed, format!("{} closes a conversation", self.name));
         }
     }

@@ -8,8 +8,8 @@ use reqwest::StatusCode;
 use routing::ids::ConversationId;
 use tokio::time::sleep;
 
-use super::ledger::{Said, Speaker};
-use super::stage::Stage;
+use super::fixture::Fixture;
+use super::tracker::{Said, Speaker};
 use super::watch::Nodes;
 use protocol::conversation::{EntryContent, EntryPage, Party, TranscriptEntry};
 use protocol::token::Role;
@@ -23,7 +23,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Reads back.
 pub(super) struct Auditor {
-    stage: Arc<Stage>,
+    fixture: Arc<Fixture>,
     nodes: Nodes,
     http: reqwest::Client,
     token: String,
@@ -31,11 +31,11 @@ pub(super) struct Auditor {
 
 impl Auditor {
     /// With a supervisor's eyes.
-    pub(super) fn new(stage: Arc<Stage>, nodes: Nodes) -> Result<Self> {
+    pub(super) fn new(fixture: Arc<Fixture>, nodes: Nodes) -> Result<Self> {
         let http = reqwest::Client::builder().timeout(ANSWER_WITHIN).no_proxy().build()?;
-        let token = stage.mint.token(Role::Supervisor, &stage.personas.supervisor)?;
+        let token = fixture.issuer.token(Role::Supervisor, &fixture.personas.supervisor)?;
         Ok(Self {
-            stage,
+            fixture,
             nodes,
             http,
             token,
@@ -45,7 +45,7 @@ impl Auditor {
     /// Goes on while the demo runs.
     pub(super) async fn run(&self) {
         loop {
-            while let Some(conversation) = self.stage.ledger.next_to_read(READ_AFTER) {
+            while let Some(conversation) = self.fixture.tracker.next_to_read(READ_AFTER) {
                 if let Err(error) = self.read_back(conversation).await {
                     // Its promises stay in the book, for the reckoning at the end.
                     tracing::warn!(%conversation, %error, "a conversation could not be read back");
@@ -56,8 +56,8 @@ impl Auditor {
     }
 
     /// Everything that is not compared yet. The nodes that were asked.
-    pub(super) async fn reckon(&self) -> Result<Vec<u64>> {
-        for conversation in self.stage.ledger.not_read() {
+    pub(super) async fn verify_remaining(&self) -> Result<Vec<u64>> {
+        for conversation in self.fixture.tracker.not_read() {
             self.read_back(conversation).await?;
         }
         Ok(self.nodes.lock().await.running())
@@ -82,7 +82,7 @@ impl Auditor {
         if answers.is_empty() {
             return Err(failure.unwrap_or_else(|| anyhow::anyhow!("no node runs")));
         }
-        self.stage.ledger.compare(conversation, &answers);
+        self.fixture.tracker.compare(conversation, &answers);
         Ok(())
     }
 

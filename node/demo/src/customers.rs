@@ -12,10 +12,10 @@ use routing::ids::ConversationId;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use super::ledger::Speaker;
-use super::stage::{Connected, Stage, between, percent};
-use super::story::{Visitor, visitor};
+use super::fixture::{Connected, Fixture, between, percent};
+use super::scenario::{Visitor, visitor};
 use super::ticker::Kind;
+use super::tracker::Speaker;
 use client::{Client, ClientEvent};
 use protocol::frames::{EntryContent, Party, ServerFrame};
 use protocol::token::Role;
@@ -30,13 +30,13 @@ const STAY_MAX: Duration = Duration::from_secs(180);
 const PATIENCE_MS: u64 = 25_000;
 
 /// Lets customers come until closing time, then waits until all have gone.
-pub(super) async fn run(stage: Arc<Stage>, per_minute: u32) {
+pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
     let mut rng = SmallRng::from_os_rng();
     let run = rng.random::<u16>();
     let mut there = JoinSet::new();
     let mut number = 0;
     if per_minute == 0 {
-        return stage.closing_time.cancelled().await;
+        return fixture.draining.cancelled().await;
     }
     loop {
         if number >= FIRST {
@@ -45,24 +45,24 @@ pub(super) async fn run(stage: Arc<Stage>, per_minute: u32) {
             let gap_s = (-mean_s * (1.0 - rng.random::<f64>()).ln()).min(10.0 * mean_s);
             tokio::select! {
                 () = sleep(Duration::from_secs_f64(gap_s)) => {}
-                () = stage.closing_time.cancelled() => break,
+                () = fixture.draining.cancelled() => break,
             }
         }
         while there.try_join_next().is_some() {}
         number += 1;
         if there.len() < CUSTOMERS_MAX {
             let visitor = visitor(number, u32::from(run), &mut rng);
-            there.spawn(come(Arc::clone(&stage), visitor));
+            there.spawn(come(Arc::clone(&fixture), visitor));
         }
     }
     while there.join_next().await.is_some() {}
 }
 
-async fn come(stage: Arc<Stage>, visitor: Visitor) {
-    let (client, events) = match stage.client(Role::Customer, &visitor.name, visitor.signed.clone()) {
+async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
+    let (client, events) = match fixture.client(Role::Customer, &visitor.name, visitor.signed.clone()) {
         Ok(connected) => connected,
         Err(error) => {
-            return stage
+            return fixture
                 .ticker
                 .tell(Kind::Fault, format!("No token for a customer: {error}"));
         }
@@ -77,14 +77,16 @@ async fn come(stage: Arc<Stage>, visitor: Visitor) {
     match started.await {
         Ok(Ok(ack)) => {
             let Some(conversation) = ack.conversation else {
-                return stage.ticker.tell(Kind::Fault, "An acknowledged conversation has no id");
+                return fixture
+                    .ticker
+                    .tell(Kind::Fault, "An acknowledged conversation has no id");
             };
-            stage.ledger.started(conversation, first, sent.elapsed());
-            stage
+            fixture.tracker.started(conversation, first, sent.elapsed());
+            fixture
                 .ticker
                 .tell(Kind::Started, format!("{} comes: {first}", visitor.name));
             let chat = Chat {
-                stage: &stage,
+                fixture: &fixture,
                 client: &client,
                 conversation,
                 name: &visitor.name,
@@ -98,10 +100,10 @@ async fn come(stage: Arc<Stage>, visitor: Visitor) {
             };
             chat.run(events).await;
         }
-        Ok(Err(error)) => stage
+        Ok(Err(error)) => fixture
             .ticker
             .tell(Kind::Fault, format!("{} could not come: {error}", visitor.name)),
-        Err(_) => stage
+        Err(_) => fixture
             .ticker
             .tell(Kind::Fault, format!("{} waited 30 s to come, in vain", visitor.name)),
     }
@@ -110,7 +112,7 @@ async fn come(stage: Arc<Stage>, visitor: Visitor) {
 
 /// A customer's chat.
 struct Chat<'a> {
-    stage: &'a Stage,
+    fixture: &'a Fixture,
     client: &'a Client,
     conversation: ConversationId,
     name: &'a str,
@@ -126,14 +128,14 @@ struct Chat<'a> {
 
 impl Chat<'_> {
     async fn run(mut self, mut events: Connected) {
-        let mut nudges = self.stage.nudge.subscribe();
-        let closing_time = self.stage.closing_time.clone();
+        let mut nudges = self.fixture.nudge.subscribe();
+        let draining = self.fixture.draining.clone();
         let stay_until = Instant::now() + STAY_MAX;
         let mut hurried = false;
         loop {
             let speak_at = self.speak_at.unwrap_or(stay_until);
             tokio::select! {
-                event = events.next(self.stage) => match event {
+                event = events.next(self.fixture) => match event {
                     None | Some(ClientEvent::Refused { .. }) => return,
                     Some(ClientEvent::Frame(frame)) => if self.heard(frame) { return },
                     Some(_) => {}
@@ -147,20 +149,20 @@ impl Chat<'_> {
                     }
                 }
                 () = sleep_until(self.leave_at.into()), if !self.answered => {
-                    self.stage.ledger.gave_up();
+                    self.fixture.tracker.gave_up();
                     return self.leave("loses patience and goes").await;
                 }
                 _ = nudges.changed() => {
                     self.nudge = Some(*nudges.borrow_and_update());
                     self.speak_at = Some(Instant::now() + between(0, 1_000));
                 }
-                () = closing_time.cancelled(), if !hurried => {
+                () = draining.cancelled(), if !hurried => {
                     hurried = true;
                     self.lines.clear();
                     self.leave_at = Instant::now() + Duration::from_secs(4);
                     self.speak_at = self.answered.then(|| Instant::now() + between(200, 1_500));
                 }
-                () = self.stage.curtain.cancelled() => return self.leave("is sent home").await,
+                () = self.fixture.shutdown.cancelled() => return self.leave("is sent home").await,
             }
         }
     }
@@ -184,7 +186,7 @@ impl Chat<'_> {
                     false
                 }
                 EntryContent::Closed { .. } => {
-                    self.stage.ledger.closed(self.conversation);
+                    self.fixture.tracker.closed(self.conversation);
                     true
                 }
                 _ => false,
@@ -192,7 +194,7 @@ impl Chat<'_> {
             ServerFrame::Conversation(frame)
                 if frame.conversation == self.conversation && frame.phase == Phase::Closed =>
             {
-                self.stage.ledger.closed(self.conversation);
+                self.fixture.tracker.closed(self.conversation);
                 true
             }
             _ => false,
@@ -201,7 +203,7 @@ impl Chat<'_> {
 
     fn answered(&mut self) {
         self.answered = true;
-        self.stage.ledger.answered(self.conversation);
+        self.fixture.tracker.answered(self.conversation);
     }
 
     /// Says the next thing. `true`: it was the last, and the customer has closed the conversation.
@@ -210,13 +212,13 @@ impl Chat<'_> {
         if let Some(nudge) = self.nudge.take() {
             // The number makes it another sentence than at the last nudge.
             let line = format!("{} ({nudge})", self.still_there);
-            self.stage
+            self.fixture
                 .say(self.client, self.conversation, Speaker::Customer, &line)
                 .await;
             return false;
         }
         if let Some(line) = self.lines.pop_front() {
-            self.stage
+            self.fixture
                 .say(self.client, self.conversation, Speaker::Customer, line)
                 .await;
             return false;
@@ -224,11 +226,11 @@ impl Chat<'_> {
         let Some(thanks) = self.thanks.take() else {
             return false;
         };
-        self.stage
+        self.fixture
             .say(self.client, self.conversation, Speaker::Customer, thanks)
             .await;
         // Half of them leave the closing to the agent.
-        let closes = percent(50) || self.stage.closing_time.is_cancelled();
+        let closes = percent(50) || self.fixture.draining.is_cancelled();
         if closes {
             self.close("thanks and goes").await;
         }
@@ -240,14 +242,18 @@ impl Chat<'_> {
     }
 
     async fn close(&self, how: &str) {
-        match self.stage.done(self.client.close_conversation(self.conversation)).await {
+        match self
+            .fixture
+            .done(self.client.close_conversation(self.conversation))
+            .await
+        {
             Ok(_) => {
-                self.stage.ledger.closed(self.conversation);
+                self.fixture.tracker.closed(self.conversation);
                 let kind = if self.answered { Kind::Closed } else { Kind::Left };
-                self.stage.ticker.tell(kind, format!("{} {how}", self.name));
+                self.fixture.ticker.tell(kind, format!("{} {how}", self.name));
             }
             // The agent was faster, as the transcript will tell.
-            Err(_) => self.stage.ledger.closed(self.conversation),
+            Err(_) => self.fixture.tracker.closed(self.conversation),
         }
     }
 }

@@ -29,20 +29,20 @@ use server::doors::{self, DoorLimits};
 mod agents;
 mod audit;
 mod customers;
+mod fixture;
 mod folder;
-mod ledger;
-mod mint;
 mod page;
 mod personas;
 pub mod practice;
-mod stage;
-mod story;
+mod scenario;
 mod ticker;
+mod token_issuer;
+mod tracker;
 mod watch;
 
-use ledger::Totals;
-use stage::Stage;
-use watch::{Nodes, Sight};
+use fixture::Fixture;
+use tracker::Totals;
+use watch::{Nodes, SharedView};
 
 /// Shards beside the directory.
 const SHARDS: u32 = 2;
@@ -118,9 +118,9 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
 
 /// Everything that runs.
 struct RunningDemo {
-    stage: Arc<Stage>,
+    fixture: Arc<Fixture>,
     nodes: Nodes,
-    sight: Sight,
+    view: SharedView,
     page: TcpListener,
     tokens: Arc<(String, String)>,
     load_tenant: TenantLoader,
@@ -149,27 +149,27 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
         ..LocalOptions::new(std::env::current_exe()?, &options.data, options.nodes)
     })
     .await?;
-    let (mint, personas) = personas::load(&cluster, &options.data, load_tenant)
+    let (issuer, personas) = personas::load(&cluster, &options.data, load_tenant)
         .await
         .context("the sample tenant was not loaded")?;
     let tokens = Arc::new((
-        mint.token(Role::Customer, VISITOR)?,
-        mint.token(Role::Agent, &personas.yours)?,
+        issuer.token(Role::Customer, VISITOR)?,
+        issuer.token(Role::Agent, &personas.yours)?,
     ));
-    let stage = Arc::new(Stage {
+    let fixture = Arc::new(Fixture {
         urls: cluster.api_urls(),
-        mint,
+        issuer,
         personas,
-        ledger: ledger::Ledger::default(),
+        tracker: tracker::Tracker::default(),
         ticker: ticker::Ticker::default(),
         nudge: channel::Sender::new(0),
-        closing_time: CancellationToken::new(),
-        curtain: CancellationToken::new(),
+        draining: CancellationToken::new(),
+        shutdown: CancellationToken::new(),
     });
     Ok(RunningDemo {
-        stage,
+        fixture,
         nodes: Arc::new(tokio::sync::Mutex::new(cluster)),
-        sight: Sight::default(),
+        view: SharedView::default(),
         page,
         tokens,
         load_tenant,
@@ -180,19 +180,19 @@ impl RunningDemo {
     async fn run(self, options: &DemoOptions, interrupted: &CancellationToken) -> Result<()> {
         self.greet(options).await?;
         let Self {
-            stage,
+            fixture,
             nodes,
-            sight,
+            view,
             page: listener,
             tokens,
             load_tenant,
         } = self;
         let mut watching = JoinSet::new();
-        watching.spawn(watch::run(Arc::clone(&stage), Arc::clone(&nodes), Arc::clone(&sight)));
+        watching.spawn(watch::run(Arc::clone(&fixture), Arc::clone(&nodes), Arc::clone(&view)));
         let page = page::Page {
-            stage: Arc::clone(&stage),
+            fixture: Arc::clone(&fixture),
             nodes: Arc::clone(&nodes),
-            sight,
+            view,
             tokens,
             load_tenant,
             began_ms: server::wall_clock::now_ms(),
@@ -207,16 +207,16 @@ impl RunningDemo {
             .await;
             Ok(())
         });
-        let auditor = Arc::new(audit::Auditor::new(Arc::clone(&stage), Arc::clone(&nodes))?);
+        let auditor = Arc::new(audit::Auditor::new(Arc::clone(&fixture), Arc::clone(&nodes))?);
         let audits = Arc::clone(&auditor);
         let auditing = tokio::spawn(async move { audits.run().await });
 
-        let played = &stage.personas.played;
+        let played = &fixture.personas.played;
         let mut agents: JoinSet<()> = played
             .iter()
-            .map(|name| agents::play(Arc::clone(&stage), name.clone()))
+            .map(|name| agents::play(Arc::clone(&fixture), name.clone()))
             .collect();
-        let mut customers = tokio::spawn(customers::run(Arc::clone(&stage), options.customers_per_minute));
+        let mut customers = tokio::spawn(customers::run(Arc::clone(&fixture), options.customers_per_minute));
         tokio::select! {
             () = interrupted.cancelled() => {}
             () = sleep(options.for_.unwrap_or_default()), if options.for_.is_some() => {}
@@ -229,35 +229,39 @@ impl RunningDemo {
             CLOSING
         };
         say("Closing time …");
-        stage.closing_time.cancel();
+        fixture.draining.cancel();
         if timeout(closing, &mut customers).await.is_err() {
-            stage.curtain.cancel();
+            fixture.shutdown.cancel();
             let _ = timeout(CLOSING / 5, &mut customers).await;
             customers.abort();
         }
-        stage.curtain.cancel();
+        fixture.shutdown.cancel();
         let _ = timeout(CLOSING / 3, async { while agents.join_next().await.is_some() {} }).await;
         agents.abort_all();
         auditing.abort();
-        let reckoned = match timeout(CLOSING * 4, auditor.reckon()).await {
-            Ok(reckoned) => reckoned,
+        let verified = match timeout(CLOSING * 4, auditor.verify_remaining()).await {
+            Ok(verified) => verified,
             Err(_) => Err(anyhow::anyhow!("reading back took too long")),
         };
         watching.abort_all();
         nodes.lock().await.stop_all(Duration::from_secs(10)).await?;
-        let asked = reckoned.context("not everything could be read back")?;
-        say(&account(stage.ledger.totals(), &asked));
-        verdict(stage.ledger.totals(), &stage.ledger.faults(), options.for_.is_some())
+        let asked = verified.context("not everything could be read back")?;
+        say(&account(fixture.tracker.totals(), &asked));
+        verdict(
+            fixture.tracker.totals(),
+            &fixture.tracker.faults(),
+            options.for_.is_some(),
+        )
     }
 
     async fn greet(&self, options: &DemoOptions) -> Result<()> {
         let (customer, agent) = self.tokens.as_ref();
         let supervisor = self
-            .stage
-            .mint
-            .token(Role::Supervisor, &self.stage.personas.supervisor)?;
+            .fixture
+            .issuer
+            .token(Role::Supervisor, &self.fixture.personas.supervisor)?;
         let cluster = self.nodes.lock().await;
-        let urls = &self.stage.urls;
+        let urls = &self.fixture.urls;
         let chat = page::link(urls, urls.first().map(String::as_str), "chat", customer);
         let desk = page::link(urls, urls.last().map(String::as_str), "desk", agent);
         let mut text = format!(
@@ -283,7 +287,7 @@ impl RunningDemo {
              {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \
              {admin_url}\n\nCtrl-C stops everything.\n",
             cluster.admin_key(),
-            self.stage.mint.tenant,
+            self.fixture.issuer.tenant,
             chat.as_str().unwrap_or_default(),
             desk.as_str().unwrap_or_default(),
             urls.first().map_or("", String::as_str),

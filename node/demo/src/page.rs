@@ -13,11 +13,11 @@ use protocol::token::Role;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::stage::Stage;
+use super::fixture::Fixture;
 use super::ticker::Kind;
-use super::watch::{Nodes, Sight};
+use super::watch::{Nodes, SharedView};
 use crate::TenantLoader;
-use crate::practice::{Lesson, Wanted, customers};
+use crate::practice::{Practice, PracticeOptions, customers};
 use server::wall_clock::now_ms;
 
 const PAGE: &str = include_str!("page.html");
@@ -32,11 +32,11 @@ const OURS: &str = "x-kaiwa-demo";
 #[derive(Clone)]
 pub(super) struct Page {
     /// The book and the ticker.
-    pub stage: Arc<Stage>,
+    pub fixture: Arc<Fixture>,
     /// What is killed and started.
     pub nodes: Nodes,
     /// What was seen.
-    pub sight: Sight,
+    pub view: SharedView,
     /// Tokens for the links: customer, agent.
     pub tokens: Arc<(String, String)>,
     /// When this demo began: a page that was opened before loads itself again.
@@ -95,32 +95,35 @@ async fn index() -> impl IntoResponse {
 /// With the chat of a node that is up, and a policy that lets in nothing but the cluster.
 async fn shop(State(page): State<Page>) -> impl IntoResponse {
     let up = page
-        .sight
+        .view
         .lock()
         .nodes
         .iter()
         .find(|node| node.answers)
         .map(|node| node.api.clone());
-    let nodes = page.stage.urls.join(" ");
+    let nodes = page.fixture.urls.join(" ");
     let sockets = nodes.replace("http://", "ws://");
     let policy = format!(
         "default-src 'none'; script-src 'self' {nodes}; style-src 'self'; img-src 'self' data: {nodes}; \
          connect-src {nodes} {sockets}; base-uri 'none'; frame-ancestors 'none'"
     );
-    let text = SHOP.replace("{node}", &up.unwrap_or_else(|| page.stage.urls[0].clone()));
+    let text = SHOP.replace("{node}", &up.unwrap_or_else(|| page.fixture.urls[0].clone()));
     let headers = [
         (header::CONTENT_SECURITY_POLICY, policy),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
     (
         headers,
-        Html(text.replace("{tenant}", &page.stage.mint.tenant.to_string())),
+        Html(text.replace("{tenant}", &page.fixture.issuer.tenant.to_string())),
     )
 }
 
 /// The wallboard, as the sample tenant's supervisor.
 async fn office(State(page): State<Page>) -> Response {
-    let token = page.stage.mint.token(Role::Supervisor, &page.stage.personas.supervisor);
+    let token = page
+        .fixture
+        .issuer
+        .token(Role::Supervisor, &page.fixture.personas.supervisor);
     let node = page.nodes.lock().await.api_url(a_node_that_answers(&page));
     signed_in(node.ok(), "office", &token.unwrap_or_default())
 }
@@ -135,7 +138,7 @@ async fn administration(State(page): State<Page>) -> Response {
 }
 
 fn a_node_that_answers(page: &Page) -> u64 {
-    let seen = page.sight.lock();
+    let seen = page.view.lock();
     seen.nodes.iter().find(|node| node.answers).map_or(1, |node| node.id)
 }
 
@@ -151,16 +154,16 @@ async fn practice(State(page): State<Page>) -> Response {
             let node = cluster.running().first().copied().context("no node runs")?;
             (cluster.admin_url(node)?, cluster.admin_key().to_owned())
         };
-        let wanted = Wanted {
+        let wanted = PracticeOptions {
             agent: "you".to_owned(),
             at_once: 2,
             customers: customers(None)?,
             like: None,
         };
-        let lesson = Lesson::prepare(page.load_tenant, (&url, &key), page.stage.urls.clone(), wanted).await?;
-        let desk = lesson.desk()?;
+        let practice = Practice::prepare(page.load_tenant, (&url, &key), page.fixture.urls.clone(), wanted).await?;
+        let desk = practice.desk()?;
         // It ends with the demo, or when the last customer has gone.
-        tokio::spawn(async move { lesson.give(|_| {}).await });
+        tokio::spawn(async move { practice.run(|_| {}).await });
         Ok::<_, anyhow::Error>(desk)
     };
     match begun.await {
@@ -176,7 +179,7 @@ struct After {
 }
 
 async fn state(State(page): State<Page>, Query(After { after }): Query<After>) -> impl IntoResponse {
-    let seen = page.sight.lock().clone();
+    let seen = page.view.lock().clone();
     let up: Vec<&str> = seen
         .nodes
         .iter()
@@ -188,14 +191,14 @@ async fn state(State(page): State<Page>, Query(After { after }): Query<After>) -
         "began_ms": page.began_ms,
         "now_ms": now_ms(),
         "seen": seen,
-        "totals": page.stage.ledger.totals(),
-        "faults": page.stage.ledger.faults(),
-        "history": page.stage.ledger.history(),
-        "outage": page.stage.ledger.outage(),
-        "lines": page.stage.ticker.after(after, LINES_MAX),
+        "totals": page.fixture.tracker.totals(),
+        "faults": page.fixture.tracker.faults(),
+        "history": page.fixture.tracker.history(),
+        "outage": page.fixture.tracker.outage(),
+        "lines": page.fixture.ticker.after(after, LINES_MAX),
         "links": {
-            "chat": link(&page.stage.urls, up.first().copied(), "chat", customer),
-            "desk": link(&page.stage.urls, up.last().copied(), "desk", agent),
+            "chat": link(&page.fixture.urls, up.first().copied(), "chat", customer),
+            "desk": link(&page.fixture.urls, up.last().copied(), "desk", agent),
         },
     });
     ([(header::CACHE_CONTROL, "no-store")], axum::Json(body))
@@ -222,11 +225,11 @@ async fn kill(State(page): State<Page>, Path(id): Path<u64>, headers: HeaderMap)
         return (StatusCode::CONFLICT, format!("node {id} does not run\n")).into_response();
     }
     // Whoever speaks in the next seconds shows the pause; somebody shall.
-    page.stage.nudge.send_modify(|count| *count += 1);
-    page.stage.ledger.outage_begins(id, now_ms());
+    page.fixture.nudge.send_modify(|count| *count += 1);
+    page.fixture.tracker.outage_begins(id, now_ms());
     let killed = cluster.kill(id);
     drop(cluster);
-    page.stage.ticker.tell(Kind::Node, format!("kill -9 to node {id}"));
+    page.fixture.ticker.tell(Kind::Node, format!("kill -9 to node {id}"));
     answer(killed)
 }
 

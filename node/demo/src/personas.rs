@@ -7,10 +7,10 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::stage::Personas;
+use super::fixture::Personas;
 use crate::TenantLoader;
-use crate::mint::Mint;
-use local_cluster::{LocalCluster, kept_secret};
+use crate::token_issuer::TokenIssuer;
+use local_cluster::{LocalCluster, load_or_create_secret};
 use policy::tenant_file::TenantFile;
 use protocol::token::SigningKey;
 use protocol::token::{KeyAlgorithm, TenantKey};
@@ -23,8 +23,12 @@ const KID: &str = "demo";
 const YOURS: &str = "yours";
 
 /// Makes the tenant what the sample says (again, if it is there), with a key that stays in the data folder.
-pub(super) async fn load(cluster: &LocalCluster, data: &Path, load_tenant: TenantLoader) -> Result<(Mint, Personas)> {
-    let secret = kept_secret(&data.join("tenant.key"))?;
+pub(super) async fn load(
+    cluster: &LocalCluster,
+    data: &Path,
+    load_tenant: TenantLoader,
+) -> Result<(TokenIssuer, Personas)> {
+    let secret = load_or_create_secret(&data.join("tenant.key"))?;
     let mut file = TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?;
     file.keys = vec![TenantKey {
         kid: KID.to_owned(),
@@ -33,12 +37,12 @@ pub(super) async fn load(cluster: &LocalCluster, data: &Path, load_tenant: Tenan
     }];
     let tenant = load_tenant(cluster.admin_url(1)?, cluster.admin_key().to_owned(), file).await?;
     let personas = read_personas(cluster, &format!("/v1/admin/tenants/{tenant}")).await?;
-    let mint = Mint {
+    let issuer = TokenIssuer {
         tenant,
         kid: KID.to_owned(),
         key: SigningKey::Hs256(secret),
     };
-    Ok((mint, personas))
+    Ok((issuer, personas))
 }
 
 #[derive(Deserialize)]

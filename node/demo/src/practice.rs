@@ -17,10 +17,10 @@ use server::login::secret;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use self::customer::Coach;
 pub use self::customer::Outcome;
-use self::customer::Told;
 use crate::TenantLoader;
-use crate::mint::Mint;
+use crate::token_issuer::TokenIssuer;
 
 /// Customers to practise with; the file is an example for people, too.
 const CUSTOMERS: &str = include_str!("../../../ops/practice.toml");
@@ -85,7 +85,7 @@ pub fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
 }
 
 /// Who practises, and with whom.
-pub struct Wanted {
+pub struct PracticeOptions {
     /// The agent's name.
     pub agent: String,
     /// Customers at the same time.
@@ -97,14 +97,14 @@ pub struct Wanted {
 }
 
 /// Everything is there, and nobody has come yet.
-pub struct Lesson {
+pub struct Practice {
     urls: Vec<String>,
-    mint: Mint,
-    wanted: Wanted,
+    issuer: TokenIssuer,
+    wanted: PracticeOptions,
 }
 
 /// The tenant of a practice. Only the agent's own queue is served: whom they move is gone.
-fn file(wanted: &Wanted, key: TenantKey) -> Result<TenantFile> {
+fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
     let like = match &wanted.like {
         Some(like) => like.clone(),
         None => TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?,
@@ -143,13 +143,13 @@ fn file(wanted: &Wanted, key: TenantKey) -> Result<TenantFile> {
     Ok(file)
 }
 
-impl Lesson {
+impl Practice {
     /// Makes the tenant. `urls`: where the nodes' API is reached.
     pub async fn prepare(
         load_tenant: TenantLoader,
         admin: (&str, &str),
         urls: Vec<String>,
-        wanted: Wanted,
+        wanted: PracticeOptions,
     ) -> Result<Self> {
         let material = secret();
         let key = TenantKey {
@@ -161,25 +161,25 @@ impl Lesson {
         let tenant = load_tenant(admin.0.to_owned(), admin.1.to_owned(), file)
             .await
             .context("the tenant for the practice was not made")?;
-        let mint = Mint {
+        let issuer = TokenIssuer {
             tenant,
             kid: KID.to_owned(),
             key: SigningKey::Hs256(material),
         };
-        Ok(Self { urls, mint, wanted })
+        Ok(Self { urls, issuer, wanted })
     }
 
     /// The agent's desk, signed in.
     pub fn desk(&self) -> Result<String> {
         let url = self.urls.first().context("no node is known")?;
-        let token = self.mint.token(Role::Agent, &self.wanted.agent)?;
+        let token = self.issuer.token(Role::Agent, &self.wanted.agent)?;
         Ok(format!("{}/desk#token={token}", url.trim_end_matches('/')))
     }
 
     /// Lets customers come as soon as the agent is available, until all have gone. `tell` hears how it went for each.
-    pub async fn give(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
-        let coach = self.mint.token(Role::Supervisor, COACH)?;
-        let told = Arc::new(Told::new(self.urls.clone(), coach));
+    pub async fn run(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
+        let coach = self.issuer.token(Role::Supervisor, COACH)?;
+        let told = Arc::new(Coach::new(self.urls.clone(), coach));
         told.until_somebody_is_there().await;
         let (mut waiting, mut there, mut all) = (VecDeque::from(self.wanted.customers), JoinSet::new(), Vec::new());
         loop {
@@ -188,7 +188,7 @@ impl Lesson {
             {
                 let number = rand::rng().random_range(100..1_000);
                 let token = self
-                    .mint
+                    .issuer
                     .token(Role::Customer, &format!("{} {number}", customer.name))?;
                 let (client, events) = Client::connect(self.urls.clone(), token, rand::rng().random_range(1..1 << 53));
                 let told = Arc::clone(&told);
@@ -218,8 +218,8 @@ impl Lesson {
 mod tests {
     use super::*;
 
-    fn wanted(customers: Vec<Customer>) -> Wanted {
-        Wanted {
+    fn wanted(customers: Vec<Customer>) -> PracticeOptions {
+        PracticeOptions {
             agent: "Mia \"the quick\"".to_owned(),
             at_once: 2,
             customers,

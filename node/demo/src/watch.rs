@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::stage::Stage;
+use super::fixture::Fixture;
 use super::ticker::Kind;
 use local_cluster::LocalCluster;
 use protocol::status::{ShardBody, StatusBody};
@@ -80,12 +80,12 @@ pub(super) struct Seen {
 }
 
 /// What is seen, for the page.
-pub(super) type Sight = Arc<Mutex<Seen>>;
+pub(super) type SharedView = Arc<Mutex<Seen>>;
 
 struct Watch {
-    stage: Arc<Stage>,
+    fixture: Arc<Fixture>,
     nodes: Nodes,
-    sight: Sight,
+    view: SharedView,
     http: reqwest::Client,
     admin_urls: BTreeMap<u64, String>,
     key: String,
@@ -97,7 +97,7 @@ struct Watch {
 }
 
 /// Looks until it is dropped.
-pub(super) async fn run(stage: Arc<Stage>, nodes: Nodes, sight: Sight) -> anyhow::Result<()> {
+pub(super) async fn run(fixture: Arc<Fixture>, nodes: Nodes, view: SharedView) -> anyhow::Result<()> {
     let (admin_urls, key) = {
         let cluster = nodes.lock().await;
         let urls = cluster.ids().into_iter().map(|id| Ok((id, cluster.admin_url(id)?)));
@@ -105,9 +105,9 @@ pub(super) async fn run(stage: Arc<Stage>, nodes: Nodes, sight: Sight) -> anyhow
     };
     let http = reqwest::Client::builder().timeout(ANSWER_WITHIN).no_proxy().build()?;
     let mut watch = Watch {
-        stage,
+        fixture,
         nodes,
-        sight,
+        view,
         http,
         admin_urls,
         key,
@@ -115,7 +115,7 @@ pub(super) async fn run(stage: Arc<Stage>, nodes: Nodes, sight: Sight) -> anyhow
         led: BTreeMap::new(),
         yours_told: HashMap::new(),
     };
-    let mut nudges = watch.stage.nudge.subscribe();
+    let mut nudges = watch.fixture.nudge.subscribe();
     let mut closely_until = Instant::now();
     let mut tenant_at = Instant::now();
     loop {
@@ -179,12 +179,12 @@ impl Watch {
         self.tell_elections(&leaders);
         for (shard, index) in differing(&nodes) {
             let text = format!("replicas of shard {shard} differ at index {index}");
-            self.stage.ledger.fault(text.clone());
-            self.stage.ticker.tell(Kind::Fault, text);
+            self.fixture.tracker.fault(text.clone());
+            self.fixture.ticker.tell(Kind::Fault, text);
         }
-        let mut sight = self.sight.lock();
-        sight.nodes = nodes;
-        sight.leaders = leaders;
+        let mut view = self.view.lock();
+        view.nodes = nodes;
+        view.leaders = leaders;
     }
 
     fn tell_processes(&mut self, nodes: &[NodeSeen]) {
@@ -192,17 +192,17 @@ impl Watch {
             match self.was_alive.insert(node.id, node.alive) {
                 Some(true) if !node.alive => {
                     // Killed from the page: it is told already, and timed from the very moment.
-                    let told = self.stage.ledger.outage();
+                    let told = self.fixture.tracker.outage();
                     if told.is_none_or(|outage| outage.node != node.id || now_ms() > outage.at_ms + 5_000) {
-                        self.stage.ledger.outage_begins(node.id, now_ms());
-                        self.stage.nudge.send_modify(|count| *count += 1);
+                        self.fixture.tracker.outage_begins(node.id, now_ms());
+                        self.fixture.nudge.send_modify(|count| *count += 1);
                         let text = format!("The process of node {} has ended", node.id);
-                        self.stage.ticker.tell(Kind::Node, text);
+                        self.fixture.ticker.tell(Kind::Node, text);
                     }
                 }
                 Some(false) if node.alive => {
                     let text = format!("Node {} is started again", node.id);
-                    self.stage.ticker.tell(Kind::Node, text);
+                    self.fixture.ticker.tell(Kind::Node, text);
                 }
                 _ => {}
             }
@@ -222,17 +222,17 @@ impl Watch {
                 0 => "the directory".to_owned(),
                 shard => format!("shard {shard}"),
             };
-            let pause = self.stage.ledger.elected(*shard, old);
+            let pause = self.fixture.tracker.elected(*shard, old);
             let pause = pause.map_or(String::new(), |ms| format!(", {ms} ms after node {old} was killed"));
             let text = format!("Node {leader} leads {name} (term {term}){pause}");
-            self.stage.ticker.tell(Kind::Election, text);
+            self.fixture.ticker.tell(Kind::Election, text);
         }
     }
 
     /// One node that answers is enough: it asks the leader.
     async fn ask_any(&self, path: &str) -> anyhow::Result<Value> {
         let up = self
-            .sight
+            .view
             .lock()
             .nodes
             .iter()
@@ -250,7 +250,7 @@ impl Watch {
     }
 
     async fn look_at_tenant(&mut self) -> anyhow::Result<()> {
-        let base = format!("/v1/admin/tenants/{}", self.stage.mint.tenant);
+        let base = format!("/v1/admin/tenants/{}", self.fixture.issuer.tenant);
         let tenant = self.ask_any(&base).await?;
         let queues = self.ask_any(&format!("{base}/queues")).await?;
         let agents = self.ask_any(&format!("{base}/agents?limit=500")).await?;
@@ -270,7 +270,7 @@ impl Watch {
                 let phase = conversation["phase"].as_str().unwrap_or("?").to_owned();
                 *phases.entry(phase).or_default() += 1;
             }
-            let yours = name == self.stage.personas.yours;
+            let yours = name == self.fixture.personas.yours;
             if yours {
                 self.tell_yours(&held);
             }
@@ -281,11 +281,11 @@ impl Watch {
                 yours,
             });
         }
-        let mut sight = self.sight.lock();
-        sight.tenant_shard = tenant["shard"].as_u64();
-        sight.queues = queues;
-        sight.agents = seen;
-        sight.phases = phases;
+        let mut view = self.view.lock();
+        view.tenant_shard = tenant["shard"].as_u64();
+        view.queues = queues;
+        view.agents = seen;
+        view.phases = phases;
         Ok(())
     }
 
@@ -306,7 +306,7 @@ impl Watch {
                     "wrap_up" => (Kind::Closed, format!("{customer} is closed; you wrap up")),
                     other => (Kind::Agent, format!("Your conversation with {customer}: {other}")),
                 };
-                self.stage.ticker.tell(kind, text);
+                self.fixture.ticker.tell(kind, text);
             }
         }
         self.yours_told = now;

@@ -45,7 +45,7 @@ pub struct LocalOptions {
     /// Further lines of configuration, for every node.
     pub more: String,
     /// Nodes that do not run just here: elsewhere in the network, or on another disk.
-    pub places: BTreeMap<u64, Place>,
+    pub places: BTreeMap<u64, NodeSetup>,
 }
 
 impl LocalOptions {
@@ -66,7 +66,7 @@ impl LocalOptions {
 
 /// Where a node runs, and how it is started.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct NodeSetup {
     /// Where it listens, and is reached.
     pub address: IpAddr,
     /// Its data folder; unless given, one in the cluster's folder.
@@ -78,7 +78,7 @@ pub struct Place {
     pub environment: BTreeMap<String, OsString>,
 }
 
-impl Default for Place {
+impl Default for NodeSetup {
     fn default() -> Self {
         Self {
             address: Ipv4Addr::LOCALHOST.into(),
@@ -89,7 +89,7 @@ impl Default for Place {
     }
 }
 
-impl Place {
+impl NodeSetup {
     /// An address of its own, where all ports are free.
     fn is_elsewhere(&self) -> bool {
         !self.address.is_loopback()
@@ -109,7 +109,7 @@ pub struct Ports {
 
 struct LocalNode {
     ports: Ports,
-    place: Place,
+    place: NodeSetup,
     child: Option<Child>,
 }
 
@@ -125,7 +125,7 @@ impl LocalCluster {
     /// Writes what is missing (certificates, configuration), starts every node, and makes the cluster if it is new.
     pub async fn start(options: LocalOptions) -> Result<Self> {
         private::create_folder(&options.dir).with_context(|| format!("{} cannot be made", options.dir.display()))?;
-        let admin_key = kept_secret(&options.dir.join("admin.key"))?;
+        let admin_key = load_or_create_secret(&options.dir.join("admin.key"))?;
         let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;
         let nodes = options.nodes;
         let mut cluster = Self {
@@ -206,16 +206,16 @@ impl LocalCluster {
     }
 
     /// Says where a node is to run that is prepared later.
-    pub fn set_place(&mut self, id: u64, place: Place) {
+    pub fn set_place(&mut self, id: u64, place: NodeSetup) {
         self.options.places.insert(id, place);
     }
 
     /// What a node is started with; a change counts from its next start. Address and data folder stay as they were prepared.
-    pub fn place_mut(&mut self, id: u64) -> Result<&mut Place> {
+    pub fn place_mut(&mut self, id: u64) -> Result<&mut NodeSetup> {
         Ok(&mut self.node_mut(id)?.place)
     }
 
-    fn config(&self, id: u64, ports: Ports, place: &Place) -> String {
+    fn config(&self, id: u64, ports: Ports, place: &NodeSetup) -> String {
         let dir = fs::canonicalize(&self.options.dir).unwrap_or_else(|_| self.options.dir.clone());
         let data = place.data.clone().unwrap_or_else(|| dir.join(format!("node-{id}")));
         let address = place.address;
@@ -557,7 +557,7 @@ impl Drop for LocalCluster {
 }
 
 /// A secret that is made once and kept in a file.
-pub fn kept_secret(file: &Path) -> io::Result<String> {
+pub fn load_or_create_secret(file: &Path) -> io::Result<String> {
     match fs::read_to_string(file) {
         Ok(secret) => Ok(secret.trim().to_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -3,5 +3,5 @@
 mod launcher;
 mod scrape;
 
-pub use launcher::{LocalCluster, LocalOptions, Place, Ports, kept_secret};
+pub use launcher::{LocalCluster, LocalOptions, NodeSetup, Ports, load_or_create_secret};
 pub use scrape::{Scrape, Spread};

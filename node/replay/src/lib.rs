@@ -1,20 +1,22 @@
-//! What has happened, again, under another policy.
+//! Simulates recorded traffic under another routing policy.
 //!
 //! ```text
-//!   trace (arrivals, waits, service, presences) ──► people (work, patience) ──┐
-//!                                                                             ├─► simulator: the real routing core ──► figures ──► plot
-//!   policy as it was set, policy of a file ───────────────────────────────────┘
+//!   trace (arrivals, waits, service, presence) ──► people (work, patience) ──┐
+//!                                                                            ├─► simulation on the routing core ──► metrics ──► plot
+//!   the recorded policy, or a policy from a file ────────────────────────────┘
 //! ```
 //!
-//! All runs meet the same people: what is not known of somebody (how long an answered customer would have waited, how much work
-//! one who left would have been) is drawn from the conversation's id. Taken as they were: presences, and the time that a
-//! conversation took, with what was done with it (pauses, transfers, …: `story.rs`). So the comparison says nothing of agents who would work faster under another policy.
+//! Every run sees the same customers. Values that the trace cannot contain, such as the patience of a customer who was answered, are
+//! drawn from a generator seeded with the conversation id.
+//!
+//! Agent presence, handling time and agent actions (pauses, transfers; see `scenario.rs`) are replayed as recorded. A comparison
+//! therefore does not show whether agents would work faster under another policy.
 
-pub mod figures;
+pub mod metrics;
 pub mod people;
 pub mod plot;
-pub mod rehearsal;
-mod story;
+mod scenario;
+pub mod simulation;
 pub mod table;
 pub mod trace;
 

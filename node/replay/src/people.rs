@@ -127,7 +127,7 @@ impl Sample {
 
 /// What became of somebody who came, as the reports count it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum WaitOutcome {
     /// An agent had time for them.
     Answered,
     /// Left before.
@@ -136,7 +136,7 @@ pub enum Fate {
     TurnedAway,
 }
 
-impl Fate {
+impl WaitOutcome {
     /// Of a conversation that has ended.
     pub fn of(answered_at_ms: Option<Millis>, outcome: Option<CloseOutcome>) -> Self {
         match (answered_at_ms, outcome) {
@@ -150,7 +150,8 @@ impl Fate {
 
 /// Whether patience ended with the wait: who was silently gone when the agent came counts as answered, but had left.
 fn has_left(of: &TracedConversation) -> bool {
-    Fate::of(of.answered_at_ms, of.outcome) == Fate::Left || of.outcome == Some(CloseOutcome::SilentAbandoned)
+    WaitOutcome::of(of.answered_at_ms, of.outcome) == WaitOutcome::Left
+        || of.outcome == Some(CloseOutcome::SilentAbandoned)
 }
 
 /// How long somebody waited, until they were answered or left; `None` when they never waited (refused, taken offline).
@@ -244,10 +245,19 @@ mod tests {
         assert!(!has_left(&silent));
         silent.outcome = Some(CloseOutcome::SilentAbandoned);
         assert!(has_left(&silent));
-        assert_eq!(Fate::of(silent.answered_at_ms, silent.outcome), Fate::Answered);
-        assert_eq!(Fate::of(None, Some(CloseOutcome::ShortAbandoned)), Fate::Left);
-        assert_eq!(Fate::of(None, Some(CloseOutcome::Cancelled)), Fate::TurnedAway);
-        assert_eq!(Fate::of(None, None), Fate::TurnedAway);
+        assert_eq!(
+            WaitOutcome::of(silent.answered_at_ms, silent.outcome),
+            WaitOutcome::Answered
+        );
+        assert_eq!(
+            WaitOutcome::of(None, Some(CloseOutcome::ShortAbandoned)),
+            WaitOutcome::Left
+        );
+        assert_eq!(
+            WaitOutcome::of(None, Some(CloseOutcome::Cancelled)),
+            WaitOutcome::TurnedAway
+        );
+        assert_eq!(WaitOutcome::of(None, None), WaitOutcome::TurnedAway);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use plotters::coord::Shift;
 use plotters::prelude::*;
 
-use super::figures::{Figures, QUARTER_MS};
+use super::metrics::{INTERVAL_MS, RunMetrics};
 
 const SIZE: (u32, u32) = (1_280, 880);
 /// Curves of at most so many points show them.
@@ -29,7 +29,7 @@ fn failed(error: impl std::fmt::Display) -> PlotError {
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 /// One picture of all runs.
-pub fn svg(title: &str, runs: &[Figures]) -> Result<String, PlotError> {
+pub fn svg(title: &str, runs: &[RunMetrics]) -> Result<String, PlotError> {
     let mut picture = String::new();
     {
         let root = SVGBackend::with_string(&mut picture, SIZE).into_drawing_area();
@@ -60,7 +60,7 @@ struct Curve {
 }
 
 /// A curve of each run, which has the same colour in every panel.
-fn curves(runs: &[Figures], points: impl Fn(&Figures) -> Vec<(f64, f64)>) -> Vec<Curve> {
+fn curves(runs: &[RunMetrics], points: impl Fn(&RunMetrics) -> Vec<(f64, f64)>) -> Vec<Curve> {
     let curves = runs.iter().zip(COLOURS.iter().cycle()).map(|(run, colour)| Curve {
         name: run.name.clone(),
         colour: *colour,
@@ -104,9 +104,9 @@ fn lines(area: &Area<'_>, panel: &Panel<'_>, curves: &[Curve]) -> Result<(), Plo
 }
 
 /// Share of the answered who waited at most so long; up to the longest 99th percentile.
-fn waits(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
+fn waits(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let longest_s = runs.iter().map(|run| run.all.p99_ms).max().unwrap_or(0) as f64 / 1000.0;
-    let curve = |run: &Figures| -> Vec<(f64, f64)> {
+    let curve = |run: &RunMetrics| -> Vec<(f64, f64)> {
         let n = run.waits_ms.len().max(1);
         let step = n.div_ceil(400);
         let points = run.waits_ms.iter().enumerate().step_by(step);
@@ -125,21 +125,21 @@ fn waits(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
     lines(area, &panel, &curves(runs, curve))
 }
 
-fn hours_from(runs: &[Figures]) -> (u64, f64) {
+fn hours_from(runs: &[RunMetrics]) -> (u64, f64) {
     let starts = runs.iter().flat_map(|run| run.quarters.iter().map(|(at, ..)| *at));
     let (first, last) = starts.fold((u64::MAX, 0), |(first, last), at| (first.min(at), last.max(at)));
-    (first, (last.saturating_sub(first) + QUARTER_MS) as f64 / 3_600_000.0)
+    (first, (last.saturating_sub(first) + INTERVAL_MS) as f64 / 3_600_000.0)
 }
 
 /// Where the figures of a quarter hour are drawn: in its middle.
 fn middle_hour(at: u64, first: u64) -> f64 {
-    (at - first + QUARTER_MS / 2) as f64 / 3_600_000.0
+    (at - first + INTERVAL_MS / 2) as f64 / 3_600_000.0
 }
 
 /// Of those who came in a quarter hour, how many were answered within the target.
-fn levels(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
+fn levels(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let (first, hours) = hours_from(runs);
-    let curve = |run: &Figures| {
+    let curve = |run: &RunMetrics| {
         let quarters = run.quarters.iter().filter(|(_, offered, ..)| *offered > 0);
         quarters
             .map(|(at, offered, within, _)| {
@@ -159,9 +159,9 @@ fn levels(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
 }
 
 /// Each agent's share of time with work, from the least to the most.
-fn agents(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
+fn agents(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let most = runs.iter().map(|run| run.agents.len()).max().unwrap_or(0);
-    let curve = |run: &Figures| {
+    let curve = |run: &RunMetrics| {
         let shares = run.agents.iter().enumerate();
         shares
             .map(|(n, share)| ((n + 1) as f64, share * 100.0))
@@ -178,7 +178,7 @@ fn agents(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
 }
 
 /// Who came and who left, by quarter hour.
-fn arrivals(area: &Area<'_>, runs: &[Figures]) -> Result<(), PlotError> {
+fn arrivals(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let (first, hours) = hours_from(runs);
     let hour = |at: u64| middle_hour(at, first);
     let mut all = curves(runs, |run| {

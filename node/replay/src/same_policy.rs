@@ -18,9 +18,9 @@ use routing::simulation::{Act, Arrival, End, Input, Outcome, Patience, Reply, Se
 use routing::state::Tenant;
 use routing::view::Presence;
 
-use super::figures::{Figures, Gatherer, Queues, recorded};
+use super::metrics::{Collector, Queues, RunMetrics, recorded};
 use super::people::People;
-use super::rehearsal::{as_it_was, rehearse};
+use super::simulation::{recorded_plan, simulate};
 use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 
 const SUPPORT: QueueId = QueueId(1);
@@ -169,7 +169,7 @@ struct Kept {
     entries: BTreeMap<ConversationId, Vec<Entry>>,
     archived: Vec<ConversationView>,
     presences: Vec<(AgentId, Millis, Presence)>,
-    really: Gatherer,
+    really: Collector,
 }
 
 impl Sink for Kept {
@@ -248,7 +248,7 @@ fn workload(of: &[Treatment]) -> Vec<Input> {
 }
 
 /// As it was, as it was recorded, and as it is replayed.
-fn three_times(of: &[Treatment]) -> [Figures; 3] {
+fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
     let mut world = World::new(FROM_MS).expect("a world");
     let policy = Box::new(policy());
     let activate = Command::ActivatePolicy {
@@ -267,7 +267,7 @@ fn three_times(of: &[Treatment]) -> [Figures; 3] {
         entries: BTreeMap::new(),
         archived: Vec::new(),
         presences: Vec::new(),
-        really: Gatherer::new(Queues::of(&policy), FROM_MS, until_ms),
+        really: Collector::new(Queues::of(&policy), FROM_MS, until_ms),
     };
     world.run(workload(of), &mut kept).expect("a run");
     let mut views = kept.archived;
@@ -292,13 +292,13 @@ fn three_times(of: &[Treatment]) -> [Figures; 3] {
         conversations,
     };
     let people = People::of(&trace.conversations);
-    let again = rehearse(&trace, &people, &as_it_was(&trace).expect("a plan"), ACCEPT_MS).expect("a run");
+    let again = simulate(&trace, &people, &recorded_plan(&trace).expect("a plan"), ACCEPT_MS).expect("a run");
     [kept.really.finish("really".to_owned()), recorded(&trace), again]
 }
 
 fn same(what: &str, of: &[Treatment]) {
     let [really, recorded, again] = three_times(of);
-    let of_all = |figures: &Figures| {
+    let of_all = |figures: &RunMetrics| {
         let (all, level) = (&figures.all, figures.all.service_level().unwrap_or(1.0));
         (level, all.asa_ms as f64 / 1_000.0, all.abandonment().unwrap_or(0.0))
     };

@@ -1,6 +1,6 @@
 //! Figures side by side, for a terminal.
 
-use super::figures::{Figures, Numbers};
+use super::metrics::{Numbers, RunMetrics};
 
 /// A row: what it is, and how it reads in the figures of all queues, or of one.
 type Row = (&'static str, fn(&Numbers) -> String);
@@ -30,16 +30,16 @@ fn seconds(ms: u64) -> String {
 }
 
 /// All runs side by side, all queues and then each.
-pub fn table(runs: &[Figures]) -> String {
+pub fn table(runs: &[RunMetrics]) -> String {
     let mut lines = vec![row("", runs.iter().map(|run| run.name.clone()))];
     lines.push(section("all queues"));
     for (what, read) in ROWS {
         lines.push(row(what, runs.iter().map(|run| read(&run.all))));
     }
     lines.push(row("occupancy", runs.iter().map(|run| percent(run.occupancy))));
-    let fairness = |run: &Figures| run.fairness.map_or_else(|| "-".to_owned(), |jain| format!("{jain:.3}"));
+    let fairness = |run: &RunMetrics| run.fairness.map_or_else(|| "-".to_owned(), |jain| format!("{jain:.3}"));
     lines.push(row("fairness among agents (Jain)", runs.iter().map(fairness)));
-    let beyond = |run: &Figures| run.beyond_known_patience.to_string();
+    let beyond = |run: &RunMetrics| run.beyond_known_patience.to_string();
     lines.push(row("beyond known patience", runs.iter().map(beyond)));
     let mut queues: Vec<&String> = runs.iter().flat_map(|run| run.queues.keys()).collect();
     queues.sort();

@@ -9,9 +9,9 @@ use routing::settings::{
 };
 use routing::view::Presence;
 
-use super::figures::{Figures, recorded};
+use super::metrics::{RunMetrics, recorded};
 use super::people::People;
-use super::rehearsal::{as_it_was, of_file, rehearse, rehearse_until};
+use super::simulation::{plan_from_file, recorded_plan, simulate, simulate_until};
 use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use super::{plot, table};
 use policy::calendars::made;
@@ -145,9 +145,9 @@ fn the_policy_that_was_in_force_gives_what_was_given_splits_and_preferences_too(
         Arc::make_mut(settings).queues = both.clone();
     }
     let people = People::of(&trace.conversations);
-    let run = |plan| rehearse(&trace, &people, &plan, 0).expect("a run");
-    let was = run(as_it_was(&trace).expect("a plan"));
-    let (plan, lost) = of_file(&trace, "the same", policy, Vec::new()).expect("a plan");
+    let run = |plan| simulate(&trace, &people, &plan, 0).expect("a run");
+    let was = run(recorded_plan(&trace).expect("a plan"));
+    let (plan, lost) = plan_from_file(&trace, "the same", policy, Vec::new()).expect("a plan");
     assert_eq!(lost, Vec::<String>::new());
     let again = run(plan);
     assert_eq!((&again.waits_ms, &again.queues), (&was.waits_ms, &was.queues));
@@ -158,7 +158,7 @@ fn the_policy_that_was_in_force_gives_what_was_given_splits_and_preferences_too(
 fn the_same_people_come_again_and_only_the_agents_of_the_trace_are_there() {
     let trace = trace();
     let people = People::of(&trace.conversations);
-    let run = || rehearse(&trace, &people, &as_it_was(&trace).expect("a plan"), 0).expect("a run");
+    let run = || simulate(&trace, &people, &recorded_plan(&trace).expect("a plan"), 0).expect("a run");
     let (first, again) = (run(), run());
     assert_eq!(first.waits_ms, again.waits_ms);
     assert_eq!(first.all, again.all);
@@ -177,7 +177,7 @@ fn the_same_people_come_again_and_only_the_agents_of_the_trace_are_there() {
 fn another_policy_meets_the_same_people() {
     let trace = trace();
     let people = People::of(&trace.conversations);
-    let before = rehearse(&trace, &people, &as_it_was(&trace).expect("a plan"), 0).expect("a run");
+    let before = simulate(&trace, &people, &recorded_plan(&trace).expect("a plan"), 0).expect("a run");
     // A cap on the queue's length turns customers away who would have lost patience.
     let mut short = policy(&[("support", QueueId(9)), ("other", QueueId(8))]);
     if let Some(queue) = short.queues.get_mut(&QueueId(9)) {
@@ -186,9 +186,9 @@ fn another_policy_meets_the_same_people() {
     // The file's own id for the queue is the trace's: names were matched before.
     let support = short.queues.remove(&QueueId(9)).expect("it is there");
     short.queues.insert(SUPPORT, support);
-    let (plan, lost) = of_file(&trace, "short", short, Vec::new()).expect("a plan");
+    let (plan, lost) = plan_from_file(&trace, "short", short, Vec::new()).expect("a plan");
     assert_eq!(lost, Vec::<String>::new());
-    let after = rehearse(&trace, &people, &plan, 0).expect("a run");
+    let after = simulate(&trace, &people, &plan, 0).expect("a run");
     assert_eq!(after.all.offered, before.all.offered);
     assert!(after.all.turned_away > 0 && before.all.turned_away == 0);
     assert!(
@@ -198,7 +198,7 @@ fn another_policy_meets_the_same_people() {
         before.all
     );
 
-    let runs: Vec<Figures> = vec![recorded(&trace), before, after];
+    let runs: Vec<RunMetrics> = vec![recorded(&trace), before, after];
     let text = table::table(&runs);
     for word in [
         "recorded",
@@ -247,9 +247,9 @@ fn opening_hours_are_those_of_the_period() {
         ..Calendar::default()
     };
     let people = People::of(&trace.conversations);
-    let (by_file, _) = of_file(&trace, "file", with(of_a_file), Vec::new()).expect("a plan");
-    for plan in [as_it_was(&trace).expect("a plan"), by_file] {
-        let figures = rehearse(&trace, &people, &plan, 0).expect("a run");
+    let (by_file, _) = plan_from_file(&trace, "file", with(of_a_file), Vec::new()).expect("a plan");
+    for plan in [recorded_plan(&trace).expect("a plan"), by_file] {
+        let figures = simulate(&trace, &people, &plan, 0).expect("a run");
         let in_time = trace
             .conversations
             .iter()
@@ -281,13 +281,13 @@ fn a_new_rule_meets_those_who_fell_back() {
         when: "true".to_owned(),
         parts: vec![(1, to_sales)],
     }];
-    let (plan, _) = of_file(&trace, "new", new, Vec::new()).expect("a plan");
+    let (plan, _) = plan_from_file(&trace, "new", new, Vec::new()).expect("a plan");
     let people = People::of(&trace.conversations);
     assert_eq!(
-        rehearse(&trace, &people, &plan, 0).expect("a run").queues["sales"].offered,
+        simulate(&trace, &people, &plan, 0).expect("a run").queues["sales"].offered,
         60
     );
-    let late = rehearse_until(&trace, &people, &plan, 0, Some(std::time::Instant::now()));
+    let late = simulate_until(&trace, &people, &plan, 0, Some(std::time::Instant::now()));
     assert_eq!(
         late.unwrap_err().to_string(),
         "new: it takes too long, and was given up"
@@ -296,7 +296,7 @@ fn a_new_rule_meets_those_who_fell_back() {
 
 #[test]
 fn who_does_not_fit_is_named() {
-    let (plan, lost) = of_file(&trace(), "new", policy(&[("sales", QueueId(5))]), Vec::new()).expect("a plan");
+    let (plan, lost) = plan_from_file(&trace(), "new", policy(&[("sales", QueueId(5))]), Vec::new()).expect("a plan");
     assert_eq!(lost.len(), 2);
     assert_eq!(lost[0], "mia serves support, which is not in new");
     assert!(plan.agents.iter().all(|(_, settings)| settings.queues.is_empty()));

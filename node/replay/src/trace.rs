@@ -12,7 +12,7 @@ use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::story;
+use super::scenario;
 
 /// Version of the file's format. Those before 2 have no stories: in them a pause is work.
 pub const TRACE_FORMAT: u16 = 2;
@@ -101,15 +101,15 @@ impl TracedConversation {
     /// As it went, from its transcript.
     pub fn of(view: &ConversationView, entries: &[Entry]) -> Self {
         let mut traced = Self::from(view);
-        let told = story::told(view, entries);
-        if let Some((ended_at_ms, outcome)) = told.first_end {
+        let extracted = scenario::extract(view, entries);
+        if let Some((ended_at_ms, outcome)) = extracted.first_end {
             (traced.ended_at_ms, traced.outcome) = (Some(ended_at_ms), Some(outcome));
         }
-        traced.answered_at_ms = told.answered_at_ms;
-        traced.waited_ms = told.waited_ms;
-        traced.schedule = told.schedule;
-        traced.offers_failed = told.offers_failed;
-        traced.story = told.steps;
+        traced.answered_at_ms = extracted.answered_at_ms;
+        traced.waited_ms = extracted.waited_ms;
+        traced.schedule = extracted.schedule;
+        traced.offers_failed = extracted.offers_failed;
+        traced.story = extracted.steps;
         traced
     }
 

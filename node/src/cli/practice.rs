@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::admin::AdminArgs;
 use super::{CliError, block_on, read_file, say, tenant};
-use demo::practice::{Lesson, Outcome, Wanted, customers};
+use demo::practice::{Outcome, Practice, PracticeOptions, customers};
 
 #[derive(Debug, Args)]
 pub(super) struct PracticeArgs {
@@ -43,7 +43,7 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
             .map_or_else(String::new, |file| format!("{}: ", file.display()));
         CliError::Usage(format!("{file}{error}"))
     })?;
-    let wanted = Wanted {
+    let wanted = PracticeOptions {
         agent: args.agent,
         at_once: args.at_once,
         customers,
@@ -51,12 +51,12 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
     };
     let key = args.admin.key.key.unwrap_or_default();
     block_on(async {
-        let lesson = Lesson::prepare(tenant::load_file, (&args.admin.admin, &key), vec![args.api], wanted).await?;
+        let practice = Practice::prepare(tenant::load_file, (&args.admin.admin, &key), vec![args.api], wanted).await?;
         say(&format!(
             "Open the desk, and choose Available:\n\n  {}\n",
-            lesson.desk()?
+            practice.desk()?
         ));
-        let all = lesson.give(|outcome| say(&line(outcome))).await?;
+        let all = practice.run(|outcome| say(&line(outcome))).await?;
         say(&summary(&all));
         Ok(())
     })?

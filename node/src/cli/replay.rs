@@ -13,9 +13,9 @@ use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, named};
 use super::{CliError, block_on, duration, read_file, say, say_json};
 use policy::tenant_file::{Existing, TenantFile};
-use replay::figures::{Figures, recorded};
+use replay::metrics::{RunMetrics, recorded};
 use replay::people::People;
-use replay::rehearsal::{Plan, as_it_was, of_file, rehearse};
+use replay::simulation::{Plan, plan_from_file, recorded_plan, simulate};
 use replay::trace::{Setting, TRACE_FORMAT, Trace};
 use replay::{plot, table};
 use server::api::admin::trace::{PresencePage, TracePage};
@@ -172,14 +172,14 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
         return Err(CliError::Usage(wrong));
     }
     let people = People::of(&trace.conversations);
-    let mut plans = vec![as_it_was(&trace).map_err(failed)?];
+    let mut plans = vec![recorded_plan(&trace).map_err(failed)?];
     for file in &args.policies {
         plans.push(plan(&trace, file)?);
     }
     let accept_ms = args.accept_after.as_millis() as u64;
-    let mut runs: Vec<Figures> = vec![recorded(&trace)];
+    let mut runs: Vec<RunMetrics> = vec![recorded(&trace)];
     for plan in &plans {
-        let figures = rehearse(&trace, &people, plan, accept_ms);
+        let figures = simulate(&trace, &people, plan, accept_ms);
         runs.push(figures.map_err(failed)?);
     }
     if args.json {
@@ -220,7 +220,7 @@ fn plan(trace: &Trace, path: &Path) -> Result<Plan, CliError> {
         .map_or_else(|| "policy".into(), |stem| stem.to_string_lossy());
     let agents = planned.agents.into_iter();
     let agents: Vec<(AgentId, Arc<AgentSettings>)> = agents.map(|(id, agent)| (id, Arc::new(agent))).collect();
-    let (plan, lost) = of_file(trace, &name, planned.policy, agents).map_err(failed)?;
+    let (plan, lost) = plan_from_file(trace, &name, planned.policy, agents).map_err(failed)?;
     lost.iter().for_each(|what| eprint(&format!("note: {what}")));
     Ok(plan)
 }

@@ -40,13 +40,13 @@ pub struct Outcome {
 }
 
 /// What the coach sees.
-pub(super) struct Told {
+pub(super) struct Coach {
     http: reqwest::Client,
     urls: Vec<String>,
     token: String,
 }
 
-impl Told {
+impl Coach {
     pub(super) fn new(urls: Vec<String>, token: String) -> Self {
         let http = reqwest::Client::builder()
             .timeout(Duration::from_secs(5))
@@ -108,7 +108,12 @@ struct Chat<'a> {
 }
 
 /// Comes, and gives how it went; `None`: they could not come at all.
-pub(super) async fn come(customer: Customer, client: Client, mut events: ClientEvents, told: &Told) -> Option<Outcome> {
+pub(super) async fn come(
+    customer: Customer,
+    client: Client,
+    mut events: ClientEvents,
+    told: &Coach,
+) -> Option<Outcome> {
     let started = client.start(Default::default(), Some(&customer.begins)).await.ok()?;
     let began = Instant::now();
     let mut chat = Chat {
@@ -143,7 +148,7 @@ pub(super) async fn come(customer: Customer, client: Client, mut events: ClientE
 
 impl Chat<'_> {
     /// Until it is over: whether it is closed already, and why they went if nobody helped them.
-    async fn go(&mut self, events: &mut ClientEvents, told: &Told) -> (bool, &'static str) {
+    async fn go(&mut self, events: &mut ClientEvents, told: &Coach) -> (bool, &'static str) {
         loop {
             let patience = match (self.helped, self.first_reply) {
                 (true, _) => GOODBYE,

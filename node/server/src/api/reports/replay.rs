@@ -7,9 +7,9 @@ use std::time::Instant;
 use axum::http::StatusCode;
 use policy::rules::check_all;
 use policy::settings::PolicyBody;
-use replay::figures::{Figures, Numbers, recorded};
+use replay::metrics::{Numbers, RunMetrics, recorded};
 use replay::people::People;
-use replay::rehearsal::{RehearsalError, of_file, rehearse_until};
+use replay::simulation::{ReplayError, plan_from_file, simulate_until};
 use replay::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use routing::ids::TenantId;
 use routing::settings::Policy;
@@ -109,7 +109,7 @@ impl From<Numbers> for ReplayFigures {
 }
 
 impl ReplayRun {
-    fn of(figures: Figures, notes: Vec<String>) -> Self {
+    fn of(figures: RunMetrics, notes: Vec<String>) -> Self {
         let last = figures.waits_ms.len().saturating_sub(1);
         let waits = (0..=20).filter_map(|at| figures.waits_ms.get(last.min((last + 1) * at / 20)));
         Self {
@@ -181,11 +181,11 @@ async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
 }
 
 fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayBody, Problem> {
-    let failed = |error: RehearsalError| Problem::unprocessable("replay_failed", error.to_string());
+    let failed = |error: ReplayError| Problem::unprocessable("replay_failed", error.to_string());
     let (people, until) = (People::of(&trace.conversations), Instant::now() + REPLAY_DEADLINE);
     let run = |(number, policy): (u32, Policy)| {
-        let (plan, lost) = of_file(trace, &format!("policy {number}"), policy, Vec::new()).map_err(failed)?;
-        let figures = rehearse_until(trace, &people, &plan, ACCEPT_MS, Some(until));
+        let (plan, lost) = plan_from_file(trace, &format!("policy {number}"), policy, Vec::new()).map_err(failed)?;
+        let figures = simulate_until(trace, &people, &plan, ACCEPT_MS, Some(until));
         figures.map(|figures| ReplayRun::of(figures, lost)).map_err(failed)
     };
     Ok(ReplayBody {

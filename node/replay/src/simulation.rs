@@ -11,7 +11,7 @@ use routing::settings::{AgentSettings, Classification, Policy};
 use routing::simulation::{Arrival, Input, Patience, Reply, Service, SimulationError, What, World};
 use routing::view::Presence;
 
-use super::figures::{Figures, Gatherer, Queues};
+use super::metrics::{Collector, Queues, RunMetrics};
 use super::people::People;
 use super::trace::{Trace, TracedConversation};
 use policy::calendars::{CalendarError, prepare};
@@ -32,9 +32,9 @@ pub struct Plan {
     pub as_classified: bool,
 }
 
-/// Why a rehearsal cannot be.
+/// The reason why a replay failed.
 #[derive(Debug, thiserror::Error)]
-pub enum RehearsalError {
+pub enum ReplayError {
     /// The policy or an agent was refused, or the core would not be quiet.
     #[error("{name}: {error}")]
     Simulation {
@@ -56,19 +56,19 @@ pub enum RehearsalError {
 }
 
 /// Runs a trace under a plan. `accept_ms`: how long agents take to answer an offer.
-pub fn rehearse(trace: &Trace, people: &People, plan: &Plan, accept_ms: u64) -> Result<Figures, RehearsalError> {
-    rehearse_until(trace, people, plan, accept_ms, None)
+pub fn simulate(trace: &Trace, people: &People, plan: &Plan, accept_ms: u64) -> Result<RunMetrics, ReplayError> {
+    simulate_until(trace, people, plan, accept_ms, None)
 }
 
 /// The same, given up at a deadline.
-pub fn rehearse_until(
+pub fn simulate_until(
     trace: &Trace,
     people: &People,
     plan: &Plan,
     accept_ms: u64,
     deadline: Option<Instant>,
-) -> Result<Figures, RehearsalError> {
-    let failed = |error| RehearsalError::Simulation {
+) -> Result<RunMetrics, ReplayError> {
+    let failed = |error| ReplayError::Simulation {
         name: plan.name.clone(),
         error,
     };
@@ -110,7 +110,7 @@ pub fn rehearse_until(
         what: What::Nothing,
     });
     inputs.sort_by_key(|input| input.at_ms);
-    let mut gatherer = Gatherer::new(Queues::of(&plan.policy), trace.from_ms, trace.until_ms);
+    let mut gatherer = Collector::new(Queues::of(&plan.policy), trace.from_ms, trace.until_ms);
     gatherer.deadline = deadline;
     world.run(inputs, &mut gatherer).map_err(failed)?;
     Ok(gatherer.finish(plan.name.clone()))
@@ -160,7 +160,7 @@ fn classification(
         let (_, part) = parts.find(|(_, part)| part.queues.contains(&entered))?;
         part.preferred_agent.clone()
     };
-    let as_it_was = || {
+    let as_recorded = || {
         let entered = of.entered.filter(|queue| plan.policy.queues.contains_key(queue));
         entered.map(|queue| Classification {
             queues: vec![queue],
@@ -175,7 +175,7 @@ fn classification(
     // Who was given a queue by name, not by a rule or the fallback, asks for it again.
     let fell_back = of.entered.is_some_and(|queue| fell_back_to.contains(&queue));
     if (plan.as_classified || (of.rule.is_none() && !fell_back))
-        && let Some(given) = as_it_was()
+        && let Some(given) = as_recorded()
     {
         return Some(given);
     }
@@ -199,8 +199,8 @@ fn classification(
     let is_the_same =
         |found: &Classification| of.rule.is_none() && found.rule.is_none() && found.queues == fell_back_to;
     match found.as_ref().is_some_and(is_the_same) {
-        true => as_it_was().or(found),
-        false => found.or_else(as_it_was),
+        true => as_recorded().or(found),
+        false => found.or_else(as_recorded),
     }
 }
 
@@ -277,9 +277,9 @@ fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
 
 /// With the opening hours and the days of the trace's period. What a node has made begins when the calendar was saved, and what
 /// was over may have been forgotten since.
-fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, RehearsalError> {
+fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, ReplayError> {
     let made = prepare(&mut policy, None, trace.from_ms);
-    made.map_err(|(calendar, error)| RehearsalError::Calendar {
+    made.map_err(|(calendar, error)| ReplayError::Calendar {
         name: name.to_owned(),
         calendar,
         error,
@@ -288,7 +288,7 @@ fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, Re
 }
 
 /// The plan that was in force: the trace's own setting, its classifications taken as they were.
-pub fn as_it_was(trace: &Trace) -> Result<Plan, RehearsalError> {
+pub fn recorded_plan(trace: &Trace) -> Result<Plan, ReplayError> {
     let name = "as it was set".to_owned();
     Ok(Plan {
         policy: in_period(trace, &name, (*trace.setting.policy).clone())?,
@@ -300,12 +300,12 @@ pub fn as_it_was(trace: &Trace) -> Result<Plan, RehearsalError> {
 
 /// A policy of a file. Its queues take the ids of the trace's queues of the same name; without agents of its own, the trace's
 /// serve the queues of the same names. Says what of the trace's agents does not fit.
-pub fn of_file(
+pub fn plan_from_file(
     trace: &Trace,
     name: &str,
     policy: Policy,
     agents: Vec<(AgentId, Arc<AgentSettings>)>,
-) -> Result<(Plan, Vec<String>), RehearsalError> {
+) -> Result<(Plan, Vec<String>), ReplayError> {
     let policy = in_period(trace, name, policy)?;
     let mut lost = Vec::new();
     let ids: BTreeMap<&str, QueueId> = policy.queues.iter().map(|(id, s)| (s.name.as_str(), *id)).collect();

@@ -9,7 +9,7 @@ const TOKEN_S: u64 = 7 * 24 * 3_600;
 
 /// Signs them.
 #[derive(Clone, Debug)]
-pub(crate) struct Mint {
+pub(crate) struct TokenIssuer {
     /// The tenant.
     pub tenant: TenantId,
     /// Key id.
@@ -18,7 +18,7 @@ pub(crate) struct Mint {
     pub key: SigningKey,
 }
 
-impl Mint {
+impl TokenIssuer {
     /// A token for somebody.
     pub(crate) fn token(&self, role: Role, subject: &str) -> Result<String, KeyError> {
         self.token_of(role, subject, Attributes::new())

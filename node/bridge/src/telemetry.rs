@@ -9,13 +9,13 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 use super::Bridge;
 
-pub(super) struct Figures {
+pub(super) struct Metrics {
     handle: PrometheusHandle,
     pub busy: Counter,
     pub recordings_lost: Counter,
 }
 
-impl Figures {
+impl Metrics {
     pub(super) fn install() -> Result<Self> {
         let described = |name: &'static str, help: &'static str| {
             describe_counter!(name, help);
@@ -44,5 +44,5 @@ pub(super) async fn render(State(bridge): State<Arc<Bridge>>) -> String {
         "1: the last request to a node failed",
         bridge.nodes.are_away().into(),
     );
-    bridge.figures.handle.render()
+    bridge.metrics.handle.render()
 }

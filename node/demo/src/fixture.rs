@@ -8,9 +8,9 @@ use routing::ids::{AgentId, ConversationId, QueueId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::ledger::{Ledger, Speaker};
 use super::ticker::{Kind, Ticker};
-use crate::mint::Mint;
+use super::tracker::{Speaker, Tracker};
+use crate::token_issuer::TokenIssuer;
 use client::{Client, ClientError, ClientEvent, ClientEvents, PendingAck};
 use protocol::attribute::Attributes;
 use protocol::frames::Ack;
@@ -32,26 +32,26 @@ pub(super) struct Personas {
 }
 
 /// What all share.
-pub(super) struct Stage {
+pub(super) struct Fixture {
     /// Nodes' public URLs.
     pub urls: Vec<String>,
     /// Tokens.
-    pub mint: Mint,
+    pub issuer: TokenIssuer,
     /// Who is who.
     pub personas: Personas,
     /// Promises.
-    pub ledger: Ledger,
+    pub tracker: Tracker,
     /// What happens.
     pub ticker: Ticker,
     /// Grows at each kill: customers then say something soon, so that the pause can be seen.
     pub nudge: watch::Sender<u64>,
     /// No more customers; those who are there come to an end.
-    pub closing_time: CancellationToken,
+    pub draining: CancellationToken,
     /// Everybody goes home.
-    pub curtain: CancellationToken,
+    pub shutdown: CancellationToken,
 }
 
-impl Stage {
+impl Fixture {
     /// Name of a queue.
     pub(super) fn queue(&self, queue: QueueId) -> &str {
         self.personas.queues.get(&queue).map_or("a queue", String::as_str)
@@ -64,7 +64,7 @@ impl Stage {
         subject: &str,
         signed: Attributes,
     ) -> Result<(Client, Connected), KeyError> {
-        let token = self.mint.token_of(role, subject, signed)?;
+        let token = self.issuer.token_of(role, subject, signed)?;
         let instance = rand::rng().random_range(1..1_u64 << 53);
         let (client, events) = Client::connect(self.urls.clone(), token, instance);
         Ok((client, Connected { events, lost_at: None }))
@@ -76,12 +76,12 @@ impl Stage {
         let sent = Instant::now();
         match client.message(conversation, text).await {
             Ok(ack) => {
-                self.ledger
+                self.tracker
                     .acknowledged(conversation, by, text, ack.seq, sent.elapsed());
                 true
             }
             Err(ClientError::Refused { .. }) => {
-                self.ledger.refused();
+                self.tracker.refused();
                 false
             }
             Err(_) => false,
@@ -93,7 +93,7 @@ impl Stage {
         let sent = Instant::now();
         let result = pending.await;
         if result.is_ok() {
-            self.ledger.done(sent.elapsed());
+            self.tracker.done(sent.elapsed());
         }
         result
     }
@@ -107,7 +107,7 @@ pub(super) struct Connected {
 
 impl Connected {
     /// The next event; what is about the connection is written into the book first. `None`: the client has ended.
-    pub(super) async fn next(&mut self, stage: &Stage) -> Option<ClientEvent> {
+    pub(super) async fn next(&mut self, fixture: &Fixture) -> Option<ClientEvent> {
         let event = self.events.recv().await;
         match &event {
             Some(ClientEvent::Disconnected { .. }) => {
@@ -115,7 +115,7 @@ impl Connected {
             }
             Some(ClientEvent::Connected { .. }) => {
                 if let Some(lost_at) = self.lost_at.take() {
-                    stage.ledger.reconnected(lost_at.elapsed());
+                    fixture.tracker.reconnected(lost_at.elapsed());
                 }
             }
             Some(ClientEvent::Gap {
@@ -123,11 +123,11 @@ impl Connected {
                 have,
                 prev,
             }) => {
-                stage.ledger.gap();
+                fixture.tracker.gap();
                 tracing::warn!(%conversation, have, prev, "an entry did not follow on the one before it");
             }
             Some(ClientEvent::Refused { code, detail }) => {
-                stage
+                fixture
                     .ticker
                     .tell(Kind::Fault, format!("A client was refused: {code}: {detail}"));
             }

@@ -8,15 +8,15 @@ use routing::simulation::{End, Outcome, Sink};
 use routing::state::Tenant;
 use serde::Serialize;
 
-use super::people::{Fate, wait_ms};
+use super::people::{WaitOutcome, wait_ms};
 use super::trace::Trace;
 
 /// Length of a bar of the curves over time.
-pub const QUARTER_MS: u64 = 15 * 60_000;
+pub const INTERVAL_MS: u64 = 15 * 60_000;
 
 /// One run, or what was recorded.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Figures {
+pub struct RunMetrics {
     /// What it is.
     pub name: String,
     /// All queues together.
@@ -102,22 +102,22 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, waited_ms: u64, fate: Fate, target_ms: u64) {
+    fn add(&mut self, waited_ms: u64, fate: WaitOutcome, target_ms: u64) {
         let n = &mut self.numbers;
         let within = u64::from(waited_ms <= target_ms);
         n.offered += 1;
         n.longest_ms = n.longest_ms.max(waited_ms);
         match fate {
-            Fate::Answered => {
+            WaitOutcome::Answered => {
                 n.answered += 1;
                 n.within_target += within;
                 self.waits_ms.push(waited_ms);
             }
-            Fate::Left => {
+            WaitOutcome::Left => {
                 n.abandoned += 1;
                 n.abandoned_within += within;
             }
-            Fate::TurnedAway => n.turned_away += 1,
+            WaitOutcome::TurnedAway => n.turned_away += 1,
         }
     }
 
@@ -135,7 +135,7 @@ impl Tally {
 }
 
 /// Gathers the figures of a run.
-pub struct Gatherer {
+pub struct Collector {
     queues: Queues,
     from_ms: Millis,
     until_ms: Millis,
@@ -149,7 +149,7 @@ pub struct Gatherer {
     pub deadline: Option<Instant>,
 }
 
-impl Gatherer {
+impl Collector {
     /// For a period.
     pub fn new(queues: Queues, from_ms: Millis, until_ms: Millis) -> Self {
         Self {
@@ -165,22 +165,22 @@ impl Gatherer {
         }
     }
 
-    fn add(&mut self, arrived_at_ms: Millis, queue: Option<QueueId>, waited_ms: u64, fate: Fate) {
+    fn add(&mut self, arrived_at_ms: Millis, queue: Option<QueueId>, waited_ms: u64, fate: WaitOutcome) {
         let target_ms = self.queues.target_ms(queue);
         self.all.add(waited_ms, fate, target_ms);
         let tally = self.by_queue.entry(self.queues.name(queue)).or_default();
         tally.add(waited_ms, fate, target_ms);
         let quarter = self
             .quarters
-            .entry(arrived_at_ms / QUARTER_MS * QUARTER_MS)
+            .entry(arrived_at_ms / INTERVAL_MS * INTERVAL_MS)
             .or_default();
         quarter.0 += 1;
-        quarter.1 += u64::from(fate == Fate::Answered && waited_ms <= target_ms);
-        quarter.2 += u64::from(fate == Fate::Left);
+        quarter.1 += u64::from(fate == WaitOutcome::Answered && waited_ms <= target_ms);
+        quarter.2 += u64::from(fate == WaitOutcome::Left);
     }
 
     /// All of it.
-    pub fn finish(self, name: String) -> Figures {
+    pub fn finish(self, name: String) -> RunMetrics {
         let (all, waits_ms) = self.all.finish();
         let agents: Vec<(u64, u64)> = self.agents.into_values().filter(|(there, _)| *there > 0).collect();
         let mut shares: Vec<f64> = agents
@@ -190,7 +190,7 @@ impl Gatherer {
         shares.sort_by(f64::total_cmp);
         let (there, busy) = agents.iter().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         let (sum, squares) = shares.iter().fold((0.0, 0.0), |(s, q), x| (s + x, q + x * x));
-        Figures {
+        RunMetrics {
             name,
             all,
             queues: self
@@ -212,14 +212,14 @@ impl Gatherer {
     }
 }
 
-impl Sink for Gatherer {
+impl Sink for Collector {
     fn ended(&mut self, outcome: &Outcome) {
         self.beyond += u64::from(outcome.beyond_known_patience);
         let closed = match outcome.end {
             End::Closed(how) => Some(how),
             End::Refused(_) | End::LeftOver => None,
         };
-        let fate = Fate::of(outcome.answered_at_ms, closed);
+        let fate = WaitOutcome::of(outcome.answered_at_ms, closed);
         self.add(outcome.arrived_at_ms, outcome.queue, outcome.waited_ms, fate);
     }
 
@@ -242,11 +242,11 @@ impl Sink for Gatherer {
 }
 
 /// What the trace itself says; occupancy is not in it.
-pub fn recorded(trace: &Trace) -> Figures {
+pub fn recorded(trace: &Trace) -> RunMetrics {
     let queues = Queues::of(&trace.setting.policy);
-    let mut gatherer = Gatherer::new(queues, trace.from_ms, trace.until_ms);
+    let mut gatherer = Collector::new(queues, trace.from_ms, trace.until_ms);
     for conversation in &trace.conversations {
-        let fate = Fate::of(conversation.answered_at_ms, conversation.outcome);
+        let fate = WaitOutcome::of(conversation.answered_at_ms, conversation.outcome);
         let waited_ms = wait_ms(conversation).unwrap_or(0);
         gatherer.add(conversation.started_at_ms, conversation.entered, waited_ms, fate);
     }

@@ -8,9 +8,9 @@ use routing::simulation::{Act, Step};
 /// How long an agent to whom it was transferred is waited for alone: transcripts do not say.
 const TRANSFER_WAIT_MS: u64 = 60_000;
 
-/// See [`told`].
+/// What happened in one conversation, as [`extract`] reads it from the transcript.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct Scenario {
     pub steps: Vec<Step>,
     pub answered_at_ms: Option<Millis>,
     pub waited_ms: Option<u64>,
@@ -19,9 +19,9 @@ pub(super) struct Told {
     pub offers_failed: u32,
 }
 
-/// Where the telling stands.
-struct Teller<'a> {
-    told: Told,
+/// The state of [`extract`] between entries.
+struct Extractor<'a> {
+    extracted: Scenario,
     entries: &'a [Entry],
     /// Begin of the time before the next step; `None`: nobody has it.
     since_ms: Option<Millis>,
@@ -37,9 +37,9 @@ struct Teller<'a> {
 
 /// Everything that an agent chose to do is a step. What befell them (signed out, connection lost, no reply, no room) is none: it
 /// follows again from presences and policy, or does not.
-pub(super) fn told(view: &ConversationView, entries: &[Entry]) -> Told {
-    let mut teller = Teller {
-        told: Told::default(),
+pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
+    let mut extractor = Extractor {
+        extracted: Scenario::default(),
         entries,
         since_ms: None,
         over_ms: 0,
@@ -52,39 +52,39 @@ pub(super) fn told(view: &ConversationView, entries: &[Entry]) -> Told {
         // Each life, each loss and each offer has an epoch; a warm transfer has that of the loss alone.
         epochs_known += match entry.kind {
             EntryKind::Reopened | EntryKind::Left { .. } => 1,
-            EntryKind::Joined { agent } if !teller.was_there(at, agent) => 1,
+            EntryKind::Joined { agent } if !extractor.was_there(at, agent) => 1,
             _ => 0,
         };
-        teller.tell(at, entry);
+        extractor.tell(at, entry);
     }
-    let Teller {
-        mut told,
+    let Extractor {
+        mut extracted,
         held_ms,
         waits_since_ms,
         ..
-    } = teller;
+    } = extractor;
     // Wrap-ups are in no transcript: what is left of the time with agents is theirs.
     let wrap_ms = view.served_ms.saturating_sub(held_ms);
-    let last_close = told.steps.iter_mut().rev().find(|step| step.what == Act::Closes);
+    let last_close = extracted.steps.iter_mut().rev().find(|step| step.what == Act::Closes);
     if let Some(close) = last_close {
         close.after_ms += wrap_ms;
     }
-    if let [only] = &told.steps[..]
+    if let [only] = &extracted.steps[..]
         && only.what == Act::Closes
     {
-        told.steps.clear();
+        extracted.steps.clear();
     }
-    if told.waited_ms.is_none()
-        && let Some((ended_at_ms, outcome)) = told.first_end
+    if extracted.waited_ms.is_none()
+        && let Some((ended_at_ms, outcome)) = extracted.first_end
         && outcome != CloseOutcome::Offline
     {
-        told.waited_ms = Some(ended_at_ms.saturating_sub(waits_since_ms));
+        extracted.waited_ms = Some(ended_at_ms.saturating_sub(waits_since_ms));
     }
-    told.offers_failed = u32::try_from(view.epoch.0.saturating_sub(epochs_known)).unwrap_or(0);
-    told
+    extracted.offers_failed = u32::try_from(view.epoch.0.saturating_sub(epochs_known)).unwrap_or(0);
+    extracted
 }
 
-impl Teller<'_> {
+impl Extractor<'_> {
     fn step(&mut self, at_ms: Millis, what: Act) {
         let since_ms = self.since_ms.replace(at_ms).unwrap_or(at_ms);
         let after_ms = std::mem::take(&mut self.over_ms) + at_ms.saturating_sub(since_ms);
@@ -92,7 +92,7 @@ impl Teller<'_> {
             Act::Reopens => 0,
             _ => at_ms.saturating_sub(since_ms),
         };
-        self.told.steps.push(Step { after_ms, what });
+        self.extracted.steps.push(Step { after_ms, what });
     }
 
     fn tell(&mut self, at: usize, entry: &Entry) {
@@ -100,9 +100,9 @@ impl Teller<'_> {
         match &entry.kind {
             EntryKind::Joined { .. } | EntryKind::TookOver { .. } => {
                 self.since_ms = Some(at_ms);
-                if self.told.answered_at_ms.is_none() {
-                    self.told.answered_at_ms = Some(at_ms);
-                    self.told.waited_ms = Some(at_ms.saturating_sub(self.waits_since_ms));
+                if self.extracted.answered_at_ms.is_none() {
+                    self.extracted.answered_at_ms = Some(at_ms);
+                    self.extracted.waited_ms = Some(at_ms.saturating_sub(self.waits_since_ms));
                 }
             }
             EntryKind::Left { reason, .. } => {
@@ -134,9 +134,9 @@ impl Teller<'_> {
                     let for_ms = until_ms.saturating_sub(at_ms);
                     self.step(at_ms, Act::PutOff { for_ms, keep_age });
                     self.since_ms = None;
-                } else if self.told.answered_at_ms.is_none() && until_ms > at_ms {
+                } else if self.extracted.answered_at_ms.is_none() && until_ms > at_ms {
                     let until = ScheduleUntil::At { at_ms: until_ms };
-                    self.told.schedule = Some(Schedule { until, keep_age });
+                    self.extracted.schedule = Some(Schedule { until, keep_age });
                     self.waits_since_ms = until_ms;
                 }
             }
@@ -152,7 +152,7 @@ impl Teller<'_> {
                 self.step(at_ms, Act::Leaves { agent: *agent });
             }
             EntryKind::Closed { outcome } => {
-                self.told.first_end.get_or_insert((at_ms, *outcome));
+                self.extracted.first_end.get_or_insert((at_ms, *outcome));
                 self.closed = true;
                 if self.since_ms.is_some() {
                     self.step(at_ms, Act::Closes);

@@ -107,12 +107,12 @@ struct Book {
 }
 
 /// The book of promises.
-pub(super) struct Ledger {
+pub(super) struct Tracker {
     book: Mutex<Book>,
     began: Instant,
 }
 
-impl Default for Ledger {
+impl Default for Tracker {
     fn default() -> Self {
         Self {
             book: Mutex::default(),
@@ -121,7 +121,7 @@ impl Default for Ledger {
     }
 }
 
-impl Ledger {
+impl Tracker {
     /// A customer's conversation was acknowledged.
     pub(super) fn started(&self, conversation: ConversationId, first: &str, took: Duration) {
         let mut book = self.book.lock();
@@ -375,72 +375,72 @@ mod tests {
         }
     }
 
-    fn ledger() -> Ledger {
-        let ledger = Ledger::default();
-        ledger.started(CONVERSATION, "hello", Duration::ZERO);
-        ledger.acknowledged(CONVERSATION, Speaker::Agent, "how can I help?", Some(3), Duration::ZERO);
-        ledger
+    fn tracker() -> Tracker {
+        let tracker = Tracker::default();
+        tracker.started(CONVERSATION, "hello", Duration::ZERO);
+        tracker.acknowledged(CONVERSATION, Speaker::Agent, "how can I help?", Some(3), Duration::ZERO);
+        tracker
     }
 
     #[test]
     fn what_is_all_there_is_found() {
-        let ledger = ledger();
+        let tracker = tracker();
         let all = vec![
             said(1, Speaker::Customer, "hello"),
             said(3, Speaker::Agent, "how can I help?"),
             said(4, Speaker::Customer, "never acknowledged, but there: allowed"),
         ];
-        ledger.compare(CONVERSATION, &[(1, all.clone()), (2, all)]);
-        let totals = ledger.totals();
+        tracker.compare(CONVERSATION, &[(1, all.clone()), (2, all)]);
+        let totals = tracker.totals();
         assert_eq!(
             (totals.found, totals.lost, totals.duplicated, totals.read_back),
             (4, 0, 0, 1)
         );
-        assert!(ledger.not_read().is_empty(), "its promises are let go");
+        assert!(tracker.not_read().is_empty(), "its promises are let go");
     }
 
     #[test]
     fn what_is_missing_twice_or_elsewhere_is_told() {
-        let ledger = ledger();
+        let tracker = tracker();
         let missing = vec![said(1, Speaker::Customer, "hello")];
         let twice = vec![
             said(1, Speaker::Customer, "hello"),
             said(2, Speaker::Customer, "hello"),
             said(4, Speaker::Agent, "how can I help?"),
         ];
-        ledger.compare(CONVERSATION, &[(1, missing), (2, twice)]);
-        let totals = ledger.totals();
+        tracker.compare(CONVERSATION, &[(1, missing), (2, twice)]);
+        let totals = tracker.totals();
         assert_eq!((totals.found, totals.lost, totals.duplicated), (2, 2, 1));
-        let faults = ledger.faults();
+        let faults = tracker.faults();
         assert_eq!(faults.len(), 3, "{faults:#?}");
         assert!(faults[0].contains("node 1") && faults[0].contains("how can I help?"));
     }
 
     #[test]
     fn the_pause_is_the_longest_wait_since_the_kill() {
-        let ledger = ledger();
-        ledger.outage_begins(2, 1_000);
-        ledger.acknowledged(CONVERSATION, Speaker::Customer, "a", None, Duration::from_secs(9));
-        let outage = ledger.outage().expect("it has begun");
+        let tracker = tracker();
+        tracker.outage_begins(2, 1_000);
+        tracker.acknowledged(CONVERSATION, Speaker::Customer, "a", None, Duration::from_secs(9));
+        let outage = tracker.outage().expect("it has begun");
         assert_eq!(outage.acknowledgements, 1);
         assert!(
             outage.longest_ack_ms < 5_000,
             "what it waited before the kill does not count: {outage:?}"
         );
-        assert_eq!(ledger.elected(1, 3), None, "another node's shard");
-        assert!(ledger.elected(1, 2).is_some());
-        assert_eq!(ledger.elected(1, 2), None, "told once");
+        assert_eq!(tracker.elected(1, 3), None, "another node's shard");
+        assert!(tracker.elected(1, 2).is_some());
+        assert_eq!(tracker.elected(1, 2), None, "told once");
     }
 
     #[test]
     fn only_what_ended_is_read_back() {
-        let ledger = ledger();
-        assert_eq!(ledger.next_to_read(Duration::ZERO), None);
-        ledger.closed(CONVERSATION);
-        ledger.closed(CONVERSATION);
-        assert_eq!(ledger.totals().closed, 1);
-        assert_eq!(ledger.next_to_read(Duration::from_secs(60)), None);
-        assert_eq!(ledger.next_to_read(Duration::ZERO), Some(CONVERSATION));
-        assert_eq!(ledger.next_to_read(Duration::ZERO), None);
+        let tracker = tracker();
+        assert_eq!(tracker.next_to_read(Duration::ZERO), None);
+        tracker.closed(CONVERSATION);
+        tracker.closed(CONVERSATION);
+        assert_eq!(tracker.totals().closed, 1);
+        assert_eq!(tracker.next_to_read(Duration::from_secs(60)), None);
+        assert_eq!(tracker.next_to_read(Duration::ZERO), Some(CONVERSATION));
+        assert_eq!(tracker.next_to_read(Duration::ZERO), None);
     }
 }

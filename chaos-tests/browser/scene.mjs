@@ -100,7 +100,7 @@ class Scene {
     const admin = (path) => rest(`${this.cluster.admin.url}/v1/admin${path}`, this.cluster.admin.key);
     const [{ shard }, status] = [await admin(`/tenants/${this.tenant}`), await admin("/cluster/status")];
     const { leader: id } = status.shards.find((one) => one.shard === shard);
-    return { id, api: status.public[id], others: Object.values(status.public).filter((api) => api !== status.public[id]) };
+    return { id, api: status.public_urls[id], others: Object.values(status.public_urls).filter((api) => api !== status.public_urls[id]) };
   }
 
   /** A site of others on a free port; gives its origin. `answers(request, body)` gives the status, or nothing. */

@@ -342,7 +342,7 @@ pub fn restore(
         cluster,
         shards,
         nodes: nodes.clone(),
-        elsewhere: BTreeSet::new(),
+        remote_shards: BTreeSet::new(),
     })?;
     Ok(cluster)
 }

@@ -28,13 +28,13 @@ pub(crate) struct Membership {
     pub(crate) shards: BTreeSet<ShardId>,
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
     /// Shards without a replica here: others hold them.
-    pub(crate) elsewhere: BTreeSet<ShardId>,
+    pub(crate) remote_shards: BTreeSet<ShardId>,
 }
 
 impl Membership {
     /// Shards that this node holds.
     pub(crate) fn held(&self) -> impl Iterator<Item = ShardId> {
-        self.shards.difference(&self.elsewhere).copied()
+        self.shards.difference(&self.remote_shards).copied()
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
             cluster: ClusterId(7),
             shards: BTreeSet::from([ShardId(0), ShardId(1)]),
             nodes: BTreeMap::new(),
-            elsewhere: BTreeSet::new(),
+            remote_shards: BTreeSet::new(),
         }
     }
 
@@ -137,9 +137,9 @@ mod tests {
     fn what_is_held_elsewhere_is_kept() {
         let file = Arc::new(InMemory::default());
         let identity = Identity::load(file.clone()).unwrap();
-        assert_eq!(identity.change(|known| known.elsewhere.clear()).unwrap(), None);
+        assert_eq!(identity.change(|known| known.remote_shards.clear()).unwrap(), None);
         identity.set(membership()).unwrap();
-        let is_new = identity.change(|known| known.elsewhere.insert(ShardId(1))).unwrap();
+        let is_new = identity.change(|known| known.remote_shards.insert(ShardId(1))).unwrap();
         assert_eq!(is_new, Some(true));
         let again = Identity::load(file).unwrap().get().unwrap();
         assert_eq!(again.held().collect::<Vec<_>>(), [ShardId(0)]);

@@ -67,8 +67,12 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
     let environment = Environment::open(config)?;
     let identity = Identity::load(environment.identity.clone())?;
     let known = identity.get().ok_or(RecoveryError::NoCluster)?;
-    if !known.elsewhere.is_empty() {
-        let lacking: Vec<String> = known.elsewhere.iter().map(|shard| format!("shard {shard}")).collect();
+    if !known.remote_shards.is_empty() {
+        let lacking: Vec<String> = known
+            .remote_shards
+            .iter()
+            .map(|shard| format!("shard {shard}"))
+            .collect();
         return Err(RecoveryError::Partial(lacking.join(", ")));
     }
     let nodes = BTreeMap::from([(config.node, config.advertise.clone())]);

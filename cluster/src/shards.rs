@@ -633,7 +633,7 @@ impl Shards {
         ClusterStatus {
             node: self.node(),
             cluster: known.as_ref().map(|known| known.cluster),
-            elsewhere: self.inner.elsewhere(),
+            remote_shards: self.inner.remote_shards(),
             nodes: known.map(|known| known.nodes).unwrap_or_default(),
             versions: self.inner.versions.told(),
             upgrade: self.inner.upgrade(),

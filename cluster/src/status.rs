@@ -196,5 +196,5 @@ pub struct ClusterStatus {
     /// The replicas on this node.
     pub shards: Vec<ShardStatus>,
     /// Shards that other nodes hold, and this one does not, or not yet.
-    pub elsewhere: BTreeSet<ShardId>,
+    pub remote_shards: BTreeSet<ShardId>,
 }

@@ -456,13 +456,13 @@ async fn leadership_moves_away_from_a_disk_that_hangs() {
     disk.set_delay(Some(Duration::from_secs(3_600)));
     // One command is enough: the flush under way is what tells.
     propose_surely(&cluster.shards(1), SHARD, "during").await;
-    let elsewhere = |node| {
+    let remote_shards = |node| {
         let leader = cluster.status(node, SHARD).leader;
         leader.filter(|&leader| leader != NodeId(3))
     };
     cluster
         .wait("another leader", || {
-            elsewhere(1).filter(|_| elsewhere(1) == elsewhere(2))
+            remote_shards(1).filter(|_| remote_shards(1) == remote_shards(2))
         })
         .await;
     propose_surely(&cluster.shards(1), SHARD, "after").await;

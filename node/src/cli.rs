@@ -343,7 +343,7 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
         .await?;
     let ReloadBody { changes } = admin::read(answer)?;
     for change in &changes {
-        let when = match (change.waits_for_start, dry_run) {
+        let when = match (change.requires_restart, dry_run) {
             (true, _) => "holds from the next start on",
             (false, true) => "would hold at once",
             (false, false) => "holds now",

@@ -38,7 +38,7 @@ impl Inner {
         self.links.joined(known.cluster);
         self.transport.set_peers(known.nodes.clone());
         self.identity.set(known.clone())?;
-        for &shard in &known.elsewhere {
+        for &shard in &known.remote_shards {
             self.finish_release(shard).await?;
         }
         for shard in known.held() {
@@ -54,7 +54,7 @@ impl Inner {
             cluster: frame.cluster,
             shards: frame.shards.into_iter().collect(),
             nodes: frame.nodes,
-            elsewhere: BTreeSet::new(),
+            remote_shards: BTreeSet::new(),
         };
         let known = self.identity.get();
         if known.is_none() && frame.is_member {
@@ -69,7 +69,7 @@ impl Inner {
                 return OpenResponse::OtherCluster(known.cluster);
             }
             wanted.shards.extend(known.shards);
-            wanted.elsewhere = known.elsewhere;
+            wanted.remote_shards = known.remote_shards;
             for (node, address) in known.nodes {
                 wanted.nodes.entry(node).or_insert(address);
             }
@@ -133,7 +133,7 @@ impl Inner {
                     cluster: ClusterId(rand::rng().random()),
                     shards,
                     nodes,
-                    elsewhere: BTreeSet::new(),
+                    remote_shards: BTreeSet::new(),
                 }
             }
         };

@@ -47,7 +47,7 @@ async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, B
         for node in cluster.running().into_iter().filter(|node| !holders.contains(node)) {
             cluster
                 .wait("nothing to be left", || {
-                    let is_elsewhere = cluster.shards(node).status().elsewhere.contains(shard);
+                    let is_elsewhere = cluster.shards(node).status().remote_shards.contains(shard);
                     let rows = cluster.shards(node).rows().count(*shard, 1, b"").unwrap();
                     (is_elsewhere && rows == (0, 0)).then_some(())
                 })

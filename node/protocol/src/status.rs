@@ -15,7 +15,7 @@ pub struct StatusBody {
     /// Nodes and their cluster addresses.
     pub nodes: BTreeMap<String, String>,
     /// Public addresses of nodes.
-    pub public: BTreeMap<String, String>,
+    pub public_urls: BTreeMap<String, String>,
     /// Nodes that drain.
     pub draining: Vec<u64>,
     /// Versions that the build of each node reads; those that do not answer are not in it.
@@ -31,7 +31,7 @@ pub struct StatusBody {
     pub shards: Vec<ShardBody>,
     /// Shards that other nodes hold, and this one does not.
     #[serde(default)]
-    pub elsewhere: Vec<u32>,
+    pub remote_shards: Vec<u32>,
     /// So many nodes are to hold each shard; absent: as they were added.
     #[serde(default)]
     pub replicas: Option<u16>,
@@ -141,5 +141,5 @@ pub struct ChangeBody {
     #[schema(example = "50000")]
     pub to: String,
     /// Whether it holds from the next start on only.
-    pub waits_for_start: bool,
+    pub requires_restart: bool,
 }

@@ -70,7 +70,7 @@ impl Reloader {
         }
         for change in &changes {
             let ChangeBody { setting, from, to, .. } = change;
-            let waits = if change.waits_for_start {
+            let waits = if change.requires_restart {
                 "; it holds from the next start on"
             } else {
                 ""
@@ -109,7 +109,7 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
     let settings = SETTINGS.iter().map(Setting::path).map(|setting| ChangeBody {
         from: value(running, &setting),
         to: value(read, &setting),
-        waits_for_start: !live.contains(&setting.as_str()),
+        requires_restart: !live.contains(&setting.as_str()),
         setting,
     });
     // A key is not shown, but that it is another one is.
@@ -140,11 +140,11 @@ mod tests {
         let before = read(keys("ops", "0123456789abcdef"), "info", "1000");
         let live = [LOG_FILTER, ADMIN_KEYS];
         assert_eq!(changes(&before, &before, &live), []);
-        let change = |setting: &str, from: &str, to: &str, waits_for_start| ChangeBody {
+        let change = |setting: &str, from: &str, to: &str, requires_restart| ChangeBody {
             setting: setting.to_owned(),
             from: from.to_owned(),
             to: to.to_owned(),
-            waits_for_start,
+            requires_restart,
         };
         assert_eq!(
             changes(

@@ -190,7 +190,7 @@ fn open(file: File, secret: Option<&str>) -> anyhow::Result<Box<dyn Read + Send>
 
 /// Each shard of the cluster, and a node that holds it; and the cluster's number.
 async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String), CliError> {
-    let (mut holders, mut elsewhere, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut holders, mut remote_shards, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for admin in admins {
         let status: StatusBody = read(admin.call(Method::GET, "/v1/admin/cluster/status", None).await?)?;
         let Some(cluster) = status.cluster else {
@@ -200,11 +200,11 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
         for shard in status.shards.iter().filter(|shard| shard.closed.is_none()) {
             holders.entry(ShardId(shard.shard)).or_insert(admin);
         }
-        elsewhere.extend(status.elsewhere.into_iter().map(ShardId));
+        remote_shards.extend(status.remote_shards.into_iter().map(ShardId));
     }
-    elsewhere.retain(|shard| !holders.contains_key(shard));
-    if !elsewhere.is_empty() {
-        let missing: Vec<String> = elsewhere.iter().map(ShardId::to_string).collect();
+    remote_shards.retain(|shard| !holders.contains_key(shard));
+    if !remote_shards.is_empty() {
+        let missing: Vec<String> = remote_shards.iter().map(ShardId::to_string).collect();
         let why = "held by other nodes: name all nodes by --admin, with commas between them";
         return Err(CliError::Usage(format!("shard {}: {why}", missing.join(", "))));
     }

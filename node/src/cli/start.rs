@@ -72,7 +72,7 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
             admin
                 .call(Method::POST, "/v1/admin/cluster/init", Some(&json!({"nodes": [node]})))
                 .await?;
-        } else if status["public"].as_object().is_some_and(|nodes| !nodes.is_empty()) {
+        } else if status["public_urls"].as_object().is_some_and(|nodes| !nodes.is_empty()) {
             break;
         }
     }

@@ -141,8 +141,8 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         .flat_map(|body| &body.shards)
         .map(|shard| shard.shard)
         .collect();
-    let elsewhere: BTreeSet<u32> = bodies.iter().flat_map(|body| &body.elsewhere).copied().collect();
-    let missing: Vec<String> = elsewhere.difference(&shown).map(u32::to_string).collect();
+    let remote_shards: BTreeSet<u32> = bodies.iter().flat_map(|body| &body.remote_shards).copied().collect();
+    let missing: Vec<String> = remote_shards.difference(&shown).map(u32::to_string).collect();
     if !missing.is_empty() {
         let _ = write!(
             text,
@@ -176,7 +176,7 @@ fn node_rows(bodies: &[StatusBody]) -> Vec<Vec<String>> {
         for (node, address) in &body.nodes {
             let Ok(node) = node.parse::<u64>() else { continue };
             let public = body
-                .public
+                .public_urls
                 .get(&node.to_string())
                 .cloned()
                 .unwrap_or_else(|| "–".to_owned());

@@ -65,7 +65,7 @@ fn body(node: u64, digest: &str, digest_index: u64) -> StatusBody {
         nodes: [(1, "10.0.0.1:7000"), (2, "10.0.0.2:7000")]
             .map(|(n, a)| (n.to_string(), a.to_owned()))
             .into(),
-        public: BTreeMap::from([("1".to_owned(), "http://one".to_owned())]),
+        public_urls: BTreeMap::from([("1".to_owned(), "http://one".to_owned())]),
         draining: vec![2],
         versions: BTreeMap::from([("1".to_owned(), VersionsBody { oldest: 1, newest: 2 })]),
         upgrade: Some(UpgradeBody {
@@ -74,7 +74,7 @@ fn body(node: u64, digest: &str, digest_index: u64) -> StatusBody {
         }),
         time_zones: None,
         shards: vec![shard],
-        elsewhere: Vec::new(),
+        remote_shards: Vec::new(),
         replicas: None,
         zones: BTreeMap::new(),
     }

@@ -197,7 +197,7 @@ impl Inner {
     }
 
     /// Shards that others hold, and this node does not, or not yet.
-    pub(crate) fn elsewhere(&self) -> BTreeSet<ShardId> {
+    pub(crate) fn remote_shards(&self) -> BTreeSet<ShardId> {
         let mut shards = self.identity.get().map(|known| known.shards).unwrap_or_default();
         let closed = self.closed.lock();
         shards.retain(|shard| !closed.contains_key(shard) && !self.is_here(*shard));
@@ -206,12 +206,12 @@ impl Inner {
 
     /// Who leads what others hold: clients of this node are served by way of them.
     pub(crate) async fn learn_leaders_elsewhere(&self) {
-        let elsewhere = self.elsewhere();
-        if elsewhere.is_empty() {
+        let remote_shards = self.remote_shards();
+        if remote_shards.is_empty() {
             return;
         }
         let led = led(&self.all_hosted().await);
-        for shard in elsewhere {
+        for shard in remote_shards {
             self.is_led_by(shard, led.get(&shard).map(|(leader, _)| *leader)).await;
         }
     }
@@ -261,7 +261,7 @@ impl Inner {
         if !self.resyncs.begin(shard) {
             return Err("it is being filled, or emptied".to_owned());
         }
-        let held = self.identity.change(|known| known.elsewhere.remove(&shard));
+        let held = self.identity.change(|known| known.remote_shards.remove(&shard));
         self.resyncs.end(shard);
         if let Some(true) = held.map_err(|error| error.to_string())? {
             tracing::info!(%shard, "this node is to hold the shard");
@@ -272,7 +272,7 @@ impl Inner {
 
     async fn release(self: &Arc<Self>, shard: ShardId) -> Result<(), String> {
         let known = self.identity.get();
-        if shard == EVERYWHERE || known.is_none_or(|known| known.elsewhere.contains(&shard)) {
+        if shard == EVERYWHERE || known.is_none_or(|known| known.remote_shards.contains(&shard)) {
             return Ok(());
         }
         // Whoever asks may be behind.
@@ -285,7 +285,7 @@ impl Inner {
             return Err("it is being filled, or emptied".to_owned());
         }
         // First noted: what a crash leaves undone is done at the next start.
-        if let Err(error) = self.identity.change(|known| known.elsewhere.insert(shard)) {
+        if let Err(error) = self.identity.change(|known| known.remote_shards.insert(shard)) {
             self.resyncs.end(shard);
             return Err(error.to_string());
         }

@@ -91,7 +91,7 @@ export const clusterStatus = () => call("GET", "/v1/admin/cluster/status", undef
 
 /** Where customers and agents reach the node that an administrator speaks with. */
 export async function publicAddress() {
-  const { node, public: all } = await clusterStatus();
+  const { node, public_urls: all } = await clusterStatus();
   return all[node] ?? Object.values(all)[0];
 }
 

@@ -195,7 +195,7 @@ pub async fn status(State(state): State<ApiState>, _: Administrator) -> Reply<St
         versions,
         upgrade,
         shards,
-        elsewhere,
+        remote_shards,
     } = state.backend.status();
     let directory = state.backend.directory();
     Ok(axum::Json(StatusBody {
@@ -205,7 +205,7 @@ pub async fn status(State(state): State<ApiState>, _: Administrator) -> Reply<St
             .iter()
             .map(|(node, peer)| (node.to_string(), peer.to_string()))
             .collect(),
-        public: directory
+        public_urls: directory
             .nodes
             .iter()
             .map(|(node, url)| (node.to_string(), url.clone()))
@@ -230,7 +230,7 @@ pub async fn status(State(state): State<ApiState>, _: Administrator) -> Reply<St
             })
         },
         shards: shards.iter().map(replica).collect(),
-        elsewhere: elsewhere.iter().map(|shard| shard.0).collect(),
+        remote_shards: remote_shards.iter().map(|shard| shard.0).collect(),
         replicas: directory.placement.replicas,
         zones: {
             let zones = directory.placement.zones.iter();

@@ -132,7 +132,7 @@ pub async fn disk(State(state): State<ApiState>, _: Administrator, At(tenant): A
         .cloned()
         .ok_or_else(unknown)?;
     let (shard, backend) = (ShardId(place.shard), Arc::clone(&state.backend));
-    if backend.status().elsewhere.contains(&shard) {
+    if backend.status().remote_shards.contains(&shard) {
         let why = format!("other nodes hold shard {shard}, in which this tenant is: ask one of them");
         return Err(Problem::new(StatusCode::CONFLICT, "held_elsewhere", why));
     }

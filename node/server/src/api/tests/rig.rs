@@ -379,7 +379,7 @@ impl Backend for OneNode {
             versions: BTreeMap::from([(NodeId(1), Versions::up_to(VERSION))]),
             upgrade: None,
             shards: Vec::new(),
-            elsewhere: Default::default(),
+            remote_shards: Default::default(),
         }
     }
 

@@ -89,7 +89,7 @@ class Cluster:
         words = ["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", folder / "disk.so", "-ldl"]
         subprocess.run(words, input=DISK, text=True, check=True)
         self.certify(400)
-        https = f'api_certificate = "{folder}/page.pem"\napi_key = "{folder}/page.key"\n'
+        https = f'api_tls_cert_file = "{folder}/page.pem"\napi_tls_key_file = "{folder}/page.key"\n'
         self.nodes = [Server(kaiwa, folder, number) for number in (1, 2, 3)]
         one, two, three = self.nodes
         one.file.write_text(one.file.read_text().replace("[tls]", https + "[tls]"))

@@ -507,7 +507,7 @@ fn place(net: &Net, options: &ArenaOptions, id: u64, disk: &Disk) -> NodeSetup {
     let words = std::iter::once(launcher.get_program()).chain(launcher.get_args());
     let mut environment: BTreeMap<String, OsString> = BTreeMap::new();
     // So that snapshots are taken, purged up to and sent within minutes.
-    for (setting, value) in [("SNAPSHOT_ENTRIES", "300"), ("KEEP_ENTRIES", "100")] {
+    for (setting, value) in [("SNAPSHOT_ENTRIES", "300"), ("RETAINED_LOG_ENTRIES", "100")] {
         environment.insert(format!("KAIWA_CLUSTER__{setting}"), value.into());
     }
     if let Some(failpoints) = &options.failpoints {

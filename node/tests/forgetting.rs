@@ -110,7 +110,7 @@ async fn until(what: &str, mut is_so: impl FnMut() -> Result<(), String>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_forgotten_is_gone_from_every_disk() {
-    let environment = [("KAIWA_CLUSTER__FORGOTTEN_WITHIN_S", "24")];
+    let environment = [("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "24")];
     let mut nodes = Nodes::with_tenant_in(3, &file("\"support\""), &environment).await;
     let hana = format!("hana-{WORD}");
     let (ours, admin) = (token("ours", Role::Customer, &hana), format!("customers/{hana}"));

@@ -103,7 +103,7 @@ impl Store {
     fn settings(&self) -> String {
         let url = self.url();
         format!(
-            "[files]\nbucket = \"{BUCKET}\"\nstore_url = \"{url}\"\naccess_key = \"{KEY}\"\nsecret_key = \"{SECRET}\"\n"
+            "[files]\nbucket = \"{BUCKET}\"\nendpoint_url = \"{url}\"\naccess_key = \"{KEY}\"\nsecret_key = \"{SECRET}\"\n"
         )
     }
 

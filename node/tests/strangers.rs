@@ -108,7 +108,7 @@ async fn too_many_open_files_are_no_damage() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = start(
         folder.path(),
-        "export KAIWA_CLUSTER__SNAPSHOT_ENTRIES=100 KAIWA_CLUSTER__KEEP_ENTRIES=0",
+        "export KAIWA_CLUSTER__SNAPSHOT_ENTRIES=100 KAIWA_CLUSTER__RETAINED_LOG_ENTRIES=0",
         "",
     )
     .await;

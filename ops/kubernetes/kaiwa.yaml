@@ -54,7 +54,7 @@ spec:
     metadata:
       labels: { app: kaiwa }
     spec:
-      # It drains first: longer than `node.drain_s`.
+      # It drains first: longer than `node.drain_timeout_s`.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       securityContext:
@@ -83,8 +83,8 @@ spec:
                 fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
             - { name: KAIWA_NODE__CLUSTER_ADVERTISE, value: "kaiwa-$(KAIWA_NODE__ID).kaiwa:7000" }
             - { name: KAIWA_NODE__API_ADVERTISE, value: "https://chat.example" }
-            - { name: KAIWA_TLS__CERTIFICATE, value: "/etc/kaiwa/certs/node-$(KAIWA_NODE__ID).pem" }
-            - { name: KAIWA_TLS__KEY, value: "/etc/kaiwa/certs/node-$(KAIWA_NODE__ID).key" }
+            - { name: KAIWA_TLS__CERT_FILE, value: "/etc/kaiwa/certs/node-$(KAIWA_NODE__ID).pem" }
+            - { name: KAIWA_TLS__KEY_FILE, value: "/etc/kaiwa/certs/node-$(KAIWA_NODE__ID).key" }
             - { name: KAIWA_AUTH__ADMIN_KEYS, value: '[{ name = "ops", key_env = "KAIWA_ADMIN_KEY" }]' }
             - { name: KAIWA_LOG__FORMAT, value: json }
             - name: KAIWA_ADMIN_KEY

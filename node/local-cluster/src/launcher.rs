@@ -237,12 +237,12 @@ data_dir = {data:?}
 cluster_listen = "{address}:{cluster}"
 api_listen = "{address}:{api}"
 admin_listen = "{address}:{admin}"
-drain_s = 6
+drain_timeout_s = 6
 
 [tls]
-authority = {authority:?}
-certificate = {certificate:?}
-key = {private:?}
+ca_file = {authority:?}
+cert_file = {certificate:?}
+key_file = {private:?}
 
 [auth]
 admin_keys = [{{ name = "local", key = "{key}" }}]

@@ -29,7 +29,7 @@ pub const BETWEEN_NODES: Certificate = Certificate {
     renewal: "`kaiwa cluster certs` makes a new one, and SIGHUP has it taken",
 };
 
-/// That of `node.api_certificate`.
+/// That of `node.api_tls_cert_file`.
 pub const FOR_CLIENTS: Certificate = Certificate {
     label: "api",
     name: "the certificate for clients",

@@ -34,11 +34,11 @@ pub struct ClusterSettings {
     /// Shards beside the directory, used once, when the cluster is made and nobody says how many it is to have.
     pub shard_count: u32,
     /// A version that all nodes read is switched on after so long, seconds; 0: by an operator.
-    pub upgrade_after_s: u64,
+    pub auto_upgrade_after_s: u64,
     /// Between two comparisons of whole states, seconds; 0: none.
-    pub checkpoint_s: u64,
+    pub consistency_check_interval_s: u64,
     /// See [`cluster::config::Config::erasure_deadline`]; 0: some day.
-    pub forgotten_within_s: u64,
+    pub erasure_deadline_s: u64,
     /// What a node held that is silent for so long is held by others, seconds.
     pub replace_after_s: u64,
 }
@@ -80,7 +80,7 @@ pub struct NodeSettings {
     /// Where administration is accepted: admin REST, metrics, health.
     pub admin_listen: SocketAddr,
     /// Longest time of a drain, seconds.
-    pub drain_s: u64,
+    pub drain_timeout_s: u64,
 }
 
 /// Who may call the API, and how it is told.
@@ -132,15 +132,15 @@ pub struct LimitSettings {
     /// How many of them may come at once.
     pub burst_per_principal: u64,
     /// Deadline of a handshake, milliseconds.
-    pub handshake_ms: u64,
+    pub handshake_timeout_ms: u64,
     /// A connection that says nothing for so long is closed, milliseconds.
-    pub idle_ms: u64,
+    pub idle_timeout_ms: u64,
     /// Deadline of one write to a socket, milliseconds.
-    pub write_ms: u64,
+    pub write_timeout_ms: u64,
     /// Bytes that may wait for one socket.
-    pub outbound_bytes: u64,
+    pub max_buffered_socket_bytes: u64,
     /// Bytes of HTTP answers that may wait for their readers, in all.
-    pub unread_bytes: u64,
+    pub max_buffered_response_bytes: u64,
 }
 
 /// A text that is not shown, by its `Debug` neither.
@@ -159,7 +159,7 @@ pub struct FileSettings {
     /// `bucket` or `bucket/prefix` of an S3 compatible store; `None`: they are kept in the cluster.
     pub bucket: Option<String>,
     /// Where the store is, unless it is Amazon's.
-    pub store_url: Option<String>,
+    pub endpoint_url: Option<String>,
     /// The store's region.
     pub region: String,
     /// Who we are there.
@@ -169,7 +169,7 @@ pub struct FileSettings {
     /// A host and a port, or the path of a socket; `None`: nothing is scanned.
     pub clamd: Option<String>,
     /// Files are taken while it does not answer.
-    pub take_unscanned: bool,
+    pub clamd_fail_open: bool,
 }
 
 /// How the log of the process is written.
@@ -187,7 +187,7 @@ pub struct TracingSettings {
     /// The collector; `None`: nothing is recorded.
     pub otlp_url: Option<String>,
     /// Of so many messages one is recorded.
-    pub one_in: u64,
+    pub sample_one_in: u64,
 }
 
 /// Format of log lines.
@@ -299,9 +299,9 @@ impl NodeConfig {
             retained_log_entries: self.cluster.retained_log_entries,
             format: routing::command::FORMAT,
             reads: crate::next_format::supported_versions(),
-            auto_upgrade_after: unless_0(self.cluster.upgrade_after_s),
-            consistency_check_interval: unless_0(self.cluster.checkpoint_s),
-            erasure_deadline: unless_0(self.cluster.forgotten_within_s),
+            auto_upgrade_after: unless_0(self.cluster.auto_upgrade_after_s),
+            consistency_check_interval: unless_0(self.cluster.consistency_check_interval_s),
+            erasure_deadline: unless_0(self.cluster.erasure_deadline_s),
         }
     }
 }
@@ -316,7 +316,7 @@ pub struct Draft<'a> {
     pub cluster_advertise: Option<PeerAddress>,
     /// `api_advertise` as written.
     pub api_advertise: Option<String>,
-    /// `api_certificate` and `api_key` as written.
+    /// `api_tls_cert_file` and `api_tls_key_file` as written.
     pub api_https: (Option<PathBuf>, Option<PathBuf>),
     /// Variables, for `key_env`.
     pub environment: &'a [(String, String)],
@@ -383,6 +383,10 @@ impl<'a> Draft<'a> {
     fn read_key(&mut self, section: &str, key: &str, line: usize, item: &Item, mistakes: &mut Mistakes) {
         let path = format!("{section}.{key}");
         let place = Place::Line(line);
+        if let Some(new) = settings::renamed(section, key) {
+            mistakes.add(place, &path, "this key was renamed", format!("use `{}`", new.path()));
+            return;
+        }
         match settings::find(section, key) {
             Some(setting) => self.set(setting, &item.value, place, mistakes),
             None => mistakes.add(place, &path, "unknown key", settings::suggest(section, key)),
@@ -396,6 +400,11 @@ impl<'a> Draft<'a> {
             };
             let (section, key) = (section.to_lowercase(), key.to_lowercase());
             let place = Place::Env(name.clone());
+            if let Some(new) = settings::renamed(&section, &key) {
+                let (path, right) = (format!("{section}.{key}"), format!("use {}", new.variable()));
+                mistakes.add(place, &path, "this variable was renamed", right);
+                continue;
+            }
             match settings::find(&section, &key) {
                 Some(setting) => {
                     let value = setting.kind.from_variable(value);
@@ -446,7 +455,7 @@ impl<'a> Draft<'a> {
             (Some(certificate), Some(key)) => Some(HttpsFiles { certificate, key }),
             (None, None) => None,
             (given, _) => {
-                let missing = ["node.api_certificate", "node.api_key"][usize::from(given.is_some())];
+                let missing = ["node.api_tls_cert_file", "node.api_tls_key_file"][usize::from(given.is_some())];
                 mistakes.add(Place::File, missing, "missing", "a certificate and its key go together");
                 None
             }
@@ -548,9 +557,9 @@ impl<'a> Draft<'a> {
     fn finish_tls(&mut self, mistakes: &mut Mistakes) {
         let tls = self.tls.clone();
         let files = [
-            ("authority", &tls.authority),
-            ("certificate", &tls.certificate),
-            ("key", &tls.key),
+            ("ca_file", &tls.authority),
+            ("cert_file", &tls.certificate),
+            ("key_file", &tls.key),
         ];
         let any = files.iter().any(|(_, file)| file.is_some());
         if tls.insecure_plaintext {

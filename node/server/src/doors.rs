@@ -86,7 +86,7 @@ pub struct DoorLimits {
     /// Nothing of an answer could be written for so long.
     pub write: Duration,
     /// Bytes of answers that may wait for their readers, in all.
-    pub unread_bytes: usize,
+    pub max_buffered_response_bytes: usize,
 }
 
 impl Default for DoorLimits {
@@ -101,7 +101,7 @@ impl Default for DoorLimits {
             head: Duration::from_secs(10),
             idle: Duration::from_secs(60),
             write: Duration::from_secs(10),
-            unread_bytes: 64 << 20,
+            max_buffered_response_bytes: 64 << 20,
         }
     }
 }
@@ -125,10 +125,10 @@ impl DoorLimits {
             per_address: (limits.connections_per_address > 0).then_some(limits.connections_per_address),
             proxies,
             descriptors_end: descriptors.client_fd_ceiling(),
-            head: Duration::from_millis(limits.handshake_ms),
-            idle: Duration::from_millis(limits.idle_ms) + KEPT_LONGER,
-            write: Duration::from_millis(limits.write_ms),
-            unread_bytes: usize::try_from(limits.unread_bytes).unwrap_or(usize::MAX),
+            head: Duration::from_millis(limits.handshake_timeout_ms),
+            idle: Duration::from_millis(limits.idle_timeout_ms) + KEPT_LONGER,
+            write: Duration::from_millis(limits.write_timeout_ms),
+            max_buffered_response_bytes: usize::try_from(limits.max_buffered_response_bytes).unwrap_or(usize::MAX),
         }
     }
 

@@ -58,7 +58,7 @@ pub struct GatewaySettings {
     /// Nothing could be written for so long.
     pub write: Duration,
     /// Bytes that may wait for one socket.
-    pub outbound_bytes: usize,
+    pub max_buffered_socket_bytes: usize,
 }
 
 impl From<&NodeConfig> for GatewaySettings {
@@ -68,10 +68,10 @@ impl From<&NodeConfig> for GatewaySettings {
             allowed_origins: config.auth.allowed_origins.clone(),
             connections_per_principal: limits.connections_per_principal,
             rates: Rates::new(limits.rate_per_principal, limits.burst_per_principal),
-            handshake: Duration::from_millis(limits.handshake_ms),
-            idle: Duration::from_millis(limits.idle_ms),
-            write: Duration::from_millis(limits.write_ms),
-            outbound_bytes: usize::try_from(limits.outbound_bytes).unwrap_or(usize::MAX),
+            handshake: Duration::from_millis(limits.handshake_timeout_ms),
+            idle: Duration::from_millis(limits.idle_timeout_ms),
+            write: Duration::from_millis(limits.write_timeout_ms),
+            max_buffered_socket_bytes: usize::try_from(limits.max_buffered_socket_bytes).unwrap_or(usize::MAX),
         }
     }
 }
@@ -85,7 +85,7 @@ impl Default for GatewaySettings {
             handshake: Duration::from_secs(5),
             idle: Duration::from_secs(60),
             write: Duration::from_secs(10),
-            outbound_bytes: 4 << 20,
+            max_buffered_socket_bytes: 4 << 20,
         }
     }
 }

@@ -83,7 +83,7 @@ impl Reloader {
 
     /// What holds at once.
     fn live(&self) -> Vec<&'static str> {
-        let https = ["node.api_certificate", "node.api_key"];
+        let https = ["node.api_tls_cert_file", "node.api_tls_key_file"];
         let https = https.into_iter().filter(|_| self.https.is_some());
         [LOG_FILTER, ADMIN_KEYS].into_iter().chain(https).collect()
     }

@@ -108,7 +108,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let for_clients = DoorLimits::public(&config.limits, proxies, descriptors);
     let for_admins = DoorLimits::admin(&config.limits, descriptors);
     let https = config.node.api_https.as_ref().map(Https::load).transpose();
-    let https = https.context("node.api_certificate")?;
+    let https = https.context("node.api_tls_cert_file")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
     let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
     let mail_listener = match config.node.lmtp_listen {
@@ -179,10 +179,10 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     }
 
     tracing::info!("stopping: draining first");
-    let drain_limit = Duration::from_secs(config.node.drain_s);
+    let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
     if tokio::time::timeout(drain_limit, drain(&engine)).await.is_err() {
         tracing::warn!(
-            seconds = config.node.drain_s,
+            seconds = config.node.drain_timeout_s,
             "the drain took too long and was cut short"
         );
     }

@@ -41,7 +41,7 @@ const ANSWER: Duration = Duration::from_secs(10);
 static TRACER: OnceLock<Tracer> = OnceLock::new();
 
 struct Tracer {
-    one_in: u64,
+    sample_one_in: u64,
     spans: mpsc::Sender<SpanData>,
     scope: InstrumentationScope,
 }
@@ -79,7 +79,7 @@ pub fn install(settings: &TracingSettings, node: NodeId) -> Result<()> {
     exporter.set_resource(&resource.build());
     let (spans, waiting) = mpsc::channel(WAITING_MAX);
     let tracer = Tracer {
-        one_in: settings.one_in,
+        sample_one_in: settings.sample_one_in,
         spans,
         scope: InstrumentationScope::builder("kaiwa").build(),
     };
@@ -185,7 +185,7 @@ fn trace(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Option<Tra
     named[32..].copy_from_slice(&seq.to_be_bytes());
     let number = xxh3_128(&named);
     let (high, low) = ((number >> 64) as u64, number as u64);
-    high.is_multiple_of(tracer.one_in).then(|| Trace {
+    high.is_multiple_of(tracer.sample_one_in).then(|| Trace {
         tracer,
         // 0 stands for none.
         id: TraceId::from(number | 1),

@@ -344,7 +344,7 @@ async fn scan(state: &ApiState, identity: &Identity, whose: &Whose, parts: &[Blo
             Err(Problem::unprocessable("file_infected", detail))
         }
         Verdict::Away(why) => {
-            let taken = scanner.take_unscanned;
+            let taken = scanner.clamd_fail_open;
             tracing::warn!(%tenant, %file, why, taken, "a file was not scanned");
             let detail = "files cannot be scanned at the moment: try again";
             let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_AWAY, detail);

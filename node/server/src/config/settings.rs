@@ -97,11 +97,12 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "cluster",
-        key: "keep_entries",
+        key: "retained_log_entries",
         kind: Kind::Integer(0, 100_000_000, |d, v| d.config.cluster.retained_log_entries = v),
         default: "5000",
         needed: false,
-        doc: "Log entries kept behind the snapshot before the newest, so that a follower that lags a little needs no snapshot.",
+        doc: "Number of log entries retained before the second newest snapshot, so that a slightly lagging follower \
+              does not need a snapshot.",
     },
     Setting {
         section: "cluster",
@@ -114,30 +115,30 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "cluster",
-        key: "upgrade_after_s",
-        kind: Kind::Integer(0, 31_536_000, |d, v| d.config.cluster.upgrade_after_s = v),
+        key: "auto_upgrade_after_s",
+        kind: Kind::Integer(0, 31_536_000, |d, v| d.config.cluster.auto_upgrade_after_s = v),
         default: "3600",
         needed: false,
-        doc: "When all nodes have run a newer build for so long, in seconds, the cluster switches its version on by itself; until then \
-              every node may go back to the build before. 0: only `kaiwa cluster upgrade` does.",
+        doc: "Seconds after which the cluster finalizes an upgrade automatically, counted from when all nodes run the \
+              newer build. Until then, any node can be rolled back. 0: only `kaiwa cluster upgrade` finalizes it.",
     },
     Setting {
         section: "cluster",
-        key: "checkpoint_s",
-        kind: Kind::Integer(0, 86_400, |d, v| d.config.cluster.checkpoint_s = v),
+        key: "consistency_check_interval_s",
+        kind: Kind::Integer(0, 86_400, |d, v| d.config.cluster.consistency_check_interval_s = v),
         default: "600",
         needed: false,
-        doc: "Time, in seconds, between two comparisons of the whole state of a shard's replicas. 0: only what they tell is compared, \
-              every second.",
+        doc: "Seconds between comparisons of the full state of a shard's replicas. 0 disables them. Incremental \
+              digests are always compared every second.",
     },
     Setting {
         section: "cluster",
-        key: "forgotten_within_s",
-        kind: Kind::Integer(0, 31_536_000, |d, v| d.config.cluster.forgotten_within_s = v),
+        key: "erasure_deadline_s",
+        kind: Kind::Integer(0, 31_536_000, |d, v| d.config.cluster.erasure_deadline_s = v),
         default: "86400",
         needed: false,
-        doc: "What is to be forgotten (`docs/privacy.md`) is gone from the log and the snapshots of this server after this time, in \
-              seconds. 0: when they are replaced anyway, which may take months where little happens.",
+        doc: "Seconds within which erased data (`docs/privacy.md`) is removed from this node's log and snapshots. 0: \
+              at the next regular compaction, which can take months on a quiet cluster.",
     },
     Setting {
         section: "cluster",
@@ -218,19 +219,20 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "node",
-        key: "api_certificate",
+        key: "api_tls_cert_file",
         kind: Kind::Path(|d, v| d.api_https.0 = Some(v)),
         default: "",
         needed: false,
-        doc: "Certificate (PEM), with those that vouch for it: `api_listen` speaks HTTPS. Not needed behind a proxy that has it. SIGHUP takes a new one.",
+        doc: "Certificate chain (PEM) that enables HTTPS on `api_listen`. Not needed behind a proxy that terminates \
+              TLS. Reloaded on SIGHUP.",
     },
     Setting {
         section: "node",
-        key: "api_key",
+        key: "api_tls_key_file",
         kind: Kind::Path(|d, v| d.api_https.1 = Some(v)),
         default: "",
         needed: false,
-        doc: "The key of `api_certificate` (PEM).",
+        doc: "Private key (PEM) of `api_tls_cert_file`.",
     },
     Setting {
         section: "node",
@@ -259,35 +261,35 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "node",
-        key: "drain_s",
-        kind: Kind::Integer(0, 3_600, |d, v| d.config.node.drain_s = v),
+        key: "drain_timeout_s",
+        kind: Kind::Integer(0, 3_600, |d, v| d.config.node.drain_timeout_s = v),
         default: "20",
         needed: false,
-        doc: "Longest time, in seconds, in which a stopping node hands over leaderships and sends its clients elsewhere.",
+        doc: "Maximum seconds that a stopping node spends transferring leadership and redirecting its clients.",
     },
     Setting {
         section: "tls",
-        key: "authority",
+        key: "ca_file",
         kind: Kind::Path(|d, v| d.tls.authority = Some(v)),
         default: "",
         needed: false,
-        doc: "The cluster's authority (PEM).",
+        doc: "Certificate (PEM) of the cluster's certificate authority.",
     },
     Setting {
         section: "tls",
-        key: "certificate",
+        key: "cert_file",
         kind: Kind::Path(|d, v| d.tls.certificate = Some(v)),
         default: "",
         needed: false,
-        doc: "This node's certificate (PEM); its name is `node-<id>`.",
+        doc: "This node's certificate (PEM), issued for the name `node-<id>`.",
     },
     Setting {
         section: "tls",
-        key: "key",
+        key: "key_file",
         kind: Kind::Path(|d, v| d.tls.key = Some(v)),
         default: "",
         needed: false,
-        doc: "The certificate's key (PEM).",
+        doc: "Private key (PEM) of `cert_file`.",
     },
     Setting {
         section: "tls",
@@ -391,46 +393,53 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "limits",
-        key: "handshake_ms",
-        kind: Kind::Integer(100, 600_000, |d, v| d.config.limits.handshake_ms = v),
+        key: "handshake_timeout_ms",
+        kind: Kind::Integer(100, 600_000, |d, v| d.config.limits.handshake_timeout_ms = v),
         default: "10000",
         needed: false,
-        doc: "Deadline for a client's request head, from the connect or its first byte on, and for a WebSocket's hello, in milliseconds.",
+        doc: "Timeout in milliseconds for a request's headers, counted from the connect or the first byte, and for a \
+              WebSocket's hello.",
     },
     Setting {
         section: "limits",
-        key: "idle_ms",
-        kind: Kind::Integer(1_000, 3_600_000, |d, v| d.config.limits.idle_ms = v),
+        key: "idle_timeout_ms",
+        kind: Kind::Integer(1_000, 3_600_000, |d, v| d.config.limits.idle_timeout_ms = v),
         default: "60000",
         needed: false,
-        doc: "A WebSocket that says nothing for so long, not even pong, is closed, in milliseconds. Pings go at a third of \
-              it. A page that answers `ping` has 12 s at most. An HTTP connection is kept for 15 s more than that \
-              between two requests, so that a proxy in front ends it first.",
+        doc: "Milliseconds after which a WebSocket that sends nothing, not even a pong, is closed. Pings are sent \
+              after a third of this time. A page that answers `ping` has at most 12 s. An idle HTTP connection stays \
+              open 15 s longer, so that a proxy in front closes it first.",
     },
     Setting {
         section: "limits",
-        key: "write_ms",
-        kind: Kind::Integer(100, 600_000, |d, v| d.config.limits.write_ms = v),
+        key: "write_timeout_ms",
+        kind: Kind::Integer(100, 600_000, |d, v| d.config.limits.write_timeout_ms = v),
         default: "10000",
         needed: false,
-        doc: "Deadline for one write to a client's socket, in milliseconds; then it is closed as a slow consumer.",
+        doc: "Timeout in milliseconds for one write to a client's socket. A client that exceeds it is disconnected as \
+              a slow consumer.",
     },
     Setting {
         section: "limits",
-        key: "outbound_bytes",
-        kind: Kind::Integer(65_536, 1_073_741_824, |d, v| d.config.limits.outbound_bytes = v),
+        key: "max_buffered_socket_bytes",
+        kind: Kind::Integer(65_536, 1_073_741_824, |d, v| {
+            d.config.limits.max_buffered_socket_bytes = v
+        }),
         default: "1048576",
         needed: false,
-        doc: "Bytes that may wait for one client's socket, beside what it reads anew; never less than a frame, 1 MiB. Beyond, it is closed as a slow consumer and resumes by cursor.",
+        doc: "Maximum bytes buffered for one WebSocket, not counting replayed history, and never less than one frame \
+              (1 MiB). A client that exceeds it is disconnected as a slow consumer and resumes from its cursor.",
     },
     Setting {
         section: "limits",
-        key: "unread_bytes",
-        kind: Kind::Integer(1_048_576, 1_099_511_627_776, |d, v| d.config.limits.unread_bytes = v),
+        key: "max_buffered_response_bytes",
+        kind: Kind::Integer(1_048_576, 1_099_511_627_776, |d, v| {
+            d.config.limits.max_buffered_response_bytes = v
+        }),
         default: "67108864",
         needed: false,
-        doc: "Bytes of HTTP answers that may wait for their readers, in all. Beyond, those that have waited \
-              longest are given up, and their connections closed.",
+        doc: "Maximum bytes of HTTP responses buffered for all clients together. Beyond it, the oldest responses are \
+              dropped and their connections closed.",
     },
     Setting {
         section: "files",
@@ -442,11 +451,11 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "files",
-        key: "store_url",
-        kind: Kind::Url(|d, v| d.config.files.store_url = Some(v)),
+        key: "endpoint_url",
+        kind: Kind::Url(|d, v| d.config.files.endpoint_url = Some(v)),
         default: "",
         needed: false,
-        doc: "Where the store is; Amazon's of `region` if not set.",
+        doc: "Endpoint of the object store. Defaults to Amazon S3 in `region`.",
     },
     Setting {
         section: "files",
@@ -483,11 +492,11 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "files",
-        key: "take_unscanned",
-        kind: Kind::Flag(|d, v| d.config.files.take_unscanned = v),
+        key: "clamd_fail_open",
+        kind: Kind::Flag(|d, v| d.config.files.clamd_fail_open = v),
         default: "false",
         needed: false,
-        doc: "While clamd does not answer, files are taken without a scan; otherwise they are refused (`scanner_away`).",
+        doc: "Accept files without a scan while clamd is unavailable. Otherwise they are rejected (`scanner_away`).",
     },
     Setting {
         section: "log",
@@ -517,11 +526,11 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "tracing",
-        key: "one_in",
-        kind: Kind::Integer(1, 1_000_000_000, |d, v| d.config.tracing.one_in = v),
+        key: "sample_one_in",
+        kind: Kind::Integer(1, 1_000_000_000, |d, v| d.config.tracing.sample_one_in = v),
         default: "100",
         needed: false,
-        doc: "Of so many messages one is recorded; the same one by all nodes that have the same number here.",
+        doc: "Records one in this many messages. Nodes with the same value sample the same messages.",
     },
 ];
 
@@ -534,9 +543,9 @@ pub fn blank() -> NodeConfig {
             snapshot_entries: 0,
             retained_log_entries: 0,
             shard_count: 0,
-            upgrade_after_s: 0,
-            checkpoint_s: 0,
-            forgotten_within_s: 0,
+            auto_upgrade_after_s: 0,
+            consistency_check_interval_s: 0,
+            erasure_deadline_s: 0,
             replace_after_s: 0,
         },
         node: NodeSettings {
@@ -552,7 +561,7 @@ pub fn blank() -> NodeConfig {
             api_https: None,
             trusted_proxies: Vec::new(),
             admin_listen: nowhere,
-            drain_s: 0,
+            drain_timeout_s: 0,
         },
         tls: None,
         auth: AuthSettings {
@@ -569,20 +578,20 @@ pub fn blank() -> NodeConfig {
             connections_per_principal: 0,
             rate_per_principal: 0,
             burst_per_principal: 0,
-            handshake_ms: 0,
-            idle_ms: 0,
-            write_ms: 0,
-            outbound_bytes: 0,
-            unread_bytes: 0,
+            handshake_timeout_ms: 0,
+            idle_timeout_ms: 0,
+            write_timeout_ms: 0,
+            max_buffered_socket_bytes: 0,
+            max_buffered_response_bytes: 0,
         },
         files: FileSettings {
             bucket: None,
-            store_url: None,
+            endpoint_url: None,
             region: String::new(),
             access_key: None,
             secret_key: None,
             clamd: None,
-            take_unscanned: false,
+            clamd_fail_open: false,
         },
         log: LogSettings {
             filter: String::new(),
@@ -590,10 +599,38 @@ pub fn blank() -> NodeConfig {
         },
         tracing: TracingSettings {
             otlp_url: None,
-            one_in: 0,
+            sample_one_in: 0,
         },
         given: BTreeMap::new(),
     }
+}
+
+/// Settings that were renamed: the section, the old key and the new key.
+pub const RENAMED: &[(&str, &str, &str)] = &[
+    ("cluster", "keep_entries", "retained_log_entries"),
+    ("cluster", "upgrade_after_s", "auto_upgrade_after_s"),
+    ("cluster", "checkpoint_s", "consistency_check_interval_s"),
+    ("cluster", "forgotten_within_s", "erasure_deadline_s"),
+    ("node", "api_certificate", "api_tls_cert_file"),
+    ("node", "api_key", "api_tls_key_file"),
+    ("node", "drain_s", "drain_timeout_s"),
+    ("tls", "authority", "ca_file"),
+    ("tls", "certificate", "cert_file"),
+    ("tls", "key", "key_file"),
+    ("limits", "handshake_ms", "handshake_timeout_ms"),
+    ("limits", "idle_ms", "idle_timeout_ms"),
+    ("limits", "write_ms", "write_timeout_ms"),
+    ("limits", "outbound_bytes", "max_buffered_socket_bytes"),
+    ("limits", "unread_bytes", "max_buffered_response_bytes"),
+    ("files", "store_url", "endpoint_url"),
+    ("files", "take_unscanned", "clamd_fail_open"),
+    ("tracing", "one_in", "sample_one_in"),
+];
+
+/// Returns the setting that replaced `section.key`, if that key was renamed.
+pub fn renamed(section: &str, key: &str) -> Option<&'static Setting> {
+    let (_, _, new) = RENAMED.iter().find(|row| (row.0, row.1) == (section, key))?;
+    find(section, new)
 }
 
 /// The setting of that name.

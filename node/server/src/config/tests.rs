@@ -72,7 +72,10 @@ filter = \"loud\"
 [nodes]
 x = 1
 ";
-    let found = mistakes_of(text, &[("KAIWA_NODE__DRAIN_S", "soon"), ("KAIWA_NODE__IDD", "3")]);
+    let found = mistakes_of(
+        text,
+        &[("KAIWA_NODE__DRAIN_TIMEOUT_S", "soon"), ("KAIWA_NODE__IDD", "3")],
+    );
     let all = found.join("\n");
     for expected in [
         "line 2: `cluster.heartbeat_ms`: the text \"fast\" does not fit; wanted is a whole number from 10 to 10000",
@@ -86,11 +89,30 @@ x = 1
         "line 14: `nodes`: unknown section; did you mean `node`?",
         "line 10: `auth.allowed_origins`: `https://shop.example/` is not an origin; write it as browsers do",
         "`127.0.0.1:8080` is not an origin",
-        "environment KAIWA_NODE__DRAIN_S: `node.drain_s`: the text \"soon\" does not fit",
+        "environment KAIWA_NODE__DRAIN_TIMEOUT_S: `node.drain_timeout_s`: the text \"soon\" does not fit",
         "environment KAIWA_NODE__IDD: `node.idd`: names no setting; did you mean `id`?",
-        "file: `tls.authority`: missing; make the files with `kaiwa cluster certs`",
+        "file: `tls.ca_file`: missing; make the files with `kaiwa cluster certs`",
     ] {
         assert!(all.contains(expected), "missing: {expected}\nin:\n{all}");
+    }
+}
+
+#[test]
+fn a_renamed_key_is_rejected_with_its_new_name() {
+    for (section, old, new) in settings::RENAMED {
+        assert!(settings::find(section, old).is_none(), "{section}.{old} still exists");
+
+        let errors = mistakes_of(&format!("[{section}]\n{old} = 1\n"), &[]);
+        let expected = format!("line 2: `{section}.{old}`: this key was renamed; use `{section}.{new}`");
+        assert!(errors.contains(&expected), "{expected} is not in {errors:?}");
+
+        let [old_variable, new_variable] = [old, new].map(|key| format!("KAIWA_{section}__{key}").to_uppercase());
+        assert_eq!(
+            mistakes_of(SMALLEST, &[(old_variable.as_str(), "1")]),
+            [format!(
+                "environment {old_variable}: `{section}.{old}`: this variable was renamed; use {new_variable}"
+            )]
+        );
     }
 }
 
@@ -114,9 +136,9 @@ fn what_is_needed_is_missed() {
     for path in [
         "node.id",
         "node.data_dir",
-        "tls.authority",
-        "tls.certificate",
-        "tls.key",
+        "tls.ca_file",
+        "tls.cert_file",
+        "tls.key_file",
     ] {
         assert!(all.contains(&format!("`{path}`: missing")), "{path} in {all}");
     }
@@ -125,7 +147,7 @@ fn what_is_needed_is_missed() {
 #[test]
 fn settings_that_contradict_each_other_are_refused() {
     let text = format!(
-        "{SMALLEST}key = \"k.pem\"\n[cluster]\nheartbeat_ms = 200\nelection_max_ms = 300\n[auth]\nleeway_s = 1\n"
+        "{SMALLEST}key_file = \"k.pem\"\n[cluster]\nheartbeat_ms = 200\nelection_max_ms = 300\n[auth]\nleeway_s = 1\n"
     );
     let all = mistakes_of(
         &text,

@@ -60,7 +60,7 @@ impl Places {
             name: limits.name,
             most: limits.connections,
             per_address: limits.per_address,
-            unread_most: limits.unread_bytes,
+            unread_most: limits.max_buffered_response_bytes,
             unread: Mutex::default(),
             taken: Mutex::default(),
         })

@@ -26,7 +26,7 @@ fn limits() -> DoorLimits {
         head: PATIENCE,
         idle: PATIENCE,
         write: PATIENCE,
-        unread_bytes: usize::MAX,
+        max_buffered_response_bytes: usize::MAX,
         ..DoorLimits::default()
     }
 }
@@ -194,7 +194,7 @@ async fn an_answer_that_nobody_reads_ends() {
 async fn answers_that_wait_for_their_readers_are_bounded_in_all() {
     const MOST: usize = 4;
     let (address, _stop) = open(DoorLimits {
-        unread_bytes: MOST * LARGE,
+        max_buffered_response_bytes: MOST * LARGE,
         ..limits()
     })
     .await;

@@ -31,14 +31,14 @@ pub enum Verdict {
 pub struct Scanner {
     at: String,
     /// Files are taken while it does not answer.
-    pub take_unscanned: bool,
+    pub clamd_fail_open: bool,
 }
 
 impl Scanner {
     pub(super) fn new(settings: &FileSettings) -> Option<Self> {
         Some(Self {
             at: settings.clamd.clone()?,
-            take_unscanned: settings.take_unscanned,
+            clamd_fail_open: settings.clamd_fail_open,
         })
     }
 

@@ -72,7 +72,7 @@ impl FileStore {
             return Ok(None);
         };
         let credentials = Credentials::new(key, &secret.0);
-        let url = settings.store_url.as_deref();
+        let url = settings.endpoint_url.as_deref();
         Ok(Some(Self {
             s3: S3::new(bucket, url, &settings.region, credentials, PATIENCE)?,
             left_alone_until: Mutex::default(),

@@ -111,7 +111,7 @@ pub(super) async fn serve(
     let (sink, stream) = socket.split();
     let now = Instant::now();
     let mut socket = Socket {
-        out: Outbound::new(gateway.settings.outbound_bytes.max(FRAME_MAX_BYTES)),
+        out: Outbound::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
         gateway,
         stranger,
         sink,

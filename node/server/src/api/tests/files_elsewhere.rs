@@ -58,7 +58,7 @@ async fn store() -> (Arc<Store>, FileSettings) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let files = FileSettings {
         bucket: Some("files/ours".to_owned()),
-        store_url: Some(format!("http://{}", listener.local_addr().unwrap())),
+        endpoint_url: Some(format!("http://{}", listener.local_addr().unwrap())),
         region: "anywhere".to_owned(),
         access_key: Some("kaiwa".to_owned()),
         secret_key: Some(Secret("sesame".to_owned())),
@@ -179,16 +179,16 @@ async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let nobody = listener.local_addr().unwrap().to_string();
     drop(listener);
-    for take_unscanned in [false, true] {
+    for clamd_fail_open in [false, true] {
         let files = FileSettings {
             clamd: Some(nobody.clone()),
-            take_unscanned,
+            clamd_fail_open,
             ..settings::blank().files
         };
         let (rig, path) = rig(&files).await;
         let answer = send(&rig, "POST", &path, &customer("ann"), &[], PNG).await;
-        assert_eq!(answer.status(), if take_unscanned { 201 } else { 503 });
-        if !take_unscanned {
+        assert_eq!(answer.status(), if clamd_fail_open { 201 } else { 503 });
+        if !clamd_fail_open {
             assert_eq!(answer.headers()["retry-after"], "1");
             let told = String::from_utf8(bytes(answer).await).unwrap();
             assert!(told.contains("scanner_away"), "{told}");

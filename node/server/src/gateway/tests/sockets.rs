@@ -426,7 +426,7 @@ async fn who_has_greeted_keeps_their_place_and_who_has_not_gives_theirs_up() {
 async fn a_reader_who_does_not_read_is_cut_off_and_misses_nothing_later() {
     let world = World::new(1);
     let settings = GatewaySettings {
-        outbound_bytes: 256 << 10,
+        max_buffered_socket_bytes: 256 << 10,
         rates: Rates::new(100, 10_000),
         ..GatewaySettings::default()
     };
@@ -489,7 +489,7 @@ async fn whatever_is_allowed_fits_into_a_frame() {
     let world = World::new(1);
     // As small as may be: who reads is not cut off for what there is to read.
     let settings = GatewaySettings {
-        outbound_bytes: 64 << 10,
+        max_buffered_socket_bytes: 64 << 10,
         ..GatewaySettings::default()
     };
     let node = serve(&world, 1, settings).await;

@@ -61,7 +61,7 @@ async fn one_trace_from_a_socket_through_the_log_to_the_other_socket() {
     let (url, traces) = collector().await;
     let folder = tempfile::tempdir().unwrap();
     let options = LocalOptions {
-        more: format!("[tracing]\notlp_url = \"{url}\"\none_in = 1\n"),
+        more: format!("[tracing]\notlp_url = \"{url}\"\nsample_one_in = 1\n"),
         log: "info,server::traces=debug".to_owned(),
         ..real_nodes::options(folder.path(), 3)
     };

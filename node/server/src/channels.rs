@@ -31,7 +31,7 @@ use routing::settings::Classification;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::service::Service;
+use self::service::HttpChannel;
 use crate::api::ApiState;
 use crate::api::caller::RequestKey;
 use crate::api::campaigns;
@@ -47,7 +47,7 @@ pub const RICH: &str = "application/vnd.kaiwa.rich+json";
 
 /// Something that a customer said.
 #[derive(Clone, Debug, Default)]
-pub struct Came {
+pub struct InboundMessage {
     /// What the provider calls it.
     pub id: String,
     /// Who wrote.
@@ -79,7 +79,7 @@ pub async fn receive(
     state: &ApiState,
     tenant: TenantId,
     (account, channel): (&str, &str),
-    came: Came,
+    came: InboundMessage,
 ) -> Result<ConversationId, Problem> {
     files::can_be_told(state, tenant).await?;
     let channel = Channel(channel.to_owned());
@@ -389,19 +389,19 @@ impl Account {
 }
 
 /// A cache of the services of HTTP channel accounts.
-pub type Channels = ResourceCache<Service>;
+pub type Channels = ResourceCache<HttpChannel>;
 
 impl Channels {
     /// The service of an account.
     ///
     /// # Errors
     /// There is none of this name that is called over HTTP.
-    pub async fn service(&self, state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<Service>, Problem> {
+    pub async fn service(&self, state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<HttpChannel>, Problem> {
         self.get_or_load((tenant, name.to_owned()), Self::load(state, tenant, name))
             .await
     }
 
-    async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<Service>, Problem> {
+    async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<HttpChannel>, Problem> {
         let unknown = || {
             let detail = format!("there is no channel `{name}` of this tenant that is called over HTTP");
             Problem::not_found("unknown_channel", detail)
@@ -412,7 +412,7 @@ impl Channels {
         let said: ChannelAccount = state.document(tenant, name).await?.ok_or_else(unknown)?;
         let mut secrets = secrets_of(state, tenant, said.secrets()).await?;
         let account = Account::read(name, said, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
-        let service = Service::new(&account).map_err(|why| {
+        let service = HttpChannel::new(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "a channel cannot be used as it is set");
             unknown()
         })?;

@@ -24,7 +24,7 @@ use counted::{Counted, CountedTotal};
 use table::{Kind, METRICS};
 use told::{ENDS_AFTER, Recorders, Told};
 
-use crate::channels::out::Took;
+use crate::channels::out::SendResult;
 use crate::error::EngineError;
 use crate::files::scanner::Verdict;
 use crate::webhooks::Outcome;
@@ -284,12 +284,12 @@ pub fn channel_received(taken: bool) {
 }
 
 /// What came of sending a message by a channel.
-pub fn channel_sent(took: &Took) {
+pub fn channel_sent(took: &SendResult) {
     let outcome = match took {
-        Took::Taken(_) => "taken",
-        Took::Refused(_) | Took::Gone(_) => "refused",
-        Took::Later(..) => "later",
-        Took::Unknown(_) => "unknown",
+        SendResult::Accepted(_) => "taken",
+        SendResult::Rejected(_) | SendResult::AddressGone(_) => "refused",
+        SendResult::Retry(..) => "later",
+        SendResult::Unknown(_) => "unknown",
     };
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }

@@ -24,7 +24,7 @@ use super::input::{At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply, files};
-use crate::channels::{Account, as_mail_has_it, named, secrets_of, service::Service};
+use crate::channels::{Account, as_mail_has_it, named, secrets_of, service::HttpChannel};
 use crate::customers::Profile;
 use crate::query::{Answer, Query, Room};
 use crate::requests::{Start, documents_of};
@@ -180,7 +180,7 @@ pub(super) async fn reached(
     let account = Account::read(account, said, |secret| {
         Ok::<Option<Secret>, Problem>(secrets.remove(secret))
     })?;
-    let service = Service::new(&account).map_err(|why| Problem::unprocessable("channel_unusable", why))?;
+    let service = HttpChannel::new(&account).map_err(|why| Problem::unprocessable("channel_unusable", why))?;
     Ok((channel, service.one_form(address)))
 }
 

@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 use super::ApiState;
 use super::input::At;
 use super::problem::Problem;
-use crate::channels::service::{Attached, Call, Receipt, Service};
+use crate::channels::service::{DeliveryReceipt, HttpChannel, RemoteFile, WebhookRequest};
 use crate::channels::{is_hopeless, named, note_fate, receive};
 use crate::metrics;
 use crate::query::{Answer, Query};
@@ -71,7 +71,7 @@ async fn take(
 ) -> Result<Response, Problem> {
     let service = state.channels.service(state, tenant, &name).await?;
     let query = parameters(&query.unwrap_or_default());
-    let call = Call {
+    let call = WebhookRequest {
         query: &query,
         headers,
         body,
@@ -92,7 +92,7 @@ async fn take(
             came.attributes
                 .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
         }
-        for Attached { url, name: given } in files {
+        for RemoteFile { url, name: given } in files {
             match service.fetch(&url).await {
                 Ok(content) => {
                     let given = given.unwrap_or_else(|| called(&url, &came.id, &content));
@@ -162,8 +162,8 @@ fn called(url: &str, id: &str, content: &[u8]) -> String {
 async fn note(
     state: &ApiState,
     tenant: TenantId,
-    (name, service): (&str, &Service),
-    receipt: Receipt,
+    (name, service): (&str, &HttpChannel),
+    receipt: DeliveryReceipt,
 ) -> Result<(), Problem> {
     let fate = match receipt.state.as_str() {
         "delivered" => Fate::Delivered,

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::letterbox::{Boxes, MailBoxOf, Taken, take};
+use super::letterbox::{Boxes, Intake, TenantMailbox, take};
 use super::mail::{header_of, untagged};
 use crate::api::ApiState;
 use crate::engine::Engine;
@@ -45,7 +45,7 @@ pub(crate) async fn keep(engine: Engine, state: ApiState, boxes: Arc<Boxes>) {
         }
         let status = state.backend.status();
         let directory = state.backend.directory();
-        let leads = |one: &MailBoxOf| {
+        let leads = |one: &TenantMailbox| {
             let shard = directory.shard_of(one.tenant);
             let mut shards = status.shards.iter();
             shards.any(|known| Some(known.shard) == shard && known.leader == Some(status.node))
@@ -81,7 +81,7 @@ pub(crate) async fn keep(engine: Engine, state: ApiState, boxes: Arc<Boxes>) {
     }
 }
 
-async fn visit(state: &ApiState, address: &str, one: &MailBoxOf) -> anyhow::Result<()> {
+async fn visit(state: &ApiState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
     let url: reqwest::Url = one.said.imap.as_deref().unwrap_or_default().parse()?;
     let host = url.host_str().context("`imap` names no server")?.to_owned();
     let is_plain = url.scheme() == "imap";
@@ -101,7 +101,7 @@ async fn visit(state: &ApiState, address: &str, one: &MailBoxOf) -> anyhow::Resu
     read_all(state, address, one, socket).await
 }
 
-async fn read_all<S>(state: &ApiState, address: &str, one: &MailBoxOf, socket: S) -> anyhow::Result<()>
+async fn read_all<S>(state: &ApiState, address: &str, one: &TenantMailbox, socket: S) -> anyhow::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin + Debug + Send,
 {
@@ -133,10 +133,10 @@ where
         };
         let (to, sender) = envelope(mail, address);
         let flags = match take(state, one, (&to, &sender), mail).await {
-            Taken::Yes => "+FLAGS.SILENT (\\Seen)",
+            Intake::Accepted => "+FLAGS.SILENT (\\Seen)",
             // For somebody to find there.
-            Taken::Never(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
-            Taken::Later(why) => bail!("a mail was not taken: {why}"),
+            Intake::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
+            Intake::Retry(why) => bail!("a mail was not taken: {why}"),
         };
         let marked = session.uid_store(number.to_string(), flags).await?;
         marked.try_collect::<Vec<_>>().await?;

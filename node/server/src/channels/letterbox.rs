@@ -8,7 +8,7 @@ use policy::documents::{ChannelAccount, Document, EmailService};
 use routing::channels::{Fate, Sent};
 use routing::ids::TenantId;
 
-use super::mail::{Mail, read, untagged};
+use super::mail::{ParsedEmail, read, untagged};
 use super::{is_hopeless, note_fate, receive};
 use crate::api::ApiState;
 use crate::api::problem::Problem;
@@ -16,9 +16,9 @@ use crate::cache::TtlCache;
 use crate::metrics;
 use crate::requests::documents_of;
 
-/// A mailbox, and whose it is.
+/// A mailbox with the tenant and the channel account that it belongs to.
 #[derive(Clone, Debug)]
-pub(crate) struct MailBoxOf {
+pub(crate) struct TenantMailbox {
     pub tenant: TenantId,
     /// The name of its document.
     pub account: String,
@@ -26,7 +26,7 @@ pub(crate) struct MailBoxOf {
     pub said: EmailService,
 }
 
-pub(crate) type ByAddress = Arc<HashMap<String, MailBoxOf>>;
+pub(crate) type ByAddress = Arc<HashMap<String, TenantMailbox>>;
 
 /// Which mailboxes there are.
 #[derive(Default)]
@@ -62,7 +62,7 @@ impl Boxes {
                     .and_then(|said| serde_json::from_str::<ChannelAccount>(said).ok());
                 if let Some((said, mail)) = said.and_then(|said| Some((said.channel, said.email?))) {
                     let address = mail.address.to_lowercase();
-                    let one = MailBoxOf {
+                    let one = TenantMailbox {
                         tenant,
                         account: document.document.name,
                         channel: said,
@@ -83,19 +83,19 @@ impl Boxes {
     }
 }
 
-/// Whether a mail was taken.
-pub(crate) enum Taken {
-    /// It is on disk at a majority.
-    Yes,
-    /// It never will be: why.
-    Never(String),
-    /// It has to come again: why.
-    Later(String),
+/// The result of ingesting an email.
+pub(crate) enum Intake {
+    /// The email is committed.
+    Accepted,
+    /// The email can never be accepted, for this reason.
+    Rejected(String),
+    /// The email must be redelivered, for this reason.
+    Retry(String),
 }
 
 /// A mail to an address of a mailbox, from the envelope's `sender`.
-pub(crate) async fn take(state: &ApiState, to: &MailBoxOf, (address, sender): (&str, &str), mail: &[u8]) -> Taken {
-    let MailBoxOf {
+pub(crate) async fn take(state: &ApiState, to: &TenantMailbox, (address, sender): (&str, &str), mail: &[u8]) -> Intake {
+    let TenantMailbox {
         tenant,
         account,
         channel,
@@ -103,35 +103,35 @@ pub(crate) async fn take(state: &ApiState, to: &MailBoxOf, (address, sender): (&
     } = to;
     let (mailbox, thread) = untagged(address);
     let said = match read(mail, sender, (&mailbox, thread)) {
-        Some(Mail::Said(came)) => {
+        Some(ParsedEmail::Message(came)) => {
             let taken = receive(state, *tenant, (account, channel), *came).await;
             taken.map(drop)
         }
-        Some(Mail::Bounced(conversation, seq, why)) => {
+        Some(ParsedEmail::Bounce(conversation, seq, why)) => {
             let sent = Sent::Entry { conversation, seq };
             note_fate(state, (*tenant, "mail"), sent, Fate::Failed(why)).await
         }
-        Some(Mail::Nothing) => {
+        Some(ParsedEmail::Ignored) => {
             tracing::info!(%tenant, account, "a mail of our own, or a report that says nothing new, is not taken as a customer's");
             Ok(())
         }
         None => {
             tracing::info!(%tenant, account, "a mail cannot be read, and nobody would see it");
-            return Taken::Never("this is no mail".to_owned());
+            return Intake::Rejected("this is no mail".to_owned());
         }
     };
     metrics::channel_received(said.is_ok());
     match said {
-        Ok(()) => Taken::Yes,
+        Ok(()) => Intake::Accepted,
         Err(problem) => {
             let why = problem.detail.to_string();
             // The same would be said of it for ever.
             if is_hopeless(&problem) {
                 tracing::warn!(%tenant, account, why, "a mail is refused");
-                return Taken::Never(why);
+                return Intake::Rejected(why);
             }
             tracing::warn!(%tenant, account, why, "a mail was not taken, and comes again");
-            Taken::Later(why)
+            Intake::Retry(why)
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::letterbox::{Boxes, MailBoxOf, Taken, take};
+use super::letterbox::{Boxes, Intake, TenantMailbox, take};
 use super::mail::untagged;
 use crate::api::ApiState;
 use crate::limits::{MAIL_CONNECTIONS_MAX, MAIL_MAX_BYTES, MAIL_RECIPIENTS_MAX};
@@ -49,7 +49,7 @@ struct Session {
     boxes: Arc<Boxes>,
     sender: Option<String>,
     /// With the mailbox, and the address as it was given.
-    to: Vec<(MailBoxOf, String)>,
+    to: Vec<(TenantMailbox, String)>,
 }
 
 fn one_line(text: &str) -> String {
@@ -157,12 +157,12 @@ impl Session {
         }
     }
 
-    async fn take(&self, mail: &[u8], (mailbox, address): &(MailBoxOf, String)) -> String {
+    async fn take(&self, mail: &[u8], (mailbox, address): &(TenantMailbox, String)) -> String {
         let sender = self.sender.as_deref().unwrap_or_default();
         match take(&self.state, mailbox, (address, sender), mail).await {
-            Taken::Yes => "250 2.0.0 on disk at a majority".to_owned(),
-            Taken::Never(why) => format!("554 5.6.0 refused: {}", one_line(&why)),
-            Taken::Later(why) => format!("451 4.3.0 not taken: {}", one_line(&why)),
+            Intake::Accepted => "250 2.0.0 on disk at a majority".to_owned(),
+            Intake::Rejected(why) => format!("554 5.6.0 refused: {}", one_line(&why)),
+            Intake::Retry(why) => format!("451 4.3.0 not taken: {}", one_line(&why)),
         }
     }
 }

@@ -20,8 +20,8 @@ use routing::channels::{AUTOMATIC, SUBJECT};
 use routing::command::Value;
 use routing::ids::{ConversationId, Seq, TenantId};
 
-use super::out::{Going, Took, written_out};
-use super::{Account, Came};
+use super::out::{OutboundMessage, SendResult, written_out};
+use super::{Account, InboundMessage};
 use crate::actors::supervisor::LeaderContext;
 
 /// The file with all that a mail said, its headers too. It is for staff, and goes to nobody else.
@@ -37,15 +37,15 @@ const FILES_MAX: usize = 20;
 /// Of an address, in bytes (RFC 5321, 4.5.3.1.1).
 const LOCAL_PART_MAX: usize = 64;
 
-/// What a mail is.
+/// The meaning of an inbound email.
 #[derive(Clone, Debug)]
-pub enum Mail {
-    /// Somebody, or some program (`automatic` among the attributes), writes.
-    Said(Box<Came>),
-    /// One of ours did not arrive: which, and why.
-    Bounced(ConversationId, Seq, String),
-    /// One of ours, or a report without news: of a delay, or that somebody has read.
-    Nothing,
+pub enum ParsedEmail {
+    /// A message from a person, or from a program if its attribute `automatic` is set.
+    Message(Box<InboundMessage>),
+    /// A bounce of an outbound email, with that email's entry and the reason.
+    Bounce(ConversationId, Seq, String),
+    /// An email from the mailbox itself, a delay notification or a read receipt.
+    Ignored,
 }
 
 /// The id of a mail of ours, from which its answers are known.
@@ -81,7 +81,7 @@ pub fn untagged(address: &str) -> (String, Option<ConversationId>) {
 }
 
 /// Reads a mail that came to `address` from `sender` (the envelope's: empty for what no program may answer).
-pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<ConversationId>)) -> Option<Mail> {
+pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<ConversationId>)) -> Option<ParsedEmail> {
     let host = address.split_once('@').map_or(address, |(_, host)| host);
     let mail = MessageParser::default().parse(raw)?;
     let header = |name: &str| header_of(raw, name).unwrap_or_default();
@@ -97,14 +97,14 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
             .lines()
             .any(|line| line.to_lowercase().replace(' ', "") == "action:failed");
         if !has_failed {
-            return Some(Mail::Nothing);
+            return Some(ParsedEmail::Ignored);
         }
         let (conversation, seq) = ours(&whole, host)?;
         let why = whole.lines().find_map(|line| line.strip_prefix("Diagnostic-Code:"));
         let why = why
             .map_or("the mail came back", |why| why.rsplit(';').next().unwrap_or(why))
             .trim();
-        return Some(Mail::Bounced(conversation, seq, why.to_owned()));
+        return Some(ParsedEmail::Bounce(conversation, seq, why.to_owned()));
     }
     // Forms on pages write in their own name, and name the customer for the answer.
     let answer_to = ["reply-to", "from"].into_iter().map(header).find(|to| to.contains('@'));
@@ -113,7 +113,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     let from_address = first(mail.reply_to()).or_else(|| first(mail.from()));
     let from_address = from_address.unwrap_or_else(|| sender.to_lowercase());
     if untagged(&from_address).0 == address {
-        return Some(Mail::Nothing);
+        return Some(ParsedEmail::Ignored);
     }
     let subject = header("subject");
     let subject = topic(&subject);
@@ -136,7 +136,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         (name, Bytes::copy_from_slice(part.contents()))
     });
     let original = (ORIGINAL.to_owned(), Bytes::copy_from_slice(raw));
-    Some(Mail::Said(Box::new(Came {
+    Some(ParsedEmail::Message(Box::new(InboundMessage {
         id: if id.is_empty() {
             crc32fast::hash(raw).to_string()
         } else {
@@ -300,14 +300,14 @@ fn name_in(from: &str) -> Option<String> {
 }
 
 /// Sends what agents answer.
-pub struct Mailer {
+pub struct EmailChannel {
     smtp: AsyncSmtpTransport<Tokio1Executor>,
     address: String,
     name: String,
     dkim: Option<DkimConfig>,
 }
 
-impl Mailer {
+impl EmailChannel {
     /// # Errors
     /// A server's address, or a key, is not one.
     pub fn new(account: &Account) -> anyhow::Result<Self> {
@@ -363,11 +363,11 @@ impl Mailer {
     /// Sends a message as a person's mail: their subject, in their thread.
     pub(super) async fn send(
         &self,
-        going: &Going,
+        going: &OutboundMessage,
         leader: &Arc<LeaderContext>,
         tenant: TenantId,
         file: Option<(String, Vec<u8>)>,
-    ) -> Took {
+    ) -> SendResult {
         let word = |name: &str| {
             let state = leader.state.read();
             let view = state.tenant(tenant)?.conversation(going.conversation)?;
@@ -381,25 +381,25 @@ impl Mailer {
         let written = self.write(going, (word(SUBJECT), answers), file);
         let mail = match written {
             Ok(mail) => mail,
-            Err(why) => return Took::Refused(why),
+            Err(why) => return SendResult::Rejected(why),
         };
         // Whether the server is there is asked first: what goes wrong after that may have left.
         match self.smtp.test_connection().await {
             Ok(true) => {}
-            Ok(false) => return Took::Later("the mail server does not answer".to_owned(), 0),
-            Err(error) => return Took::Later(error.to_string(), 0),
+            Ok(false) => return SendResult::Retry("the mail server does not answer".to_owned(), 0),
+            Err(error) => return SendResult::Retry(error.to_string(), 0),
         }
         match self.smtp.send(mail).await {
-            Ok(_) => Took::Taken(None),
-            Err(error) if error.is_permanent() => Took::Refused(error.to_string()),
-            Err(error) if error.is_transient() => Took::Later(error.to_string(), 0),
-            Err(error) => Took::Unknown(error.to_string()),
+            Ok(_) => SendResult::Accepted(None),
+            Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
+            Err(error) if error.is_transient() => SendResult::Retry(error.to_string(), 0),
+            Err(error) => SendResult::Unknown(error.to_string()),
         }
     }
 
     fn write(
         &self,
-        going: &Going,
+        going: &OutboundMessage,
         (subject, answers): (Option<String>, Option<String>),
         file: Option<(String, Vec<u8>)>,
     ) -> Result<Message, String> {

@@ -19,10 +19,10 @@ use serde::Deserialize;
 use serde_json::json;
 use text::sms;
 
-use super::mail::Mailer;
-use super::push::{Pusher, Subscription};
+use super::mail::EmailChannel;
+use super::push::{Subscription, WebPushChannel};
 use super::request::{at_most, client, short};
-use super::service::{Answered, Service, cut};
+use super::service::{Answered, HttpChannel, cut};
 use super::{Account, Extras, mail, parts};
 use crate::actors::supervisor::LeaderContext;
 use crate::api::files;
@@ -48,21 +48,21 @@ const NAMELESS: &str = "Customer";
 
 /// What came of sending a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Took {
+pub enum SendResult {
     /// The provider has it, and calls it this.
-    Taken(Option<String>),
+    Accepted(Option<String>),
     /// It will never take it: why.
-    Refused(String),
+    Rejected(String),
     /// Not now: why, and how long it asks to be left alone, in milliseconds.
-    Later(String, u64),
+    Retry(String, u64),
     /// It may have it.
     Unknown(String),
     /// There is nobody any more who would take it there: why.
-    Gone(String),
+    AddressGone(String),
 }
 
 /// A message on its way.
-pub struct Going {
+pub struct OutboundMessage {
     /// Of which conversation.
     pub conversation: ConversationId,
     /// Its place there.
@@ -76,7 +76,7 @@ pub struct Going {
     /// A place, a sticker.
     pub extras: Extras,
     /// A file instead.
-    pub file: Option<SentFile>,
+    pub file: Option<OutboundFile>,
     /// Nobody has written it: a greeting, a bot.
     pub is_automatic: bool,
     /// The first of all: they have not written.
@@ -85,7 +85,7 @@ pub struct Going {
     pub outsider: Option<String>,
 }
 
-impl Going {
+impl OutboundMessage {
     /// Whether there is nothing to send, apart from a sticker.
     fn is_blank(&self) -> bool {
         self.text.trim().is_empty() && self.choices.is_empty() && self.file.is_none() && self.extras.place.is_none()
@@ -94,7 +94,7 @@ impl Going {
 
 /// A file on its way.
 #[derive(Clone)]
-pub struct SentFile {
+pub struct OutboundFile {
     /// Which.
     pub file: FileId,
     /// As its sender calls it.
@@ -104,9 +104,9 @@ pub struct SentFile {
 }
 
 enum By {
-    Service(Box<Service>),
-    Mail(Box<Mailer>),
-    Push(Box<Pusher>),
+    Service(Box<HttpChannel>),
+    Mail(Box<EmailChannel>),
+    Push(Box<WebPushChannel>),
     /// The account's settings or secrets are invalid. Every message fails with this reason.
     Misconfigured(String),
 }
@@ -142,11 +142,13 @@ impl Sender {
     ) -> anyhow::Result<Self> {
         let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
         let by = match &account.said {
-            ChannelAccount { email: Some(_), .. } => Mailer::new(&account)
+            ChannelAccount { email: Some(_), .. } => EmailChannel::new(&account)
                 .map(|mailer| By::Mail(Box::new(mailer)))
                 .map_err(|error| error.to_string()),
-            ChannelAccount { push: Some(_), .. } => Pusher::new(&account).map(|pusher| By::Push(Box::new(pusher))),
-            _ => Service::new(&account).map(|service| By::Service(Box::new(service))),
+            ChannelAccount { push: Some(_), .. } => {
+                WebPushChannel::new(&account).map(|pusher| By::Push(Box::new(pusher)))
+            }
+            _ => HttpChannel::new(&account).map(|service| By::Service(Box::new(service))),
         };
         let by = by.unwrap_or_else(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
@@ -191,7 +193,7 @@ impl Sender {
     }
 
     /// The message of an event, for each of this account's people who are to have it: the customer first.
-    pub fn going(&self, event: &Event) -> Vec<Going> {
+    pub fn going(&self, event: &Event) -> Vec<OutboundMessage> {
         self.going_when(event, false)
     }
 
@@ -201,7 +203,7 @@ impl Sender {
         follows_chats && !self.going_when(event, true).is_empty()
     }
 
-    fn going_when(&self, event: &Event, leaves: bool) -> Vec<Going> {
+    fn going_when(&self, event: &Event, leaves: bool) -> Vec<OutboundMessage> {
         #[derive(Deserialize)]
         struct Told {
             data: TranscriptEntry,
@@ -229,7 +231,7 @@ impl Sender {
                 media_type,
                 ..
             } => {
-                let file = SentFile { file, name, media_type };
+                let file = OutboundFile { file, name, media_type };
                 (author, String::new(), Vec::new(), Extras::default(), Some(file))
             }
             _ => return Vec::new(),
@@ -243,7 +245,7 @@ impl Sender {
         };
         // What programs answer on their own would be answered by others, and so on.
         let is_inbound = matches!(author, Party::Customer | Party::Outsider { .. });
-        let original = |file: &SentFile| is_inbound && file.name == mail::ORIGINAL;
+        let original = |file: &OutboundFile| is_inbound && file.name == mail::ORIGINAL;
         let is_said = !tenant.is_by_program(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
         let is_automatic = match &author {
             Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
@@ -273,7 +275,7 @@ impl Sender {
             None => text,
         };
         all.filter(|(_, reach)| *reach.account == *self.name)
-            .map(|(outsider, to)| Going {
+            .map(|(outsider, to)| OutboundMessage {
                 conversation: entry.conversation,
                 seq: entry.seq,
                 to,
@@ -373,18 +375,18 @@ impl Sender {
     }
 
     /// `Err`: not now, why, and how long it asks to be left alone.
-    async fn send_to(&self, going: &Going) -> Result<(), (String, u64)> {
+    async fn send_to(&self, going: &OutboundMessage) -> Result<(), (String, u64)> {
         let mut parts = Vec::new();
         let took = match &self.by {
             By::Service(service) => {
                 let file = going.file.as_ref().map(|file| self.address_of(file)).transpose()?;
                 by_service(service, going, file, &mut parts).await
             }
-            By::Misconfigured(why) => Took::Refused(why.clone()),
-            By::Mail(_) if going.is_blank() => Took::Refused(NO_CONTENT.to_owned()),
+            By::Misconfigured(why) => SendResult::Rejected(why.clone()),
+            By::Mail(_) if going.is_blank() => SendResult::Rejected(NO_CONTENT.to_owned()),
             By::Mail(mailer) => match self.attachment(going).await {
                 Ok(file) => mailer.send(going, &self.leader, self.tenant, file).await,
-                Err(why) => Took::Refused(format!("the file could not be read: {why}")),
+                Err(why) => SendResult::Rejected(format!("the file could not be read: {why}")),
             },
             By::Push(pusher) => {
                 let page = {
@@ -398,11 +400,11 @@ impl Sender {
         };
         metrics::channel_sent(&took);
         let fate = match took {
-            Took::Taken(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
-            Took::Refused(why) => Fate::Failed(why),
-            Took::Unknown(why) => Fate::Failed(format!("it may have been sent: {why}")),
-            Took::Later(why, retry_after_ms) => return Err((why, retry_after_ms)),
-            Took::Gone(why) => {
+            SendResult::Accepted(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
+            SendResult::Rejected(why) => Fate::Failed(why),
+            SendResult::Unknown(why) => Fate::Failed(format!("it may have been sent: {why}")),
+            SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
+            SendResult::AddressGone(why) => {
                 // The next answer finds another way to them.
                 let command = Command::SetAttributes {
                     conversation: going.conversation,
@@ -423,7 +425,7 @@ impl Sender {
     }
 
     /// Name and bytes of the file that goes. One that a store has is fetched as services do it.
-    async fn attachment(&self, going: &Going) -> Result<Option<(String, Vec<u8>)>, String> {
+    async fn attachment(&self, going: &OutboundMessage) -> Result<Option<(String, Vec<u8>)>, String> {
         let Some(file) = &going.file else { return Ok(None) };
         if let Ok(Some(content)) = self.pages.file(file.file) {
             return Ok(Some((file.name.clone(), content)));
@@ -441,7 +443,7 @@ impl Sender {
     }
 
     /// Where a service can fetch a file, or a customer see it.
-    fn address_of(&self, file: &SentFile) -> Result<serde_json::Value, (String, u64)> {
+    fn address_of(&self, file: &OutboundFile) -> Result<serde_json::Value, (String, u64)> {
         let directory = self.leader.directory.read().clone();
         let near = (&*directory, self.leader.shards.node().0);
         let url = files::address(near, self.tenant, file.file, SENT_LINK_FOR_S);
@@ -459,13 +461,13 @@ impl Sender {
         }
     }
 
-    fn is_taken(&self, going: &Going) -> bool {
+    fn is_taken(&self, going: &OutboundMessage) -> bool {
         let state = self.leader.state.read();
         let tenant = state.tenant(self.tenant);
         tenant.is_some_and(|tenant| tenant.is_taken(going.conversation, going.seq))
     }
 
-    async fn note(&self, going: &Going, fate: Fate) {
+    async fn note(&self, going: &OutboundMessage, fate: Fate) {
         // How far a message came is told of the customer; of others only that it did not.
         let fate = match (&going.outsider, fate) {
             (None, fate) => fate,
@@ -510,11 +512,11 @@ fn word(view: &ConversationView, name: &str) -> Option<String> {
 
 /// In as many parts as the service wants; the first that is not taken ends it. What they are called is in `known`. `file`: what is told of one.
 async fn by_service(
-    service: &Service,
-    going: &Going,
+    service: &HttpChannel,
+    going: &OutboundMessage,
     file: Option<serde_json::Value>,
     known: &mut Vec<String>,
-) -> Took {
+) -> SendResult {
     let fits = |(most, length): (u8, u8)| {
         let short = |choice: &String| choice.chars().count() <= length.into();
         going.choices.len() <= most.into() && going.choices.iter().all(short)
@@ -525,7 +527,7 @@ async fn by_service(
     let sticker = going.extras.sticker.get(&service.channel);
     let sticker = sticker.filter(|_| is_brief && going.extras.place.is_none());
     if going.is_blank() && sticker.is_none() {
-        return Took::Refused(NO_CONTENT.to_owned());
+        return SendResult::Rejected(NO_CONTENT.to_owned());
     }
     let text = match place {
         Some(_) => going.text.clone(),
@@ -549,7 +551,7 @@ async fn by_service(
     };
     let of = texts.len();
     if carried.is_some() && of > sms::PARTS_MAX {
-        return Took::Refused(format!("it is too long: {of} text messages"));
+        return SendResult::Rejected(format!("it is too long: {of} text messages"));
     }
     for (number, text) in (1..).zip(&texts) {
         // The same for a repeat, and another for each part and each of several people; services want a UUID.
@@ -571,13 +573,13 @@ async fn by_service(
             sticker: sticker.map_or("", String::as_str),
         };
         match service.send(&answered).await {
-            Took::Taken(id) => known.extend(id),
+            SendResult::Accepted(id) => known.extend(id),
             // A part has left: whole is what the customer will not have it.
-            Took::Later(why, _) if number > 1 && !service.repeats => {
-                return Took::Refused(format!("only a part was taken: {why}"));
+            SendResult::Retry(why, _) if number > 1 && !service.repeats => {
+                return SendResult::Rejected(format!("only a part was taken: {why}"));
             }
             other => return other,
         }
     }
-    Took::Taken(known.pop())
+    SendResult::Accepted(known.pop())
 }

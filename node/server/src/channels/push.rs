@@ -17,7 +17,7 @@ use web_push_native::p256::{PublicKey, SecretKey};
 use web_push_native::{Auth, WebPushBuilder};
 
 use super::Account;
-use super::out::{Going, Took};
+use super::out::{OutboundMessage, SendResult};
 use super::request::{client, short};
 
 /// A browser that is off for longer is not told any more; the message is in the chat.
@@ -43,7 +43,7 @@ struct Keys {
 }
 
 /// Sends notifications.
-pub struct Pusher {
+pub struct WebPushChannel {
     key: EncodingKey,
     public: String,
     said: PushService,
@@ -71,7 +71,7 @@ pub fn public_key(private: &str) -> Result<String, String> {
     Ok(URL_SAFE_NO_PAD.encode(point.as_bytes()))
 }
 
-impl Pusher {
+impl WebPushChannel {
     /// # Errors
     /// It is not of this kind, or has no key: in words.
     pub fn new(account: &Account) -> Result<Self, String> {
@@ -97,12 +97,14 @@ impl Pusher {
     }
 
     /// Tells a browser of an answer. `Gone`: it wants nothing more.
-    pub async fn send(&self, going: &Going, page: Option<&str>) -> Took {
+    pub async fn send(&self, going: &OutboundMessage, page: Option<&str>) -> SendResult {
         let Ok(to) = serde_json::from_str::<Subscription>(&going.to.address) else {
-            return Took::Gone("their browser has given no address".to_owned());
+            return SendResult::AddressGone("their browser has given no address".to_owned());
         };
         if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
-            return Took::Gone("their browser's notifications go to nobody who is in `services`".to_owned());
+            return SendResult::AddressGone(
+                "their browser's notifications go to nobody who is in `services`".to_owned(),
+            );
         }
         let text = match &going.file {
             Some(file) => &file.name,
@@ -113,24 +115,24 @@ impl Pusher {
             json!({ "title": self.said.title, "body": shown, "url": page, "tag": going.conversation.to_string() });
         let request = match self.request(&to, &said.to_string()) {
             Ok(request) => request,
-            Err(why) => return Took::Gone(why),
+            Err(why) => return SendResult::AddressGone(why),
         };
         let http = match client() {
             Ok(http) => http,
-            Err(why) => return Took::Later(why, 0),
+            Err(why) => return SendResult::Retry(why, 0),
         };
         let answer = match http.execute(request).await {
             Ok(answer) => answer,
             // Twice the same notification is one: its tag is the same.
-            Err(error) => return Took::Later(short(&error), 0),
+            Err(error) => return SendResult::Retry(short(&error), 0),
         };
         match answer.status().as_u16() {
-            200..300 => Took::Taken(None),
-            404 | 410 => Took::Gone("they want no notifications any more".to_owned()),
+            200..300 => SendResult::Accepted(None),
+            404 | 410 => SendResult::AddressGone("they want no notifications any more".to_owned()),
             // Made for another key than ours is now: the next answer goes another way.
-            status @ (400 | 401 | 403) => Took::Gone(format!("the browser's maker says {status}")),
-            status @ (408 | 429 | 500..600) => Took::Later(format!("the browser's maker says {status}"), 0),
-            status => Took::Refused(format!("the browser's maker says {status}")),
+            status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the browser's maker says {status}")),
+            status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the browser's maker says {status}"), 0),
+            status => SendResult::Rejected(format!("the browser's maker says {status}")),
         }
     }
 
@@ -187,7 +189,7 @@ mod tests {
             said: account,
             secrets: BTreeMap::from([("vapid".to_owned(), private.clone())]),
         };
-        let pusher = Pusher::new(&account).unwrap();
+        let pusher = WebPushChannel::new(&account).unwrap();
         assert_eq!(pusher.public, public_key(&private).unwrap());
         assert_eq!(URL_SAFE_NO_PAD.decode(&pusher.public).unwrap().len(), 65);
         assert!(public_key("too short").is_err());

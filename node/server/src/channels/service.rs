@@ -20,8 +20,8 @@ use text::sms::Part;
 use tokio::time::{Instant, sleep_until};
 
 use super::request::{Request, Unanswered, at_most, client, expression, short};
-use super::{Account, Came, as_mail_has_it};
-use crate::channels::out::Took;
+use super::{Account, InboundMessage, as_mail_has_it};
+use crate::channels::out::SendResult;
 
 /// A picture or a file that comes with a message, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
@@ -29,7 +29,7 @@ const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
 const FILES_MAX: usize = 20;
 
 /// A call of the service.
-pub struct Call<'a> {
+pub struct WebhookRequest<'a> {
     /// Parameters of the address.
     pub query: &'a [(String, String)],
     /// Headers.
@@ -40,27 +40,27 @@ pub struct Call<'a> {
 
 /// What a call says.
 #[derive(Debug, Default)]
-pub struct Said {
+pub struct WebhookPayload {
     /// What is to be answered; none: nothing.
     pub hello: Option<String>,
     /// What customers say.
-    pub came: Vec<(Came, Vec<Attached>)>,
+    pub came: Vec<(InboundMessage, Vec<RemoteFile>)>,
     /// What became of answers.
-    pub receipts: Vec<Receipt>,
+    pub receipts: Vec<DeliveryReceipt>,
     /// Messages of whom nobody knows who wrote them: `receive.from` gives nothing.
     pub of_nobody: usize,
 }
 
 /// A file that came with a message, and is still with the service.
 #[derive(Debug)]
-pub struct Attached {
+pub struct RemoteFile {
     /// Where; it may have a secret in it.
     pub url: String,
     /// As its sender calls it.
     pub name: Option<String>,
 }
 
-impl Attached {
+impl RemoteFile {
     /// Of what `receive.file` gives.
     fn all(given: &Value) -> Vec<Self> {
         let word = |value: &Value| value.as_str().filter(|word| !word.is_empty()).map(str::to_owned);
@@ -77,7 +77,7 @@ impl Attached {
 
 /// What became of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Receipt {
+pub struct DeliveryReceipt {
     /// As the service calls it.
     pub id: String,
     /// To whom it went.
@@ -131,7 +131,7 @@ struct Receipts {
 }
 
 /// Ready to take calls, and to make them.
-pub struct Service {
+pub struct HttpChannel {
     /// What rules call the channel.
     pub channel: String,
     /// How long after their last message a customer may be answered, in hours.
@@ -165,7 +165,7 @@ pub struct Service {
 
 type Item = (Value, Vec<Value>);
 
-impl Service {
+impl HttpChannel {
     /// # Errors
     /// It is not of this kind, or an expression is wrong: in words.
     pub fn new(account: &Account) -> Result<Self, String> {
@@ -236,7 +236,7 @@ impl Service {
     }
 
     /// What a call says; `None`: it is not the service's own. What is not understood of an event costs that detail alone.
-    pub fn read(&self, call: &Call<'_>) -> Option<Said> {
+    pub fn read(&self, call: &WebhookRequest<'_>) -> Option<WebhookPayload> {
         let query = map(call.query.iter().cloned());
         let headers = call.headers.iter();
         let headers =
@@ -257,9 +257,9 @@ impl Service {
         // A service that tries an address signs nothing yet, but knows something that only it was told.
         let hello = self.hello.as_ref().and_then(|hello| hello.text(&over).ok().flatten());
         if let Some(hello) = hello.filter(|hello| !hello.is_empty()) {
-            return Some(Said {
+            return Some(WebhookPayload {
                 hello: Some(hello),
-                ..Said::default()
+                ..WebhookPayload::default()
             });
         }
         if !self.is_signed(call, &over) {
@@ -282,7 +282,7 @@ impl Service {
                 };
                 let from = self.one_form(from);
                 let said = receives.text.text(&over);
-                let came = Came {
+                let came = InboundMessage {
                     // Without one, a repeat is known by being the same.
                     id: text(&receives.id).unwrap_or_else(|| event.to_string()),
                     from,
@@ -292,11 +292,11 @@ impl Service {
                         .unwrap_or_else(|| "(a message of a kind that cannot be shown here)".to_owned()),
                     name: receives.name.as_ref().and_then(text),
                     goes_on: true,
-                    ..Came::default()
+                    ..InboundMessage::default()
                 };
                 let over = [&over[..], &[("secrets", &self.secrets)]].concat();
                 let files = receives.file.as_ref().and_then(|file| file.of(&over).ok());
-                Some((came, Attached::all(&files.unwrap_or_default())))
+                Some((came, RemoteFile::all(&files.unwrap_or_default())))
             });
         let came = came.collect();
         let receipts = self.receipts.iter().flat_map(|receipts| {
@@ -304,10 +304,10 @@ impl Service {
             found.filter_map(|(event, outer)| {
                 let receipt = receipt(receipts, &event, &Value::Array(outer), &body)?;
                 let to = self.one_form(receipt.to);
-                Some(Receipt { to, ..receipt })
+                Some(DeliveryReceipt { to, ..receipt })
             })
         });
-        Some(Said {
+        Some(WebhookPayload {
             hello: None,
             came,
             receipts: receipts.collect(),
@@ -323,7 +323,7 @@ impl Service {
         }
     }
 
-    fn is_signed(&self, call: &Call<'_>, over: &[(&str, &Value)]) -> bool {
+    fn is_signed(&self, call: &WebhookRequest<'_>, over: &[(&str, &Value)]) -> bool {
         let Signature {
             header,
             algorithm,
@@ -397,18 +397,18 @@ impl Service {
     }
 
     /// Answers a customer. What may have been taken is not known to be refused.
-    pub async fn send(&self, answered: &Answered<'_>) -> Took {
+    pub async fn send(&self, answered: &Answered<'_>) -> SendResult {
         self.turn().await;
         let values = Self::known(answered);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
         over.push(("secrets", &self.secrets));
         let answer = match self.request.call(&over).await {
             Ok(answer) => answer,
-            Err(Unanswered::Wrong(why)) => return Took::Refused(why),
+            Err(Unanswered::Wrong(why)) => return SendResult::Rejected(why),
             // Nothing has left: the same may be tried again.
-            Err(Unanswered::Away(why)) => return Took::Later(why, 0),
-            Err(Unanswered::Silent(why)) if self.repeats => return Took::Later(why, 0),
-            Err(Unanswered::Silent(why)) => return Took::Unknown(why),
+            Err(Unanswered::Away(why)) => return SendResult::Retry(why, 0),
+            Err(Unanswered::Silent(why)) if self.repeats => return SendResult::Retry(why, 0),
+            Err(Unanswered::Silent(why)) => return SendResult::Unknown(why),
         };
         let key = json!(answered.key);
         let over = [("answer", &answer.said), ("key", &key)];
@@ -417,14 +417,14 @@ impl Service {
             .as_ref()
             .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
         match answer.status {
-            200..300 if taken => Took::Taken(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
+            200..300 if taken => SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
             // A repeat that it knows.
-            409 if self.repeats => Took::Taken(None),
+            409 if self.repeats => SendResult::Accepted(None),
             // It may have taken it before it failed.
-            408 | 500..=502 | 504..600 if !self.repeats => Took::Unknown(answer.brief()),
+            408 | 500..=502 | 504..600 if !self.repeats => SendResult::Unknown(answer.brief()),
             // 401: a token that has to be set anew, and no fault of the message.
-            401 | 408 | 429 | 500..600 => Took::Later(answer.brief(), answer.retry_after_ms),
-            _ => Took::Refused(answer.brief()),
+            401 | 408 | 429 | 500..600 => SendResult::Retry(answer.brief(), answer.retry_after_ms),
+            _ => SendResult::Rejected(answer.brief()),
         }
     }
 
@@ -469,11 +469,11 @@ impl Service {
     }
 }
 
-fn receipt(receipts: &Receipts, event: &Value, outer: &Value, body: &Value) -> Option<Receipt> {
+fn receipt(receipts: &Receipts, event: &Value, outer: &Value, body: &Value) -> Option<DeliveryReceipt> {
     let over = [("event", event), ("outer", outer), ("body", body)];
     let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
     is(receipts.when.as_ref(), &over).then_some(())?;
-    Some(Receipt {
+    Some(DeliveryReceipt {
         id: text(&receipts.id)?,
         to: text(&receipts.to)?,
         state: text(&receipts.state)?,
@@ -538,7 +538,7 @@ fn unhex(text: &str) -> Vec<u8> {
 }
 
 #[cfg(test)]
-impl Service {
+impl HttpChannel {
     /// Where a call would go, and with what.
     fn made(&self, to: &str, text: &str, file: Option<&Value>) -> (String, Value) {
         let part = &text::sms::parts(text, 0)[0];

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::rig::{AIKO, OURS, QUEUE, Rig, customer, supervisor};
-use crate::channels::letterbox::{Boxes, MailBoxOf, Taken, take};
+use crate::channels::letterbox::{Boxes, Intake, TenantMailbox, take};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/{rest}")
@@ -59,7 +59,7 @@ async fn both_are_queued(rig: &Rig, sender: &str) {
     assert_eq!(got.status, 200, "{got:?}");
 
     // LMTP and IMAP both deliver through `take`.
-    let to = MailBoxOf {
+    let to = TenantMailbox {
         tenant: OURS,
         account: "mailbox".to_owned(),
         channel: "email".to_owned(),
@@ -67,7 +67,7 @@ async fn both_are_queued(rig: &Rig, sender: &str) {
     };
     let from = format!("{sender}@home.example");
     let mail = format!("From: {from}\r\nMessage-ID: <{from}>\r\nSubject: Help\r\n\r\nHello\r\n");
-    if let Taken::Later(why) | Taken::Never(why) =
+    if let Intake::Retry(why) | Intake::Rejected(why) =
         take(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
     {
         panic!("the email was refused: {why}");

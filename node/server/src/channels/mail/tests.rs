@@ -5,14 +5,14 @@ use super::*;
 
 const MAILBOX: &str = "support@shop.example";
 
-fn said(raw: &[u8]) -> Came {
+fn said(raw: &[u8]) -> InboundMessage {
     match read(raw, "hana@mail.example", (MAILBOX, None)) {
-        Some(Mail::Said(came)) => *came,
+        Some(ParsedEmail::Message(came)) => *came,
         other => panic!("{other:?}"),
     }
 }
 
-fn text_of(came: &Came, name: &str) -> Option<String> {
+fn text_of(came: &InboundMessage, name: &str) -> Option<String> {
     match came.attributes.get(name) {
         Some(Attribute::Text(text)) => Some(text.clone()),
         _ => None,
@@ -100,7 +100,7 @@ fn programs_are_told_from_people() {
     let why = |head: &str, sender: &str| {
         let raw = format!("From: a@b.example\r\n{head}\r\n\r\nhello");
         match read(raw.as_bytes(), sender, (MAILBOX, None)) {
-            Some(Mail::Said(came)) => text_of(&came, AUTOMATIC),
+            Some(ParsedEmail::Message(came)) => text_of(&came, AUTOMATIC),
             other => panic!("{other:?}"),
         }
     };
@@ -117,7 +117,7 @@ fn programs_are_told_from_people() {
     let ours = format!("From: Shop <{MAILBOX}>\r\n\r\nhello");
     assert!(matches!(
         read(ours.as_bytes(), from, (MAILBOX, None)),
-        Some(Mail::Nothing)
+        Some(ParsedEmail::Ignored)
     ));
 }
 
@@ -132,7 +132,7 @@ fn what_did_not_arrive_is_told_from_what_customers_write() {
         message_id(id, 3, "shop.example")
     );
     match read(raw.as_bytes(), "", (MAILBOX, None)) {
-        Some(Mail::Bounced(conversation, seq, why)) => {
+        Some(ParsedEmail::Bounce(conversation, seq, why)) => {
             assert_eq!((conversation, seq, &*why), (id, 3, "550 5.1.1 no such user"));
         }
         other => panic!("{other:?}"),
@@ -148,7 +148,7 @@ fn html_becomes_text_and_attachments_become_files() {
     assert_eq!(came.files[0], ("order.csv".to_owned(), Bytes::from_static(b"1,2")));
 }
 
-fn mailer() -> Mailer {
+fn mailer() -> EmailChannel {
     let mail = EmailService {
         address: "Support@shop.example".to_owned(),
         name: "山田商店".to_owned(),
@@ -171,11 +171,11 @@ fn mailer() -> Mailer {
         said,
         secrets: Default::default(),
     };
-    Mailer::new(&account).unwrap()
+    EmailChannel::new(&account).unwrap()
 }
 
-fn going(to: &str) -> Going {
-    Going {
+fn going(to: &str) -> OutboundMessage {
+    OutboundMessage {
         conversation: ConversationId(42),
         seq: 3,
         to: Reach {

@@ -22,8 +22,8 @@ fn account(name: &str) -> Account {
     }
 }
 
-fn service(name: &str) -> Service {
-    Service::new(&account(name)).unwrap()
+fn service(name: &str) -> HttpChannel {
+    HttpChannel::new(&account(name)).unwrap()
 }
 
 fn signed(secret: &str, text: &[u8]) -> Vec<u8> {
@@ -36,7 +36,12 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn read(service: &Service, headers: &[(&'static str, String)], query: &[(&str, &str)], body: &[u8]) -> Option<Said> {
+fn read(
+    service: &HttpChannel,
+    headers: &[(&'static str, String)],
+    query: &[(&str, &str)],
+    body: &[u8],
+) -> Option<WebhookPayload> {
     let given = headers.iter();
     let headers = given.map(|(name, value)| {
         let name = header::HeaderName::from_static(name);
@@ -46,14 +51,14 @@ fn read(service: &Service, headers: &[(&'static str, String)], query: &[(&str, &
         .iter()
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
         .collect();
-    service.read(&Call {
+    service.read(&WebhookRequest {
         query: &query,
         headers: &headers.collect(),
         body,
     })
 }
 
-fn texts(said: &Said) -> Vec<(&str, &str)> {
+fn texts(said: &WebhookPayload) -> Vec<(&str, &str)> {
     said.came.iter().map(|(came, _)| (&*came.from, &*came.text)).collect()
 }
 

@@ -3,7 +3,7 @@
 
 mod drive;
 pub(crate) mod instructions;
-mod ledger;
+mod recorder;
 mod report;
 mod schedule;
 mod search;

@@ -10,9 +10,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use local_cluster::ledger::Faults;
 use serde::{Deserialize, Serialize};
 
-use crate::run::account::Faults;
 use crate::run::record::{Interval, Summary};
 use crate::run::sampler::Sample;
 use crate::run::{EXIT_INVALID, Lost};

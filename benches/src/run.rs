@@ -1,6 +1,5 @@
 //! `kaiwa-bench run SCENARIO.toml`: people by the thousand on a real cluster, by a schedule that does not wait for answers.
 
-pub(crate) mod account;
 mod display;
 pub(crate) mod environment;
 mod exporter;

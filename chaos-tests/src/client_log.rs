@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::{ClientError, ClientEvent};
+use local_cluster::ledger::Ledger;
 use protocol::frames::{Ack, EntryContent, ServerFrame, TranscriptEntry};
 use routing::event::{OfferOutcome, Phase};
 use routing::ids::{ConversationId, Epoch, Millis, Seq};
@@ -30,12 +31,8 @@ pub struct OfferNote {
 /// Everything that people were told.
 #[derive(Default)]
 pub struct ClientLog {
-    /// Every text that was sent.
-    pub sent: BTreeSet<String>,
-    /// Acknowledged messages: text → (conversation, seq).
-    pub acknowledged: BTreeMap<String, (ConversationId, Seq)>,
-    /// Refused messages: text → code.
-    pub refused: BTreeMap<String, String>,
+    /// Sent, acknowledged and rejected messages, identified by their text.
+    pub ledger: Ledger<String, Position>,
     /// Conversations, by their customer's number.
     pub conversations: BTreeMap<ConversationId, usize>,
     /// What customers saw.
@@ -84,9 +81,10 @@ impl ClientLog {
         match answer {
             Ok(ack) => {
                 self.acknowledged_now();
-                self.acknowledged.insert(text, (conversation, ack.seq.unwrap_or(0)));
+                self.ledger
+                    .acknowledged(text, Some((conversation, ack.seq.unwrap_or(0))));
             }
-            Err(ClientError::Refused { code, .. }) => drop(self.refused.insert(text, code)),
+            Err(ClientError::Refused { .. }) => self.ledger.rejected(text),
             Err(ClientError::Ended | ClientError::TooMany) => {}
         }
     }
@@ -95,7 +93,7 @@ impl ClientLog {
     pub(crate) fn customer_message_acknowledged(&mut self, text: String, position: Position) {
         self.acknowledged_now();
         self.deliveries.lock().messages.insert(text.clone(), Some(position));
-        self.acknowledged.insert(text, position);
+        self.ledger.acknowledged(text, Some(position));
     }
 
     pub(crate) fn acknowledged_now(&mut self) {

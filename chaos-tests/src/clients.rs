@@ -226,7 +226,7 @@ impl Clients {
 
     /// Acknowledgements so far.
     pub async fn acknowledged(&self) -> usize {
-        self.client_log.lock().await.acknowledged.len()
+        self.client_log.lock().await.ledger.acknowledgements()
     }
 
     /// The latest conversations, as their ids are written.

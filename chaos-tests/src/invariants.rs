@@ -7,8 +7,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
+use routing::ids::ConversationId;
 
-use crate::oracle::Evidence;
+use crate::deliveries::Position;
+use crate::oracle::{Evidence, Line, Transcript};
 use crate::platform::Found;
 
 mod a_acknowledged;
@@ -143,6 +145,16 @@ pub const ALL: &[Invariant] = &[
     },
 ];
 
+/// Returns the text and position of each message in `transcripts` that `include` accepts.
+fn messages(transcripts: &BTreeMap<ConversationId, Transcript>, include: fn(&Line) -> bool) -> Vec<(String, Position)> {
+    let mut messages = Vec::new();
+    for (id, transcript) in transcripts {
+        let lines = transcript.iter().filter(|line| include(line));
+        messages.extend(lines.filter_map(|line| Some((line.text.clone()?, (*id, line.seq)))));
+    }
+    messages
+}
+
 /// Of what was found by reading it in the end.
 fn none_wrong(found: Option<&Found>, of: &str) -> Result<Looked> {
     match found {
@@ -185,7 +197,7 @@ impl Verdict {
 pub fn judge(evidence: &Evidence) -> Verdict {
     let mut verdict = Verdict {
         conversations: evidence.client_log.conversations.len(),
-        messages: evidence.client_log.acknowledged.len(),
+        messages: evidence.client_log.ledger.acknowledgements(),
         offers: (
             evidence.client_log.offers.len(),
             i_service::expired(&evidence.client_log),

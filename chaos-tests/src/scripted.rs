@@ -192,7 +192,7 @@ impl Desk {
 
     /// Says something, and writes down what becomes of it.
     pub async fn say(&self, conversation: ConversationId, text: String) {
-        self.client_log.lock().await.sent.insert(text.clone());
+        self.client_log.lock().await.ledger.sent(text.clone());
         let ack = self.client.message(conversation, text.clone());
         note(&self.client_log, text, conversation, ack).await;
     }
@@ -283,7 +283,7 @@ impl Visitor {
             }
         });
         let text = format!("{name} says hello");
-        client_log.lock().await.sent.insert(text.clone());
+        client_log.lock().await.ledger.sent(text.clone());
         let kind = Attribute::Text(coming.kind.to_owned());
         let ack = client.command(ClientFrame::Start {
             number: 0,
@@ -300,7 +300,7 @@ impl Visitor {
         if !coming.silent {
             // Moved by a closed queue, say, it has entries before the first word.
             let seq = ack.seq.context("a first word has its seq")?;
-            noted.acknowledged.insert(text, (conversation, seq));
+            noted.ledger.acknowledged(text, Some((conversation, seq)));
         }
         drop(noted);
         Ok(Self {
@@ -314,11 +314,11 @@ impl Visitor {
 
     /// Says something; when the log has it, if it has.
     pub async fn say(&self, text: String) -> Result<Millis> {
-        self.client_log.lock().await.sent.insert(text.clone());
+        self.client_log.lock().await.ledger.sent(text.clone());
         let ack = self.client.message(self.conversation, text.clone());
         let ack = ack.await.with_context(|| format!("{} says {text}", self.name))?;
         let at = (self.conversation, ack.seq.context("a message has its seq")?);
-        self.client_log.lock().await.acknowledged.insert(text, at);
+        self.client_log.lock().await.ledger.acknowledged(text, Some(at));
         Ok(ack.at_ms)
     }
 

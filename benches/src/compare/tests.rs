@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
 
+use local_cluster::ledger::Faults;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution, LogNormal};
 
 use super::*;
 use crate::report::Environment;
-use crate::run::account::Faults;
 use crate::run::record::Interval;
 
 /// A run of a minute whose latencies are around `ms`, with values that hang together and runs that differ a little.

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use local_cluster::Scrape;
+use local_cluster::ledger::Side;
 
-use super::ledger::{Ledger, MessageId, Outcome, Window};
+use super::recorder::{MessageId, Outcome, Recorder, Window};
 use super::schedule::{Arrivals, Schedule};
 use super::stage::{Board, Current, Noted, Pair, Stage};
 use super::talker::Spoken;
 use crate::machine::{CpuTimes, Memory, load_average};
 use crate::modes::series::{Growth, HOUR_S};
-use crate::run::account::Side;
 
 /// Messages that are not settled when a run gives up, in seconds of its rate.
 const BEHIND_MAX_S: f64 = 3.0;
@@ -138,7 +138,7 @@ pub(super) async fn run(stage: &Stage, plan: Plan) -> Result<Run> {
     stage.board.begin(Current {
         run: plan.run,
         started,
-        ledger: Ledger::new(stage.pairs.len(), window),
+        recorder: Recorder::new(stage.pairs.len(), window),
     });
     let over = Arc::new(AtomicBool::new(false));
     let sender = Sender {
@@ -159,7 +159,7 @@ pub(super) async fn run(stage: &Stage, plan: Plan) -> Result<Run> {
     let noted_after = stage.board.noted();
     Ok(Run {
         plan,
-        outcome: current.ledger.close(),
+        outcome: current.recorder.close(),
         noted: Noted {
             gaps: noted_after.gaps - noted.gaps,
             disconnects: noted_after.disconnects - noted.disconnects,
@@ -202,12 +202,12 @@ impl Sender {
             while let Some(planned) = schedule.next_if(|planned| planned.at <= now) {
                 due.push(planned);
             }
-            let sent = self.board.ledger(run, |ledger, now_us| {
+            let sent = self.board.recorder(run, |recorder, now_us| {
                 let ids = due.drain(..).map(|planned| {
                     let intended_us = planned.at.as_micros() as u64;
-                    ledger.sent(planned.sender, intended_us, now_us)
+                    recorder.sent(planned.sender, intended_us, now_us)
                 });
-                (ids.collect::<Vec<_>>(), ledger.open())
+                (ids.collect::<Vec<_>>(), recorder.open())
             });
             let Some((ids, open)) = sent else { return true };
             ids.into_iter()
@@ -242,7 +242,7 @@ pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
 pub(super) async fn settle(stage: &Stage, run: u64) {
     let until = Instant::now() + SETTLING;
     while Instant::now() < until {
-        match stage.board.ledger(run, |ledger, _| ledger.open()) {
+        match stage.board.recorder(run, |recorder, _| recorder.open()) {
             Some(open) if open > 0 => tokio::time::sleep(Duration::from_millis(10)).await,
             _ => return,
         }

@@ -18,7 +18,7 @@ use clap::Args;
 use local_cluster::{LocalOptions, NodeSetup};
 
 use super::drive::{say, settle};
-use super::ledger::{Ledger, Window};
+use super::recorder::{Recorder, Window};
 use super::stage::{Crowd, Current, Stage};
 
 /// Of one customer, and of one agent.
@@ -146,18 +146,18 @@ async fn waves(stage: &Stage, run: u64, waves: usize) -> Result<u64> {
         from_us: 0,
         until_us: u64::MAX,
     };
-    let (started, ledger) = (Instant::now(), Ledger::new(stage.pairs.len(), window));
-    stage.board.begin(Current { run, started, ledger });
+    let (started, recorder) = (Instant::now(), Recorder::new(stage.pairs.len(), window));
+    stage.board.begin(Current { run, started, recorder });
     for _ in 0..waves {
         for sender in 0..2 * stage.pairs.len() {
             let id = stage
                 .board
-                .ledger(run, |ledger, now_us| ledger.sent(sender, now_us, now_us));
+                .recorder(run, |recorder, now_us| recorder.sent(sender, now_us, now_us));
             say(&stage.pairs, run, id.context("the run has an account")?, BYTES);
         }
         settle(stage, run).await;
     }
-    let outcome = stage.board.end().context("the run has an account")?.ledger.close();
+    let outcome = stage.board.end().context("the run has an account")?.recorder.close();
     let (faults, refused) = (outcome.faults, outcome.refused);
     ensure!(
         faults.count() == 0 && refused.is_empty(),

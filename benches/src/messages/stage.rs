@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use local_cluster::ledger::Side;
 use local_cluster::{LocalCluster, LocalOptions};
 use protocol::frames::{ClientFrame, WantedPresence, web_chat};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 
-use super::ledger::Ledger;
+use super::recorder::Recorder;
 use super::talker::Talker;
-use crate::run::account::Side;
 
 const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
@@ -42,7 +42,7 @@ pub(super) struct Current {
     /// Its start.
     pub started: Instant,
     /// Its account.
-    pub ledger: Ledger,
+    pub recorder: Recorder,
 }
 
 /// What readers note beside messages.
@@ -82,20 +82,20 @@ impl Board {
     }
 
     /// Does something with the run's account.
-    pub(super) fn ledger<T>(&self, run: u64, act: impl FnOnce(&mut Ledger, u64) -> T) -> Option<T> {
+    pub(super) fn recorder<T>(&self, run: u64, act: impl FnOnce(&mut Recorder, u64) -> T) -> Option<T> {
         self.with(|notes| {
             let current = notes.current.as_mut().filter(|current| current.run == run)?;
             let now_us = current.started.elapsed().as_micros() as u64;
-            Some(act(&mut current.ledger, now_us))
+            Some(act(&mut current.recorder, now_us))
         })
     }
 
     /// Tells the account of whichever run there is; `act` is given its number.
-    pub(super) fn tell(&self, act: impl FnOnce(&mut Ledger, u64, u64)) {
+    pub(super) fn tell(&self, act: impl FnOnce(&mut Recorder, u64, u64)) {
         self.with(|notes| {
             if let Some(current) = notes.current.as_mut() {
                 let now_us = current.started.elapsed().as_micros() as u64;
-                act(&mut current.ledger, current.run, now_us);
+                act(&mut current.recorder, current.run, now_us);
             }
         });
     }

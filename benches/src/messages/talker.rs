@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use futures::{FutureExt, SinkExt, StreamExt};
+use local_cluster::ledger::Side;
 use protocol::frames::{ClientFrame, FromClient, Resume};
 use serde::Deserialize;
 use tokio::net::TcpStream;
@@ -17,9 +18,8 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-use super::ledger::MessageId;
+use super::recorder::MessageId;
 use super::stage::Board;
-use crate::run::account::Side;
 
 /// The cluster remembers 64 answers of a connection: between its oldest number without an answer and its newest there may be
 /// at most so many (`docs/protocol.md`).
@@ -242,12 +242,12 @@ impl Talking {
                 .flatten();
         }
         let side = self.side;
-        self.board.tell(|ledger, run, now_us| {
+        self.board.tell(|recorder, run, now_us| {
             for item in &news {
                 match item {
-                    News::Acknowledged(of, id, seq) if *of == run => ledger.acknowledged(*id, *seq, now_us),
-                    News::Refused(of, id, code) if *of == run => ledger.refused(*id, code.clone()),
-                    News::Seen(of, id, seq) if *of == run => ledger.seen(*id, side, *seq, now_us),
+                    News::Acknowledged(of, id, seq) if *of == run => recorder.acknowledged(*id, *seq, now_us),
+                    News::Refused(of, id, code) if *of == run => recorder.refused(*id, code.clone()),
+                    News::Seen(of, id, seq) if *of == run => recorder.seen(*id, side, *seq, now_us),
                     // Of an earlier run: it was counted as lost or unanswered there.
                     _ => {}
                 }

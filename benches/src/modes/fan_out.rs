@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
+use local_cluster::ledger::Side;
 use serde_json::json;
 
 use super::pairs::{self, Crowd, Script, Talk, Talked};
 use super::{Against, Finding, Output, Setting, Watch, cpu, row};
 use crate::machine::load_average;
-use crate::run::account::Side;
 use crate::run::record::Summary;
 use crate::run::sampler::Sample;
 use crate::run::stage::Stage;
@@ -85,13 +85,14 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
 fn tell(args: &FanOutArgs, talked: &Talked, sample: &Sample, mut against: Against, setting: Setting) -> Finding {
     talked.weigh(&mut against);
     against.machine(&[sample]);
-    let acknowledged = talked.said.iter().filter(|said| said.done_us != u64::MAX).count() as u64;
     let (mut lost, mut heard) = (0, 0);
     for listener in &talked.listeners {
         heard += listener.heard;
-        lost += acknowledged.saturating_sub(listener.heard - listener.duplicated);
-        against.fault("duplicated at a listener", listener.duplicated);
-        against.fault("misordered at a listener", listener.misordered);
+        // Listeners follow the first conversation.
+        lost += listener.ledger.missed(&talked.accounts[0]);
+        let faults = listener.ledger.close();
+        against.fault("duplicated at a listener", faults.duplicated);
+        against.fault("misordered at a listener", faults.misordered);
     }
     against.fault("lost at a listener", lost);
     let (acked, delivered, listened) = (

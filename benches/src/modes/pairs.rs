@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use client::Client;
 use futures::{StreamExt, TryStreamExt};
+use local_cluster::ledger::{DeliveryLedger, Ledger, ViolationKind};
 use protocol::frames::{Attribute, ClientFrame};
 use protocol::token::Role;
 use routing::ids::{ConversationId, Epoch};
 
 use super::Against;
-use crate::run::account::Account;
 use crate::run::line::{News, What, Who, Wire, customer_name};
 use crate::run::record::Summary;
 use crate::run::stage::{self, Stage};
@@ -64,17 +64,24 @@ pub(super) struct Clients {
     pub listeners: Vec<Member>,
 }
 
-/// Acknowledged messages that are not in the transcript of their conversation exactly once and where their acknowledgement says.
-pub(super) async fn compare(stage: &Stage, clients: &Clients, accounts: &[Account]) -> Result<u64> {
+/// Reads every transcript and returns the number of lost, misplaced and duplicated messages.
+pub(super) async fn compare(stage: &Stage, clients: &Clients, accounts: &[DeliveryLedger]) -> Result<u64> {
     let http = stage::client()?;
     let read = futures::stream::iter((0..).zip(&clients.pairs).zip(accounts)).map(|((pair, at), account)| {
         let http = &http;
         async move {
             let found = transcripts::read(http, stage, clients.nonce, (at.tenant, pair, at.conversation)).await?;
-            let missing = account
-                .places()
-                .filter(|(message, seq)| found.get(message) != Some(&vec![*seq]));
-            anyhow::Ok(missing.count() as u64)
+            let mut ledger = Ledger::default();
+            for (message, seq) in account.places() {
+                ledger.acknowledged(message, Some(seq));
+            }
+            let stored = found
+                .into_iter()
+                .flat_map(|(message, seqs)| seqs.into_iter().map(move |seq| (message, seq)));
+            let mut violations = ledger.audit(stored);
+            // Only acknowledgements were recorded, so every stored message counts as never sent.
+            violations.retain(|violation| violation.kind != ViolationKind::Phantom);
+            anyhow::Ok(violations.len() as u64)
         }
     });
     read.buffer_unordered(READ_AT_ONCE)

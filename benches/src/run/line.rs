@@ -5,12 +5,11 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use client::{Client, ClientError, ClientEvent, ClientEvents, PendingAck};
+use local_cluster::ledger::{Side, Stream};
 use protocol::frames::{EntryContent, ServerFrame, TranscriptEntry};
 use routing::event::{OfferOutcome, Phase, UnassignReason};
 use routing::ids::{ConversationId, Epoch};
 use tokio::runtime::Handle;
-
-use super::account::{Side, Stream};
 
 /// Somebody in the world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use super::account::Faults;
+use local_cluster::ledger::Faults;
+
 use super::record::{MEASURES, Measure, Packed, Summary};
 
 /// Measures of which the last interval is shown.

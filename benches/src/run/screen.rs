@@ -398,7 +398,7 @@ mod tests {
     use ratatui::buffer::Buffer;
 
     use super::*;
-    use crate::run::account::Faults;
+    use local_cluster::ledger::Faults;
 
     fn drawn(live: &Live, control: &Control, size: (u16, u16)) -> Buffer {
         let mut terminal = Terminal::new(TestBackend::new(size.0, size.1)).unwrap();

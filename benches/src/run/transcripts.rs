@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use local_cluster::ledger::Stream;
 use protocol::conversation::{EntryContent, EntryPage};
 use protocol::token::Role;
 use routing::ids::ConversationId;
 
-use super::account::Stream;
 use super::line::{customer_name, id_of};
 use super::stage::{Stage, client};
 use super::world::Lost;

@@ -19,12 +19,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use client::Client;
+use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use routing::ids::{ConversationId, Epoch};
 use serde::{Deserialize, Serialize};
 
-use super::account::{Account, Faults, Side, Stream};
 use super::line::{News, Turn, What, Who, Wire};
 use super::live::{Control, Live, SHOWN};
 use super::record::{Count, Measure, Record};
@@ -100,7 +100,7 @@ pub(super) struct Conversation {
     owned_ms: Option<u64>,
     /// The customer saw the end of the transcript.
     saw_end: bool,
-    account: Account,
+    account: DeliveryLedger,
     said: [u32; 2],
     to_say: [u32; 2],
     broke_us: Option<u64>,

@@ -101,7 +101,7 @@ impl Agent {
         }
         *replies += 1;
         let text = format!("{} replies {replies}", self.name);
-        client_log.sent.insert(text.clone());
+        client_log.ledger.sent(text.clone());
         drop(client_log);
         let by = By::Owner {
             agent: subject.into(),

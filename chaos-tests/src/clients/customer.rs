@@ -50,7 +50,7 @@ impl Customer {
         tokio::time::sleep(Duration::from_millis(10 * self.number as u64)).await;
         while self.writing.load(Ordering::Relaxed) {
             let text = self.next_text();
-            self.client_log.lock().await.sent.insert(text.clone());
+            self.client_log.lock().await.ledger.sent(text.clone());
             let call = self.recorder.now();
             let Ok(ack) = self.client.start(BTreeMap::new(), Some(&text)).await else {
                 tokio::time::sleep(Duration::from_millis(500)).await;
@@ -100,7 +100,7 @@ impl Customer {
 
     async fn say(&self, conversation: ConversationId, turn: u64) {
         let text = self.next_text();
-        self.client_log.lock().await.sent.insert(text.clone());
+        self.client_log.lock().await.ledger.sent(text.clone());
         let pending = self
             .recorder
             .call(subject(self.number), post(conversation, &text, By::Customer));
@@ -118,7 +118,7 @@ impl Customer {
             let mut client_log = self.client_log.lock().await;
             match posted {
                 Posted::At(seq) => client_log.customer_message_acknowledged(text, (conversation, seq)),
-                Posted::Refused(code) => drop(client_log.refused.insert(text, code)),
+                Posted::Refused(_) => client_log.ledger.rejected(text),
                 Posted::Unknown => {}
             }
             return;

@@ -1,31 +1,16 @@
 //! F: nothing appears that nobody sent, nothing twice, and nothing that was refused.
 
-use std::collections::BTreeMap;
+use anyhow::{Result, bail};
 
-use anyhow::{Result, bail, ensure};
-
-use super::Looked;
+use super::{Looked, messages};
 use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
-    let client_log = &evidence.client_log;
-    let mut looked = 0;
-    let mut found = BTreeMap::new();
-    for (id, transcript) in evidence.first() {
-        for line in transcript.iter().filter(|line| !line.of_the_system()) {
-            let (seq, Some(text)) = (line.seq, &line.text) else {
-                continue;
-            };
-            looked += 1;
-            ensure!(client_log.sent.contains(text), "{id}: nobody sent `{text}`");
-            ensure!(
-                !client_log.refused.contains_key(text),
-                "{id}: `{text}` was refused and is there"
-            );
-            if let Some(before) = found.insert(text, (*id, seq)) {
-                bail!("`{text}` is there twice: {before:?} and {:?}", (id, seq));
-            }
-        }
+    let stored = messages(evidence.first(), |line| !line.of_the_system());
+    let count = stored.len() as u64;
+    let violations = evidence.client_log.ledger.audit(stored);
+    if let Some(violation) = violations.iter().find(|found| !found.kind.breaks_acknowledgement()) {
+        bail!("{violation}");
     }
-    Ok(Looked::At(looked))
+    Ok(Looked::At(count))
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use local_cluster::ledger::Ledger;
 use protocol::frames::TranscriptEntry;
 use routing::event::OfferOutcome;
 use routing::ids::{ConversationId, Epoch};
@@ -43,14 +44,15 @@ fn well() -> Evidence {
     let transcripts = BTreeMap::from([(ONE, one), (TWO, two)]);
     let seen = |lines: &Transcript| lines.iter().map(|l| (l.seq, l.seq - 1, l.text.clone())).collect();
     let agent = "ann".to_owned();
+    let mut ledger = Ledger::default();
+    for (text, position) in [("hello", (ONE, 1)), ("are you there", (ONE, 2)), ("hi", (TWO, 1))] {
+        ledger.sent(text.to_owned());
+        ledger.acknowledged(text.to_owned(), Some(position));
+    }
+    ledger.sent("lost".to_owned());
+    ledger.rejected("lost".to_owned());
     let client_log = ClientLog {
-        sent: ["hello", "are you there", "hi", "lost"].map(str::to_owned).into(),
-        acknowledged: BTreeMap::from([
-            ("hello".to_owned(), (ONE, 1)),
-            ("are you there".to_owned(), (ONE, 2)),
-            ("hi".to_owned(), (TWO, 1)),
-        ]),
-        refused: BTreeMap::from([("lost".to_owned(), "rate_limited".to_owned())]),
+        ledger,
         conversations: BTreeMap::from([(ONE, 0), (TWO, 1)]),
         customers: transcripts.iter().map(|(id, lines)| (*id, seen(lines))).collect(),
         offers: BTreeMap::from([
@@ -145,8 +147,7 @@ fn what_is_lost_is_noticed() {
     };
     assert_eq!(violated(lost), "A");
     let elsewhere = |evidence: &mut Evidence| {
-        let at = evidence.client_log.acknowledged.get_mut("hi").unwrap();
-        *at = (TWO, 2);
+        evidence.client_log.ledger.acknowledged("hi".to_owned(), Some((TWO, 2)));
     };
     assert_eq!(violated(elsewhere), "A");
 }

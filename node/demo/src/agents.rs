@@ -14,8 +14,8 @@ use tokio::time::{sleep_until, timeout};
 use super::fixture::{Connected, Fixture, between, percent};
 use super::scenario::{self, Language};
 use super::ticker::Kind;
-use super::tracker::Speaker;
 use client::{Client, ClientEvent};
+use local_cluster::ledger::Side;
 use protocol::frames::WantedPresence;
 use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry};
 use protocol::token::Role;
@@ -340,7 +340,7 @@ impl Desk<'_> {
         }
         // The epoch makes the sentence this assignment's own, should the conversation come back to the same agent.
         let text = scenario::answer(language, n, &format!("{}·{}", self.name, epoch.0));
-        self.fixture.say(self.client, conversation, Speaker::Agent, &text).await;
+        self.fixture.say(self.client, conversation, Side::Agent, &text).await;
         self.client.typing(conversation, false);
         if n >= 5 || self.fixture.draining.is_cancelled() {
             self.later(between(2_000, 4_000), Todo::Close(conversation));

@@ -1,15 +1,16 @@
-//! Reads ended conversations back from every node and compares them with what was promised.
+//! Reads ended conversations back from every node and compares them with their ledgers.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use local_cluster::ledger::Side;
 use reqwest::StatusCode;
 use routing::ids::ConversationId;
 use tokio::time::sleep;
 
 use super::fixture::Fixture;
-use super::tracker::{Said, Speaker};
+use super::tracker::StoredMessage;
 use super::watch::Nodes;
 use protocol::conversation::{EntryContent, EntryPage, Party, TranscriptEntry};
 use protocol::token::Role;
@@ -47,7 +48,7 @@ impl Auditor {
         loop {
             while let Some(conversation) = self.fixture.tracker.next_to_read(READ_AFTER) {
                 if let Err(error) = self.read_back(conversation).await {
-                    // Its promises stay in the book, for the reckoning at the end.
+                    // It stays tracked and is verified at shutdown.
                     tracing::warn!(%conversation, %error, "a conversation could not be read back");
                 }
             }
@@ -86,7 +87,7 @@ impl Auditor {
         Ok(())
     }
 
-    async fn transcript(&self, url: &str, conversation: ConversationId) -> Result<Vec<Said>> {
+    async fn transcript(&self, url: &str, conversation: ConversationId) -> Result<Vec<StoredMessage>> {
         let mut said = Vec::new();
         let mut after = 0;
         loop {
@@ -106,20 +107,16 @@ impl Auditor {
     }
 }
 
-fn message(entry: TranscriptEntry) -> Option<Said> {
+fn message(entry: TranscriptEntry) -> Option<StoredMessage> {
     let EntryContent::Message { author, body } = entry.content else {
         return None;
     };
     let by = match author {
-        Party::Customer => Speaker::Customer,
-        Party::Agent { .. } => Speaker::Agent,
+        Party::Customer => Side::Customer,
+        Party::Agent { .. } => Side::Agent,
         Party::Supervisor { .. } | Party::System | Party::Outsider { .. } | Party::Provider | Party::Device => {
             return None;
         }
     };
-    Some(Said {
-        seq: entry.seq,
-        by,
-        text: body.text,
-    })
+    Some(((by, body.text), entry.seq))
 }

@@ -15,8 +15,8 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::fixture::{Connected, Fixture, between, percent};
 use super::scenario::{Visitor, visitor};
 use super::ticker::Kind;
-use super::tracker::Speaker;
 use client::{Client, ClientEvent};
+use local_cluster::ledger::Side;
 use protocol::frames::{EntryContent, Party, ServerFrame};
 use protocol::token::Role;
 
@@ -213,13 +213,13 @@ impl Chat<'_> {
             // The number makes it another sentence than at the last nudge.
             let line = format!("{} ({nudge})", self.still_there);
             self.fixture
-                .say(self.client, self.conversation, Speaker::Customer, &line)
+                .say(self.client, self.conversation, Side::Customer, &line)
                 .await;
             return false;
         }
         if let Some(line) = self.lines.pop_front() {
             self.fixture
-                .say(self.client, self.conversation, Speaker::Customer, line)
+                .say(self.client, self.conversation, Side::Customer, line)
                 .await;
             return false;
         }
@@ -227,7 +227,7 @@ impl Chat<'_> {
             return false;
         };
         self.fixture
-            .say(self.client, self.conversation, Speaker::Customer, thanks)
+            .say(self.client, self.conversation, Side::Customer, thanks)
             .await;
         // Half of them leave the closing to the agent.
         let closes = percent(50) || self.fixture.draining.is_cancelled();

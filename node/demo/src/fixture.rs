@@ -1,15 +1,16 @@
-//! What all of a demo's actors share: where the nodes are, who is who, tokens, the book of promises, the ticker.
+//! What all of a demo's actors share: where the nodes are, who is who, tokens, the tracker, the ticker.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use local_cluster::ledger::Side;
 use rand::Rng;
 use routing::ids::{AgentId, ConversationId, QueueId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::ticker::{Kind, Ticker};
-use super::tracker::{Speaker, Tracker};
+use super::tracker::Tracker;
 use crate::token_issuer::TokenIssuer;
 use client::{Client, ClientError, ClientEvent, ClientEvents, PendingAck};
 use protocol::attribute::Attributes;
@@ -39,7 +40,7 @@ pub(super) struct Fixture {
     pub issuer: TokenIssuer,
     /// Who is who.
     pub personas: Personas,
-    /// Promises.
+    /// Statistics and ledgers.
     pub tracker: Tracker,
     /// What happens.
     pub ticker: Ticker,
@@ -70,9 +71,9 @@ impl Fixture {
         Ok((client, Connected { events, lost_at: None }))
     }
 
-    /// Says something and waits for the acknowledgement, which goes into the book. `false`: it was refused, or the
+    /// Says something and waits for the acknowledgement, which goes into the tracker. `false`: it was refused, or the
     /// client has ended.
-    pub(super) async fn say(&self, client: &Client, conversation: ConversationId, by: Speaker, text: &str) -> bool {
+    pub(super) async fn say(&self, client: &Client, conversation: ConversationId, by: Side, text: &str) -> bool {
         let sent = Instant::now();
         match client.message(conversation, text).await {
             Ok(ack) => {
@@ -106,7 +107,7 @@ pub(super) struct Connected {
 }
 
 impl Connected {
-    /// The next event; what is about the connection is written into the book first. `None`: the client has ended.
+    /// The next event; what is about the connection is written into the tracker first. `None`: the client has ended.
     pub(super) async fn next(&mut self, fixture: &Fixture) -> Option<ClientEvent> {
         let event = self.events.recv().await;
         match &event {

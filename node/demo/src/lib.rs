@@ -1,9 +1,8 @@
-//! `kaiwa demo`: three nodes on loopback, a sample tenant, simulated customers and agents, and a page that shows it all.
+//! `kaiwa demo`: a local cluster with a sample tenant, simulated customers and agents, and a status page.
 //!
-//! The nodes are real processes ([`local_cluster`]); everybody else is a task of this one and talks to them as anybody
-//! would: WebSocket, REST, admin API. Every message that was acknowledged to a simulated client is written into a book
-//! (`ledger`) and asked for again once its conversation has ended (`audit`). One agent and one queue of the sample
-//! tenant are left to the person who looks, so that who opens chat and desk in two tabs meets themself.
+//! The nodes are child processes ([`local_cluster`]). The simulated clients are tasks of this process and use only the public
+//! APIs. Every acknowledged message is recorded in a ledger and read back from each node after its conversation has ended.
+//! One agent and one queue are reserved for the user, so that the chat and the agent workspace in two tabs meet each other.
 
 use std::io::Write;
 use std::path::PathBuf;

@@ -1,38 +1,22 @@
-//! What the simulated clients were promised, so that it can be asked for again afterwards: every message that was
-//! acknowledged, and whose. Nobody says the same sentence twice in one conversation, so a duplicate shows.
+//! Counts what the simulated clients do and keeps a [`Ledger`] per conversation until its transcript has been verified.
+//!
+//! A message is identified by its sender and text. The scenarios never repeat a sentence within a conversation.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
+use local_cluster::ledger::{Ledger, Side, ViolationKind};
 use parking_lot::Mutex;
 use routing::ids::{ConversationId, Seq};
 use serde::Serialize;
 
-/// Whose message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Speaker {
-    /// The customer.
-    Customer,
-    /// Whichever agent had it.
-    Agent,
-}
+/// A message's sender and text, and its position in a transcript.
+pub(super) type StoredMessage = ((Side, String), Seq);
 
-/// A message, as a node gives it back.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Said {
-    /// Its place.
-    pub seq: Seq,
-    /// Whose.
-    pub by: Speaker,
-    /// What.
-    pub text: String,
-}
-
-/// One conversation's promises.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Promises {
-    /// Acknowledged: text and, where it was told, the place.
-    messages: Vec<(Speaker, String, Option<Seq>)>,
+/// A conversation that has not been verified yet.
+#[derive(Debug, Default)]
+struct Tracked {
+    ledger: Ledger<(Side, String), Seq>,
     /// The close was acknowledged, or both sides saw it.
     closed: bool,
     answered: bool,
@@ -93,29 +77,29 @@ const OUTAGE_WINDOW: Duration = Duration::from_secs(5);
 const FAULTS_MAX: usize = 100;
 /// Seconds of history for the page.
 const HISTORY_S: usize = 60;
-/// Conversations whose promises are kept; beyond it the oldest that were read back are let go.
+/// The most conversations that are tracked at once.
 const OPEN_MAX: usize = 20_000;
 
 #[derive(Default)]
-struct Book {
+struct State {
     totals: Totals,
-    open: HashMap<ConversationId, Promises>,
+    open: HashMap<ConversationId, Tracked>,
     to_read: VecDeque<(Instant, ConversationId)>,
     outage: Option<Outage>,
     faults: Vec<String>,
     per_second: VecDeque<(u64, u32)>,
 }
 
-/// The book of promises.
+/// The statistics and ledgers that all simulated clients share.
 pub(super) struct Tracker {
-    book: Mutex<Book>,
+    state: Mutex<State>,
     began: Instant,
 }
 
 impl Default for Tracker {
     fn default() -> Self {
         Self {
-            book: Mutex::default(),
+            state: Mutex::default(),
             began: Instant::now(),
         }
     }
@@ -124,98 +108,98 @@ impl Default for Tracker {
 impl Tracker {
     /// A customer's conversation was acknowledged.
     pub(super) fn started(&self, conversation: ConversationId, first: &str, took: Duration) {
-        let mut book = self.book.lock();
-        book.totals.started += 1;
-        if book.open.len() < OPEN_MAX {
-            book.open.entry(conversation).or_default();
+        let mut state = self.state.lock();
+        state.totals.started += 1;
+        if state.open.len() < OPEN_MAX {
+            state.open.entry(conversation).or_default();
         }
-        self.acked(&mut book, conversation, Speaker::Customer, first, None, took);
+        self.acked(&mut state, conversation, Side::Customer, first, None, took);
     }
 
     /// A message was acknowledged.
     pub(super) fn acknowledged(
         &self,
         conversation: ConversationId,
-        by: Speaker,
+        by: Side,
         text: &str,
         seq: Option<Seq>,
         took: Duration,
     ) {
-        self.acked(&mut self.book.lock(), conversation, by, text, seq, took);
+        self.acked(&mut self.state.lock(), conversation, by, text, seq, took);
     }
 
     fn acked(
         &self,
-        book: &mut Book,
+        state: &mut State,
         conversation: ConversationId,
-        by: Speaker,
+        by: Side,
         text: &str,
         seq: Option<Seq>,
         took: Duration,
     ) {
-        book.totals.acknowledged += 1;
-        if let Some(promises) = book.open.get_mut(&conversation) {
-            promises.messages.push((by, text.to_owned(), seq));
+        state.totals.acknowledged += 1;
+        if let Some(tracked) = state.open.get_mut(&conversation) {
+            tracked.ledger.acknowledged((by, text.to_owned()), seq);
         }
         let second = self.began.elapsed().as_secs();
-        match book.per_second.back_mut() {
+        match state.per_second.back_mut() {
             Some((at, count)) if *at == second => *count += 1,
-            _ => book.per_second.push_back((second, 1)),
+            _ => state.per_second.push_back((second, 1)),
         }
-        while book
+        while state
             .per_second
             .front()
             .is_some_and(|(at, _)| at + (HISTORY_S as u64) < second)
         {
-            book.per_second.pop_front();
+            state.per_second.pop_front();
         }
-        waited(book, took);
+        waited(state, took);
     }
 
     /// A command that is no message was acknowledged: it counts for the pause only.
     pub(super) fn done(&self, took: Duration) {
-        waited(&mut self.book.lock(), took);
+        waited(&mut self.state.lock(), took);
     }
 
-    /// A message was refused: nothing was promised.
+    /// Counts a rejected message.
     pub(super) fn refused(&self) {
-        self.book.lock().totals.refused += 1;
+        self.state.lock().totals.refused += 1;
     }
 
     /// An agent came.
     pub(super) fn answered(&self, conversation: ConversationId) {
-        let mut book = self.book.lock();
-        if let Some(promises) = book.open.get_mut(&conversation)
-            && !std::mem::replace(&mut promises.answered, true)
+        let mut state = self.state.lock();
+        if let Some(tracked) = state.open.get_mut(&conversation)
+            && !std::mem::replace(&mut tracked.answered, true)
         {
-            book.totals.answered += 1;
+            state.totals.answered += 1;
         }
     }
 
     /// It has ended, and may be read back.
     pub(super) fn closed(&self, conversation: ConversationId) {
-        let mut book = self.book.lock();
-        if let Some(promises) = book.open.get_mut(&conversation)
-            && !std::mem::replace(&mut promises.closed, true)
+        let mut state = self.state.lock();
+        if let Some(tracked) = state.open.get_mut(&conversation)
+            && !std::mem::replace(&mut tracked.closed, true)
         {
-            book.totals.closed += 1;
-            book.to_read.push_back((Instant::now(), conversation));
+            state.totals.closed += 1;
+            state.to_read.push_back((Instant::now(), conversation));
         }
     }
 
     /// A customer's patience ended.
     pub(super) fn gave_up(&self) {
-        self.book.lock().totals.gave_up += 1;
+        self.state.lock().totals.gave_up += 1;
     }
 
     /// A client saw a gap.
     pub(super) fn gap(&self) {
-        self.book.lock().totals.gaps += 1;
+        self.state.lock().totals.gaps += 1;
     }
 
     /// A node is about to be killed.
     pub(super) fn outage_begins(&self, node: u64, at_ms: u64) {
-        self.book.lock().outage = Some(Outage {
+        self.state.lock().outage = Some(Outage {
             node,
             at_ms,
             longest_ack_ms: 0,
@@ -229,8 +213,8 @@ impl Tracker {
 
     /// A client was without a connection for so long, until now.
     pub(super) fn reconnected(&self, took: Duration) {
-        let mut book = self.book.lock();
-        if let Some(outage) = &mut book.outage
+        let mut state = self.state.lock();
+        if let Some(outage) = &mut state.outage
             && outage.since.elapsed() < OUTAGE_WINDOW + took
         {
             outage.disconnected += 1;
@@ -240,8 +224,8 @@ impl Tracker {
 
     /// A shard has a leader again; how long it had none, if it lost the one before at the last kill.
     pub(super) fn elected(&self, shard: u32, lost_by: u64) -> Option<u64> {
-        let mut book = self.book.lock();
-        let outage = book.outage.as_mut().filter(|outage| outage.node == lost_by)?;
+        let mut state = self.state.lock();
+        let outage = state.outage.as_mut().filter(|outage| outage.node == lost_by)?;
         let took = outage.since.elapsed();
         if took > OUTAGE_WINDOW || outage.elections.contains_key(&shard) {
             return None;
@@ -253,33 +237,33 @@ impl Tracker {
 
     /// What clients went through at the last kill.
     pub(super) fn outage(&self) -> Option<Outage> {
-        self.book.lock().outage.clone()
+        self.state.lock().outage.clone()
     }
 
     /// The numbers.
     pub(super) fn totals(&self) -> Totals {
-        self.book.lock().totals
+        self.state.lock().totals
     }
 
     /// Something is wrong that no message shows.
     pub(super) fn fault(&self, text: String) {
-        let mut book = self.book.lock();
-        if book.faults.len() < FAULTS_MAX && !book.faults.contains(&text) {
-            book.faults.push(text);
+        let mut state = self.state.lock();
+        if state.faults.len() < FAULTS_MAX && !state.faults.contains(&text) {
+            state.faults.push(text);
         }
     }
 
     /// What was found wrong, in sentences.
     pub(super) fn faults(&self) -> Vec<String> {
-        self.book.lock().faults.clone()
+        self.state.lock().faults.clone()
     }
 
     /// Acknowledgements in each of the last sixty seconds, the oldest first, the current second left out.
     pub(super) fn history(&self) -> Vec<u32> {
-        let book = self.book.lock();
+        let state = self.state.lock();
         let now = self.began.elapsed().as_secs();
         let mut history = vec![0; HISTORY_S];
-        for (at, count) in &book.per_second {
+        for (at, count) in &state.per_second {
             if let Some(back) = now.checked_sub(at + 1).filter(|back| *back < HISTORY_S as u64) {
                 history[HISTORY_S - 1 - back as usize] = *count;
             }
@@ -289,44 +273,50 @@ impl Tracker {
 
     /// A conversation that ended at least `ago` ago and was not yet read back.
     pub(super) fn next_to_read(&self, ago: Duration) -> Option<ConversationId> {
-        let mut book = self.book.lock();
-        if book.to_read.front().is_some_and(|(at, _)| at.elapsed() >= ago) {
-            book.to_read.pop_front().map(|(_, conversation)| conversation)
+        let mut state = self.state.lock();
+        if state.to_read.front().is_some_and(|(at, _)| at.elapsed() >= ago) {
+            state.to_read.pop_front().map(|(_, conversation)| conversation)
         } else {
             None
         }
     }
 
-    /// Every conversation whose promises were not yet compared.
+    /// Returns the conversations that have not been verified yet.
     pub(super) fn not_read(&self) -> Vec<ConversationId> {
-        self.book.lock().open.keys().copied().collect()
+        self.state.lock().open.keys().copied().collect()
     }
 
-    /// Compares what was promised with what each node gave, and lets the promises go.
-    pub(super) fn compare(&self, conversation: ConversationId, answers: &[(u64, Vec<Said>)]) {
-        let mut book = self.book.lock();
-        let Some(promises) = book.open.remove(&conversation) else {
+    /// Audits the transcript that each node returned and stops tracking the conversation.
+    pub(super) fn compare(&self, conversation: ConversationId, answers: &[(u64, Vec<StoredMessage>)]) {
+        let mut state = self.state.lock();
+        let Some(tracked) = state.open.remove(&conversation) else {
             return;
         };
-        book.totals.read_back += 1;
-        for (node, said) in answers {
-            let findings = compare(&promises, said);
-            book.totals.found += findings.found;
-            book.totals.lost += findings.lost.len() as u64;
-            book.totals.duplicated += findings.twice.len() as u64;
-            let lost = findings.lost.iter().map(|text| ("missing or not in its place", text));
-            for (what, text) in lost.chain(findings.twice.iter().map(|text| ("there twice", text))) {
-                let fault = format!("{conversation}, read from node {node}: {what}: {text:?}");
-                if book.faults.len() < FAULTS_MAX {
-                    book.faults.push(fault);
+        state.totals.read_back += 1;
+        for (node, stored) in answers {
+            state.totals.found += tracked.ledger.acknowledgements() as u64;
+            for violation in tracked.ledger.audit(stored.iter().cloned()) {
+                match violation.kind {
+                    ViolationKind::Lost | ViolationKind::Misplaced => {
+                        state.totals.found -= 1;
+                        state.totals.lost += 1;
+                    }
+                    ViolationKind::Duplicated => state.totals.duplicated += 1,
+                    // The demo's user may write in any conversation, so only acknowledgements are recorded.
+                    ViolationKind::Phantom | ViolationKind::StoredAfterRejection => continue,
+                }
+                if state.faults.len() < FAULTS_MAX {
+                    state
+                        .faults
+                        .push(format!("{conversation}, read from node {node}: {violation}"));
                 }
             }
         }
     }
 }
 
-fn waited(book: &mut Book, took: Duration) {
-    let Some(outage) = &mut book.outage else { return };
+fn waited(state: &mut State, took: Duration) {
+    let Some(outage) = &mut state.outage else { return };
     let since_kill = outage.since.elapsed();
     // Sent before the window's end, and not settled before the kill.
     if since_kill.saturating_sub(took) < OUTAGE_WINDOW {
@@ -336,49 +326,20 @@ fn waited(book: &mut Book, took: Duration) {
     }
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Findings {
-    found: u64,
-    lost: Vec<String>,
-    twice: Vec<String>,
-}
-
-fn compare(promises: &Promises, said: &[Said]) -> Findings {
-    let mut findings = Findings::default();
-    let mut there: HashMap<(Speaker, &str), Vec<Seq>> = HashMap::new();
-    for message in said {
-        there.entry((message.by, &message.text)).or_default().push(message.seq);
-    }
-    for (by, text, seq) in &promises.messages {
-        let places = there.get(&(*by, text.as_str()));
-        match places {
-            Some(places) if seq.is_none_or(|seq| places.contains(&seq)) => findings.found += 1,
-            _ => findings.lost.push(text.clone()),
-        }
-    }
-    let twice = there.iter().filter(|(_, places)| places.len() > 1);
-    findings.twice = twice.map(|((_, text), _)| (*text).to_owned()).collect();
-    findings
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const CONVERSATION: ConversationId = ConversationId(7);
 
-    fn said(seq: Seq, by: Speaker, text: &str) -> Said {
-        Said {
-            seq,
-            by,
-            text: text.to_owned(),
-        }
+    fn said(seq: Seq, by: Side, text: &str) -> StoredMessage {
+        ((by, text.to_owned()), seq)
     }
 
     fn tracker() -> Tracker {
         let tracker = Tracker::default();
         tracker.started(CONVERSATION, "hello", Duration::ZERO);
-        tracker.acknowledged(CONVERSATION, Speaker::Agent, "how can I help?", Some(3), Duration::ZERO);
+        tracker.acknowledged(CONVERSATION, Side::Agent, "how can I help?", Some(3), Duration::ZERO);
         tracker
     }
 
@@ -386,9 +347,9 @@ mod tests {
     fn what_is_all_there_is_found() {
         let tracker = tracker();
         let all = vec![
-            said(1, Speaker::Customer, "hello"),
-            said(3, Speaker::Agent, "how can I help?"),
-            said(4, Speaker::Customer, "never acknowledged, but there: allowed"),
+            said(1, Side::Customer, "hello"),
+            said(3, Side::Agent, "how can I help?"),
+            said(4, Side::Customer, "never acknowledged, but there: allowed"),
         ];
         tracker.compare(CONVERSATION, &[(1, all.clone()), (2, all)]);
         let totals = tracker.totals();
@@ -396,17 +357,17 @@ mod tests {
             (totals.found, totals.lost, totals.duplicated, totals.read_back),
             (4, 0, 0, 1)
         );
-        assert!(tracker.not_read().is_empty(), "its promises are let go");
+        assert!(tracker.not_read().is_empty(), "it is no longer tracked");
     }
 
     #[test]
     fn what_is_missing_twice_or_elsewhere_is_told() {
         let tracker = tracker();
-        let missing = vec![said(1, Speaker::Customer, "hello")];
+        let missing = vec![said(1, Side::Customer, "hello")];
         let twice = vec![
-            said(1, Speaker::Customer, "hello"),
-            said(2, Speaker::Customer, "hello"),
-            said(4, Speaker::Agent, "how can I help?"),
+            said(1, Side::Customer, "hello"),
+            said(2, Side::Customer, "hello"),
+            said(4, Side::Agent, "how can I help?"),
         ];
         tracker.compare(CONVERSATION, &[(1, missing), (2, twice)]);
         let totals = tracker.totals();
@@ -420,7 +381,7 @@ mod tests {
     fn the_pause_is_the_longest_wait_since_the_kill() {
         let tracker = tracker();
         tracker.outage_begins(2, 1_000);
-        tracker.acknowledged(CONVERSATION, Speaker::Customer, "a", None, Duration::from_secs(9));
+        tracker.acknowledged(CONVERSATION, Side::Customer, "a", None, Duration::from_secs(9));
         let outage = tracker.outage().expect("it has begun");
         assert_eq!(outage.acknowledgements, 1);
         assert!(

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use local_cluster::ledger::Side;
 use serde::Serialize;
 
 use super::Strike;
 use crate::modes::pairs::Said;
 use crate::modes::series::{Span, longest_gap_us, median, normal_after_us, owed, quantile};
-use crate::run::account::Side;
 
 /// p99 is looked at in intervals of so long.
 const INTERVAL_US: u64 = 100_000;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 use client::Client;
 use hdrhistogram::Histogram;
+use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution as _, Exp};
@@ -18,7 +19,6 @@ use tokio::task::JoinHandle;
 
 use super::{Clients, Crowd};
 use crate::modes::series::Span;
-use crate::run::account::{Account, Faults, Side, Stream};
 use crate::run::line::{News, Purpose, What, Who, text_of};
 use crate::run::record::{Summary, histogram, took};
 
@@ -80,17 +80,14 @@ impl Said {
 /// Somebody who only listens.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listener {
-    /// Next number that is expected of each side.
-    next: [u32; 2],
+    pub ledger: DeliveryLedger,
     pub heard: u64,
-    pub duplicated: u64,
-    pub misordered: u64,
 }
 
 /// What came of it.
 pub(crate) struct Talked {
     pub said: Vec<Said>,
-    pub accounts: Vec<Account>,
+    pub accounts: Vec<DeliveryLedger>,
     pub faults: Faults,
     /// By code.
     pub refused: BTreeMap<String, u64>,
@@ -198,7 +195,7 @@ impl Talker {
             rng: ChaCha8Rng::seed_from_u64(script.seed),
             talked: Talked {
                 said: Vec::new(),
-                accounts: vec![Account::default(); pairs],
+                accounts: vec![DeliveryLedger::default(); pairs],
                 faults: Faults::default(),
                 refused: BTreeMap::new(),
                 connections_lost: 0,
@@ -401,11 +398,8 @@ impl Talker {
             let Some(listener) = self.talked.listeners.get_mut(listener) else {
                 return;
             };
-            let next = &mut listener.next[side as usize];
             listener.heard += 1;
-            listener.duplicated += u64::from(number < *next);
-            listener.misordered += u64::from(number > *next);
-            *next = (*next).max(number + 1);
+            listener.ledger.seen(Stream::of(side, 0), number, agent, seq);
             took(&mut self.talked.listened, at_us.saturating_sub(said.due_us));
             return;
         }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use hdrhistogram::Histogram;
+use local_cluster::ledger::DeliveryLedger;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
@@ -21,7 +22,6 @@ use super::wire::{
 };
 use super::{Fleet, GENERATORS_MAX};
 use crate::report::{Accounted, GeneratorReport};
-use crate::run::account::Account;
 use crate::run::live::{Control, Generator, Live, SHOWN};
 use crate::run::record::{self, MEASURES};
 use crate::run::world::STANDING_WAIT;
@@ -61,7 +61,7 @@ type Connection = (Frames<OwnedReadHalf>, OwnedWriteHalf);
 /// A conversation, and how many generators know of it.
 #[derive(Default)]
 struct Known {
-    account: Account,
+    account: DeliveryLedger,
     by: u32,
 }
 

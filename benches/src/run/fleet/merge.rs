@@ -1,8 +1,8 @@
 //! What several generators measured and saw, made one.
 
 use anyhow::Result;
+use local_cluster::ledger::DeliveryLedger;
 
-use crate::run::account::Account;
 use crate::run::record::{Measure, PackedRecord, Record};
 use crate::run::world::Tally;
 use crate::run::world::event_log::{self, EventLog};
@@ -27,7 +27,7 @@ pub(super) fn merge(
     scenario: &Scenario,
     plans: &[usize],
     parts: Vec<Part>,
-    accounts: impl IntoIterator<Item = Account>,
+    accounts: impl IntoIterator<Item = DeliveryLedger>,
     cut_us: Option<u64>,
 ) -> Result<Merged> {
     let mut tally = Tally::default();

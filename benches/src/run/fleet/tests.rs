@@ -2,6 +2,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use local_cluster::ledger::{DeliveryLedger, Faults, Stream};
 use tokio::net::TcpStream;
 
 use super::clock::{Clock, Exchange, compare, found};
@@ -10,7 +11,6 @@ use super::generator::greeted;
 use super::merge::{Part, merge};
 use super::wire::{self, ClockFound, Frames, FromGenerator, Hello, PROTOCOL, ToGenerator, Welcome, refusal};
 use super::{Fleet, hash};
-use crate::run::account::{Account, Faults, Stream};
 use crate::run::environment::build;
 use crate::run::record::{Count, Measure, Record};
 use crate::run::world::Tally;
@@ -85,7 +85,7 @@ fn who_does_not_fit_is_refused_with_a_sentence() {
 #[tokio::test]
 async fn frames_come_as_they_went() {
     let (one, other) = tokio::io::duplex(64);
-    let mut account = Account::in_part(true);
+    let mut account = DeliveryLedger::in_part(true);
     account.sent(Stream::CUSTOMER, 5);
     account.acknowledged(Stream::CUSTOMER, 0, 3);
     account.assigned(1, 4, 10);
@@ -305,7 +305,7 @@ fn the_parts_of_two_generators_make_one_run() {
         unanswered: 2,
         ..Faults::default()
     };
-    let mut lost = Account::in_part(true);
+    let mut lost = DeliveryLedger::in_part(true);
     lost.sent(Stream::CUSTOMER, 1);
     lost.acknowledged(Stream::CUSTOMER, 0, 3);
     lost.seen(Stream::CUSTOMER, 0, None, 3);

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BytesMut};
+use local_cluster::ledger::{DeliveryLedger, Faults};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::run::account::{Account, Faults};
 use crate::run::environment::build;
 use crate::run::record::{Packed, PackedRecord};
 use crate::run::stage::Tenant;
@@ -108,9 +108,14 @@ pub(super) enum FromGenerator {
     Ready,
     Tick(Box<Tick>),
     Settled,
-    Accounts { rows: Vec<(u32, Account)>, last: bool },
+    Accounts {
+        rows: Vec<(u32, DeliveryLedger)>,
+        last: bool,
+    },
     Outcome(Box<Outcome>),
-    Failed { why: String },
+    Failed {
+        why: String,
+    },
 }
 
 /// To a generator.

@@ -1,5 +1,6 @@
 //! Agents: they take offers, answer, pass on, close, wrap up, and take breaks.
 
+use local_cluster::ledger::Side;
 use protocol::frames::{ClientFrame, WantedPresence};
 use protocol::token::Role;
 use rand::Rng;
@@ -8,7 +9,6 @@ use routing::ids::{ConversationId, Epoch};
 
 use super::customers::kind;
 use super::{Agent, Phase, Task, World, lot};
-use crate::run::account::Side;
 use crate::run::line::{Purpose, What, Who};
 use crate::run::record::{Count, Measure};
 use crate::scenario::tenants::agent_name;

@@ -5,11 +5,11 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use local_cluster::ledger::DeliveryLedger;
 
 use super::event_log::Step;
 use super::schedule::Share;
 use super::{Phase, World};
-use crate::run::account::Account;
 use crate::run::line::News;
 
 /// What a world among several is told.
@@ -31,7 +31,7 @@ pub(crate) enum Answer {
     /// Nothing is open here, or it has been waited for long enough.
     Settled,
     /// Conversations by number.
-    Accounts(Vec<(u32, Account)>),
+    Accounts(Vec<(u32, DeliveryLedger)>),
 }
 
 /// The way between a world among several and who speaks for it.

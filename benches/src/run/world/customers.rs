@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use local_cluster::ledger::{DeliveryLedger, Side, Stream};
 use protocol::frames::Attribute;
 use protocol::token::Role;
 use rand::Rng;
 
 use super::{CUSTOMERS_MAX, Conversation, Phase, Task, World, lot};
-use crate::run::account::{Account, Side, Stream};
 use crate::run::line::{Purpose, Turn, Who, customer_name, text_of};
 use crate::run::record::{Count, Measure};
 use crate::scenario::{Comes, tenants::KIND};
@@ -141,9 +141,9 @@ impl World {
             owned_ms: None,
             saw_end: false,
             account: if shared {
-                Account::in_part(self.has_customer(number))
+                DeliveryLedger::in_part(self.has_customer(number))
             } else {
-                Account::default()
+                DeliveryLedger::default()
             },
             said: [0; 2],
             to_say: [to_say, 0],

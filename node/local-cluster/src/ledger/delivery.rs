@@ -1,43 +1,47 @@
-//! The account of one conversation: which messages were sent and who saw them, and who owned it when.
+//! Tracks what the clients of one conversation send and receive, and which agent is assigned when.
 //!
-//! Where several generators play one run, each keeps an account of what its own people did and saw. What is judged by one reader alone
-//! (twice, in a wrong order) is judged there; the rest (lost, at different places, owned by two) once the accounts are one.
+//! If several load generators share a run, each keeps a ledger of its own clients. Duplicates and wrong orders are detected per
+//! reader. Losses, conflicting positions and double assignments are detected after [`DeliveryLedger::merge`].
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-/// A conversation with more messages of one sender is none that a generator sent.
+/// Higher message numbers are ignored, so that a corrupt number cannot cause a huge allocation.
 const NUMBERS_MAX: u32 = 1 << 20;
 
-/// The two ends of a conversation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Side {
+/// A side of a conversation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Side {
+    /// The customer.
     Customer,
+    /// Any agent.
     Agent,
 }
 
-/// Messages of a conversation that are numbered together: those of its customer, or those of the agents of one generator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Stream(u16);
+/// A sequence of messages numbered from 0: the customer's, or those of the agents of one load generator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Stream(u16);
 
 impl Stream {
-    /// The customer's.
-    pub(crate) const CUSTOMER: Self = Self(0);
+    /// The customer's stream.
+    pub const CUSTOMER: Self = Self(0);
 
-    /// Of the agents whom a generator plays.
-    pub(crate) fn agents_of(generator: usize) -> Self {
+    /// Returns the stream of a generator's agents.
+    pub fn agents_of(generator: usize) -> Self {
         Self(generator as u16 + 1)
     }
 
-    /// Of a side, when this generator plays it.
-    pub(crate) fn of(side: Side, generator: usize) -> Self {
+    /// Returns the stream on which `generator` sends for `side`.
+    pub fn of(side: Side, generator: usize) -> Self {
         match side {
             Side::Customer => Self::CUSTOMER,
             Side::Agent => Self::agents_of(generator),
         }
     }
 
-    /// Whose they are.
-    pub(crate) fn side(self) -> Side {
+    /// Returns the side that sends this stream.
+    pub fn side(self) -> Side {
         if self == Self::CUSTOMER {
             Side::Customer
         } else {
@@ -45,8 +49,8 @@ impl Stream {
         }
     }
 
-    /// As it stands in a message's text.
-    pub(crate) fn letter(self) -> String {
+    /// Returns the label that identifies the stream in a message's text: `c`, `a`, `a1`, ...
+    pub fn letter(self) -> String {
         match self.0 {
             0 => "c".to_owned(),
             1 => "a".to_owned(),
@@ -54,8 +58,8 @@ impl Stream {
         }
     }
 
-    /// From a message's text.
-    pub(crate) fn from_letter(text: &str) -> Option<Self> {
+    /// Parses the output of [`Stream::letter`].
+    pub fn from_letter(text: &str) -> Option<Self> {
         match text {
             "c" => Some(Self::CUSTOMER),
             "a" => Some(Self(1)),
@@ -64,37 +68,39 @@ impl Stream {
     }
 }
 
-/// A message that was acknowledged, and that a side has not seen.
+/// An acknowledged message that one side has not received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Unseen {
-    /// Whose, and the how manieth of theirs.
+pub struct Unseen {
+    /// The message's stream and number.
     pub message: (Stream, u32),
+    /// The acknowledged position in the transcript.
     pub seq: u64,
+    /// The side that has not received it.
     pub by: Side,
 }
 
-/// What must not happen.
+/// Counts of violated delivery guarantees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Faults {
-    /// Messages acknowledged, and not seen by both sides.
+pub struct Faults {
+    /// Acknowledged messages that did not reach both sides.
     pub lost: u64,
-    /// Seen again by the same reader.
+    /// Messages that the same reader received again.
     pub duplicated: u64,
-    /// Seen after a later one of the same sender, or at another place than the other side or the acknowledgement says.
+    /// Messages received after a later one of the same stream, or at a position that another reader or the acknowledgement contradicts.
     pub misordered: u64,
-    /// Conversations that two agents owned at a time.
+    /// Overlapping assignments of one conversation to two agents.
     pub doubly_assigned: u64,
-    /// An agent had more than there is room for.
+    /// Assignments beyond an agent's capacity. The caller counts these.
     pub over_capacity: u64,
-    /// Commands with neither acknowledgement nor refusal.
+    /// Commands that were neither acknowledged nor rejected.
     pub unanswered: u64,
-    /// Entries that did not follow on the one before: mended by the client, a fault all the same.
+    /// Gaps in the entries that a client received, even if it recovered. The caller counts these.
     pub gaps: u64,
 }
 
 impl Faults {
-    /// With names.
-    pub(crate) fn all(&self) -> [(&'static str, u64); 7] {
+    /// Returns each count with its label.
+    pub fn all(&self) -> [(&'static str, u64); 7] {
         [
             ("lost", self.lost),
             ("duplicated", self.duplicated),
@@ -106,13 +112,13 @@ impl Faults {
         ]
     }
 
-    /// Together.
-    pub(crate) fn count(&self) -> u64 {
+    /// Returns the sum of all counts.
+    pub fn count(&self) -> u64 {
         self.all().iter().map(|(_, count)| count).sum()
     }
 
-    /// Adds those of a part.
-    pub(crate) fn add(&mut self, other: &Self) {
+    /// Adds the counts of `other`.
+    pub fn add(&mut self, other: &Self) {
         self.lost += other.lost;
         self.duplicated += other.duplicated;
         self.misordered += other.misordered;
@@ -128,14 +134,14 @@ impl Faults {
 struct Message {
     intended_us: u64,
     seq: Option<u64>,
-    /// By this generator.
+    /// Whether this generator sent it.
     sent: bool,
     acknowledged: bool,
     refused: bool,
     seen: [bool; 2],
 }
 
-/// In short, for the way to the coordinator: what is so, as bits, and the place (0: unknown; places are from 1).
+/// The compact form that is sent to the coordinator: the flags as bits, and the position (0 if unknown).
 impl From<Message> for (u8, u64) {
     fn from(message: Message) -> Self {
         let [customer, agent] = message.seen;
@@ -160,7 +166,7 @@ impl From<(u8, u64)> for Message {
 }
 
 impl Message {
-    /// Nothing more is to come of it to the readers who are here.
+    /// Returns whether the local `readers` expect nothing more for this message.
     fn settled(&self, readers: [bool; 2]) -> bool {
         let seen = |side: usize| self.seen[side] || !readers[side];
         self.refused || (self.acknowledged && seen(0) && seen(1))
@@ -177,7 +183,7 @@ struct Reader {
     next: Vec<(Stream, u32)>,
 }
 
-/// Somebody owned it, by the stamps of the log.
+/// An assignment, with the log's timestamps.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Ownership {
     epoch: u64,
@@ -186,9 +192,9 @@ struct Ownership {
     until_ms: Option<u64>,
 }
 
-/// The account.
+/// The deliveries and assignments of one conversation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Account {
+pub struct DeliveryLedger {
     messages: Vec<(Stream, Vec<Message>)>,
     owners: Vec<Ownership>,
     faults: Faults,
@@ -201,7 +207,7 @@ pub(crate) struct Account {
     open: u32,
 }
 
-impl Default for Account {
+impl Default for DeliveryLedger {
     fn default() -> Self {
         Self {
             messages: Vec::new(),
@@ -228,17 +234,17 @@ impl Reader {
     }
 }
 
-impl Account {
-    /// Of a conversation whose agent, and perhaps customer, may be played by another generator.
-    pub(crate) fn in_part(customer_is_here: bool) -> Self {
+impl DeliveryLedger {
+    /// Creates the ledger of a conversation whose agent, and possibly customer, may belong to another generator.
+    pub fn in_part(customer_is_here: bool) -> Self {
         Self {
             here: [customer_is_here, false],
             ..Self::default()
         }
     }
 
-    /// Whether nothing is in it.
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Returns whether nothing has been recorded.
+    pub fn is_empty(&self) -> bool {
         self.messages.is_empty() && self.owners.is_empty() && self.faults == Faults::default()
     }
 
@@ -253,8 +259,8 @@ impl Account {
         &mut self.messages[at].1
     }
 
-    /// A message goes out; gives its number.
-    pub(crate) fn sent(&mut self, stream: Stream, intended_us: u64) -> u32 {
+    /// Records a message that was scheduled for `intended_us` and returns its number in `stream`.
+    pub fn sent(&mut self, stream: Stream, intended_us: u64) -> u32 {
         let messages = self.stream(stream);
         messages.push(Message {
             intended_us,
@@ -266,8 +272,8 @@ impl Account {
         number
     }
 
-    /// Its acknowledgement came. Gives its intended time.
-    pub(crate) fn acknowledged(&mut self, stream: Stream, number: u32, seq: u64) -> Option<u64> {
+    /// Records an acknowledgement. Returns the message's scheduled time, or `None` if the message is unknown.
+    pub fn acknowledged(&mut self, stream: Stream, number: u32, seq: u64) -> Option<u64> {
         let here = self.here;
         let message = self.stream(stream).get_mut(number as usize)?;
         message.acknowledged = true;
@@ -278,8 +284,8 @@ impl Account {
         Some(intended_us)
     }
 
-    /// It was refused.
-    pub(crate) fn refused(&mut self, stream: Stream, number: u32) {
+    /// Records that a message was rejected.
+    pub fn refused(&mut self, stream: Stream, number: u32) {
         let here = self.here;
         if let Some(message) = self.stream(stream).get_mut(number as usize)
             && !message.settled(here)
@@ -301,9 +307,10 @@ impl Account {
         self.readers.len() - 1
     }
 
-    /// The client of `agent` (`None`: the customer's) was given it. Gives its intended time (0 if another generator sent it) when that is
-    /// the first time that the other side has it, as far as is known here.
-    pub(crate) fn seen(&mut self, stream: Stream, number: u32, agent: Option<usize>, seq: u64) -> Option<u64> {
+    /// Records that the client of `agent`, or the customer's if `None`, received a message at position `seq`.
+    ///
+    /// On the first delivery to the other side, returns the message's scheduled time (0 if another generator sent it).
+    pub fn seen(&mut self, stream: Stream, number: u32, agent: Option<usize>, seq: u64) -> Option<u64> {
         if number > NUMBERS_MAX {
             return None;
         }
@@ -339,8 +346,8 @@ impl Account {
         (!was_seen && by != stream.side() as usize).then_some(intended_us)
     }
 
-    /// An agent has it, by the log.
-    pub(crate) fn assigned(&mut self, epoch: u64, agent: usize, from_ms: u64) {
+    /// Records that the conversation was assigned to `agent` at log time `from_ms`.
+    pub fn assigned(&mut self, epoch: u64, agent: usize, from_ms: u64) {
         if !self
             .owners
             .iter()
@@ -355,8 +362,8 @@ impl Account {
         }
     }
 
-    /// An agent has it no longer, by the log.
-    pub(crate) fn unassigned(&mut self, agent: usize, at_ms: u64) {
+    /// Records that `agent`'s assignment ended at log time `at_ms`.
+    pub fn unassigned(&mut self, agent: usize, at_ms: u64) {
         let of_agent = |owner: &&mut Ownership| owner.agent == agent && owner.until_ms.is_none();
         if let Some(owner) = self.owners.iter_mut().rev().find(of_agent) {
             owner.until_ms = Some(at_ms);
@@ -370,19 +377,19 @@ impl Account {
         })
     }
 
-    /// Messages that were acknowledged, and their places, as far as those are known.
-    pub(crate) fn places(&self) -> impl Iterator<Item = ((Stream, u32), u64)> {
+    /// Returns the acknowledged messages with their positions (0 if unknown).
+    pub fn places(&self) -> impl Iterator<Item = ((Stream, u32), u64)> {
         let acknowledged = self.all().filter(|(_, message)| message.acknowledged);
         acknowledged.map(|(id, message)| (id, message.seq.unwrap_or(0)))
     }
 
-    /// Messages that are not settled.
-    pub(crate) fn open(&self) -> u32 {
+    /// Returns the number of sent messages that still await an answer or a delivery.
+    pub fn open(&self) -> u32 {
         self.open
     }
 
-    /// Adds what another generator knows of the same conversation.
-    pub(crate) fn merge(&mut self, other: Self) {
+    /// Adds another generator's ledger of the same conversation.
+    pub fn merge(&mut self, other: Self) {
         for (stream, theirs) in other.messages {
             let mut elsewhere = 0;
             let ours = self.stream(stream);
@@ -403,13 +410,13 @@ impl Account {
         self.faults.add(&other.faults);
     }
 
-    /// Messages that were acknowledged.
-    pub(crate) fn acknowledgements(&self) -> u64 {
+    /// Returns the number of acknowledged messages.
+    pub fn acknowledgements(&self) -> u64 {
         self.places().count() as u64
     }
 
-    /// Messages that were acknowledged, and that a side has not seen.
-    pub(crate) fn lost(&self) -> impl Iterator<Item = Unseen> {
+    /// Returns the acknowledged messages that a side has not received.
+    pub fn lost(&self) -> impl Iterator<Item = Unseen> {
         let lost = self
             .all()
             .filter(|(_, message)| message.acknowledged && message.seen != [true; 2]);
@@ -420,8 +427,17 @@ impl Account {
         })
     }
 
-    /// What went wrong.
-    pub(crate) fn close(&self) -> Faults {
+    /// Returns how many of the messages acknowledged in `sender` no reader of this ledger received.
+    ///
+    /// This checks a reader who only follows the conversation and therefore has a ledger of their own.
+    pub fn missed(&self, sender: &Self) -> u64 {
+        let seen = self.all().filter(|(_, message)| message.seen.contains(&true));
+        let seen: BTreeSet<(Stream, u32)> = seen.map(|(id, _)| id).collect();
+        sender.places().filter(|(id, _)| !seen.contains(id)).count() as u64
+    }
+
+    /// Returns all violations, counting every message that is still open as lost or unanswered.
+    pub fn close(&self) -> Faults {
         let mut faults = self.faults;
         faults.lost += self.lost().count() as u64;
         for (_, message) in self.all() {
@@ -442,74 +458,92 @@ impl Account {
 mod tests {
     use super::*;
 
-    fn with(messages: u32) -> Account {
-        let mut account = Account::default();
+    fn with(messages: u32) -> DeliveryLedger {
+        let mut ledger = DeliveryLedger::default();
         for n in 0..messages {
-            assert_eq!(account.sent(Stream::CUSTOMER, 100 * u64::from(n)), n);
+            assert_eq!(ledger.sent(Stream::CUSTOMER, 100 * u64::from(n)), n);
         }
-        account
+        ledger
     }
 
-    fn both_see(account: &mut Account, number: u32, seq: u64) {
-        account.seen(Stream::CUSTOMER, number, None, seq);
-        account.seen(Stream::CUSTOMER, number, Some(7), seq);
-        account.acknowledged(Stream::CUSTOMER, number, seq);
+    fn both_see(ledger: &mut DeliveryLedger, number: u32, seq: u64) {
+        ledger.seen(Stream::CUSTOMER, number, None, seq);
+        ledger.seen(Stream::CUSTOMER, number, Some(7), seq);
+        ledger.acknowledged(Stream::CUSTOMER, number, seq);
     }
 
     #[test]
     fn what_goes_right_is_no_fault() {
-        let mut account = with(3);
-        assert_eq!(account.seen(Stream::CUSTOMER, 0, None, 5), None, "the sender itself");
-        assert_eq!(account.seen(Stream::CUSTOMER, 0, Some(7), 5), Some(0));
-        assert_eq!(account.acknowledged(Stream::CUSTOMER, 0, 5), Some(0));
-        account.refused(Stream::CUSTOMER, 1);
-        both_see(&mut account, 2, 8);
-        assert_eq!((account.open(), account.close()), (0, Faults::default()));
+        let mut ledger = with(3);
+        assert_eq!(ledger.seen(Stream::CUSTOMER, 0, None, 5), None, "the sender itself");
+        assert_eq!(ledger.seen(Stream::CUSTOMER, 0, Some(7), 5), Some(0));
+        assert_eq!(ledger.acknowledged(Stream::CUSTOMER, 0, 5), Some(0));
+        ledger.refused(Stream::CUSTOMER, 1);
+        both_see(&mut ledger, 2, 8);
+        assert_eq!((ledger.open(), ledger.close()), (0, Faults::default()));
         // The next owner reads from the beginning.
-        assert_eq!(account.seen(Stream::CUSTOMER, 0, Some(9), 5), None);
-        account.seen(Stream::CUSTOMER, 2, Some(9), 8);
-        assert_eq!(account.close(), Faults::default());
+        assert_eq!(ledger.seen(Stream::CUSTOMER, 0, Some(9), 5), None);
+        ledger.seen(Stream::CUSTOMER, 2, Some(9), 8);
+        assert_eq!(ledger.close(), Faults::default());
     }
 
     #[test]
     fn lost_and_unanswered_are_told_apart() {
-        let mut account = with(3);
-        account.acknowledged(Stream::CUSTOMER, 0, 1);
-        account.seen(Stream::CUSTOMER, 0, None, 1);
-        account.refused(Stream::CUSTOMER, 1);
-        assert_eq!(account.open(), 2);
-        let faults = account.close();
+        let mut ledger = with(3);
+        ledger.acknowledged(Stream::CUSTOMER, 0, 1);
+        ledger.seen(Stream::CUSTOMER, 0, None, 1);
+        ledger.refused(Stream::CUSTOMER, 1);
+        assert_eq!(ledger.open(), 2);
+        let faults = ledger.close();
         assert_eq!((faults.lost, faults.unanswered, faults.count()), (1, 1, 2));
-        let lost: Vec<_> = account.lost().map(|lost| (lost.message, lost.seq, lost.by)).collect();
+        let lost: Vec<_> = ledger.lost().map(|lost| (lost.message, lost.seq, lost.by)).collect();
         assert_eq!(lost, [((Stream::CUSTOMER, 0), 1, Side::Agent)], "who did not see which");
     }
 
     #[test]
     fn duplicates_and_wrong_orders_are_found() {
-        let mut account = with(3);
-        both_see(&mut account, 0, 1);
-        account.seen(Stream::CUSTOMER, 0, Some(7), 1);
-        assert_eq!(account.close().duplicated, 1);
-        account.seen(Stream::CUSTOMER, 0, Some(7), 4); // the same message at another place
-        assert_eq!(account.close().duplicated, 2);
-        account.seen(Stream::CUSTOMER, 2, Some(7), 6);
-        account.seen(Stream::CUSTOMER, 1, Some(7), 5); // after a later one
-        assert_eq!(account.close().misordered, 1);
-        account.acknowledged(Stream::CUSTOMER, 2, 8); // elsewhere than seen
-        assert_eq!(account.close().misordered, 2);
+        let mut ledger = with(3);
+        both_see(&mut ledger, 0, 1);
+        ledger.seen(Stream::CUSTOMER, 0, Some(7), 1);
+        assert_eq!(ledger.close().duplicated, 1);
+        ledger.seen(Stream::CUSTOMER, 0, Some(7), 4); // the same message at another place
+        assert_eq!(ledger.close().duplicated, 2);
+        ledger.seen(Stream::CUSTOMER, 2, Some(7), 6);
+        ledger.seen(Stream::CUSTOMER, 1, Some(7), 5); // after a later one
+        assert_eq!(ledger.close().misordered, 1);
+        ledger.acknowledged(Stream::CUSTOMER, 2, 8); // elsewhere than seen
+        assert_eq!(ledger.close().misordered, 2);
+    }
+
+    #[test]
+    fn a_follower_that_skips_a_message_has_missed_it() {
+        let mut sender = with(3);
+        both_see(&mut sender, 0, 1);
+        both_see(&mut sender, 1, 2);
+        let mut follower = DeliveryLedger::default();
+        follower.seen(Stream::CUSTOMER, 1, Some(0), 2);
+        follower.seen(Stream::CUSTOMER, 2, Some(0), 3);
+        assert_eq!(
+            follower.missed(&sender),
+            1,
+            "an unacknowledged message does not make up for it"
+        );
+        follower.seen(Stream::CUSTOMER, 0, Some(0), 1);
+        let faults = follower.close();
+        assert_eq!((follower.missed(&sender), faults.misordered, faults.count()), (0, 1, 1));
     }
 
     #[test]
     fn two_owners_at_a_time_are_found() {
         let owners = |list: &[(u64, usize, u64, Option<u64>)]| {
-            let mut account = Account::default();
+            let mut ledger = DeliveryLedger::default();
             for &(epoch, agent, from_ms, until_ms) in list {
-                account.assigned(epoch, agent, from_ms);
+                ledger.assigned(epoch, agent, from_ms);
                 if let Some(until_ms) = until_ms {
-                    account.unassigned(agent, until_ms);
+                    ledger.unassigned(agent, until_ms);
                 }
             }
-            account.close().doubly_assigned
+            ledger.close().doubly_assigned
         };
         assert_eq!(owners(&[(1, 4, 10, Some(20)), (2, 5, 20, None)]), 0);
         assert_eq!(
@@ -526,8 +560,8 @@ mod tests {
     const FIRST: Stream = Stream(1);
 
     /// The customer's generator sends two; the agent's, another one, sees them, and answers with one.
-    fn two_sides() -> (Account, Account) {
-        let (mut customers, mut agents) = (Account::in_part(true), Account::in_part(false));
+    fn two_sides() -> (DeliveryLedger, DeliveryLedger) {
+        let (mut customers, mut agents) = (DeliveryLedger::in_part(true), DeliveryLedger::in_part(false));
         for (number, seq) in [(0, 3), (1, 4)] {
             assert_eq!(customers.sent(Stream::CUSTOMER, 10), number);
             customers.seen(Stream::CUSTOMER, number, None, seq);
@@ -540,11 +574,11 @@ mod tests {
         (customers, agents)
     }
 
-    fn wired(account: &Account) -> Account {
-        serde_json::from_str(&serde_json::to_string(account).unwrap()).unwrap()
+    fn wired(ledger: &DeliveryLedger) -> DeliveryLedger {
+        serde_json::from_str(&serde_json::to_string(ledger).unwrap()).unwrap()
     }
 
-    fn merged(customers: &Account, agents: &Account) -> Faults {
+    fn merged(customers: &DeliveryLedger, agents: &DeliveryLedger) -> Faults {
         let mut whole = wired(customers);
         whole.merge(wired(agents));
         let mut other_way = wired(agents);
@@ -616,10 +650,10 @@ mod tests {
     #[test]
     fn owners_in_two_generators_are_put_side_by_side() {
         let owner = |epoch, agent, from_ms, until_ms| {
-            let mut account = Account::in_part(false);
-            account.assigned(epoch, agent, from_ms);
-            account.unassigned(agent, until_ms);
-            account
+            let mut ledger = DeliveryLedger::in_part(false);
+            ledger.assigned(epoch, agent, from_ms);
+            ledger.unassigned(agent, until_ms);
+            ledger
         };
         assert_eq!(merged(&owner(1, 4, 10, 20), &owner(2, 5, 20, 30)).doubly_assigned, 0);
         assert_eq!(merged(&owner(1, 4, 10, 25), &owner(2, 5, 20, 30)).doubly_assigned, 1);
@@ -629,7 +663,7 @@ mod tests {
     fn agents_of_two_generators_number_apart() {
         let (mut customers, mut agents) = two_sides();
         customers.seen(FIRST, 0, None, 5);
-        let mut others = Account::in_part(false);
+        let mut others = DeliveryLedger::in_part(false);
         let second = Stream::agents_of(1);
         for (number, seq) in [(0, 3), (1, 4)] {
             others.seen(Stream::CUSTOMER, number, Some(8), seq);

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
+use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
 
-use crate::run::account::{Account, Faults, Side, Stream};
 use crate::run::record::{histogram, took};
 
 /// Which message: of a sender (conversation × 2, + 1 for the agent), from 0.
@@ -42,10 +42,10 @@ pub(super) struct Window {
     pub until_us: u64,
 }
 
-/// The account of one run: of each conversation, and of the time that messages took.
-pub(super) struct Ledger {
+/// Measures the latencies of one run and passes every event on to the conversation's [`DeliveryLedger`].
+pub(super) struct Recorder {
     window: Window,
-    conversations: Vec<Account>,
+    conversations: Vec<DeliveryLedger>,
     open: u32,
     sent: u64,
     acknowledged: u64,
@@ -81,12 +81,12 @@ pub(super) struct Outcome {
     pub lag_us: Histogram<u64>,
 }
 
-impl Ledger {
+impl Recorder {
     /// Empty.
     pub(super) fn new(conversations: usize, window: Window) -> Self {
         Self {
             window,
-            conversations: vec![Account::default(); conversations],
+            conversations: vec![DeliveryLedger::default(); conversations],
             open: 0,
             sent: 0,
             acknowledged: 0,
@@ -101,7 +101,7 @@ impl Ledger {
     }
 
     /// Does something with the account of a sender's conversation. `None`: there is none.
-    fn with<T>(&mut self, sender: usize, act: impl FnOnce(&mut Account) -> T) -> Option<T> {
+    fn with<T>(&mut self, sender: usize, act: impl FnOnce(&mut DeliveryLedger) -> T) -> Option<T> {
         let account = self.conversations.get_mut(sender / 2)?;
         let before = account.open();
         let done = act(account);
@@ -185,32 +185,32 @@ mod tests {
         until_us: 2_001_000,
     };
 
-    /// A ledger with one conversation and so many messages of the customer, 10 µs apart from 5,000 on.
-    fn with(messages: u64) -> (Ledger, Vec<MessageId>) {
-        let mut ledger = Ledger::new(1, WINDOW);
+    /// A recorder with one conversation and so many messages of the customer, 10 µs apart from 5,000 on.
+    fn with(messages: u64) -> (Recorder, Vec<MessageId>) {
+        let mut recorder = Recorder::new(1, WINDOW);
         let ids = (0..messages)
-            .map(|n| ledger.sent(0, 5_000 + 10 * n, 5_004 + 10 * n))
+            .map(|n| recorder.sent(0, 5_000 + 10 * n, 5_004 + 10 * n))
             .collect();
-        (ledger, ids)
+        (recorder, ids)
     }
 
-    fn settle(ledger: &mut Ledger, id: MessageId, seq: u64) {
-        ledger.acknowledged(id, seq, 6_000);
-        ledger.seen(id, Side::Customer, seq, 6_100);
-        ledger.seen(id, Side::Agent, seq, 7_000);
+    fn settle(recorder: &mut Recorder, id: MessageId, seq: u64) {
+        recorder.acknowledged(id, seq, 6_000);
+        recorder.seen(id, Side::Customer, seq, 6_100);
+        recorder.seen(id, Side::Agent, seq, 7_000);
     }
 
     #[test]
     fn latencies_count_from_the_intended_time() {
-        let (mut ledger, ids) = with(2);
-        let late = ledger.sent(1, 4_000, 9_000);
+        let (mut recorder, ids) = with(2);
+        let late = recorder.sent(1, 4_000, 9_000);
         assert_eq!(late.side(), Side::Agent);
-        settle(&mut ledger, ids[0], 1);
-        settle(&mut ledger, ids[1], 2);
-        assert_eq!(ledger.open(), 1);
-        settle(&mut ledger, late, 3);
-        assert_eq!(ledger.open(), 0);
-        let outcome = ledger.close();
+        settle(&mut recorder, ids[0], 1);
+        settle(&mut recorder, ids[1], 2);
+        assert_eq!(recorder.open(), 1);
+        settle(&mut recorder, late, 3);
+        assert_eq!(recorder.open(), 0);
+        let outcome = recorder.close();
         assert_eq!(outcome.faults.count(), 0);
         assert_eq!(
             (outcome.ack_us.min(), outcome.ack_us.max(), outcome.ack_us.len()),
@@ -225,11 +225,11 @@ mod tests {
 
     #[test]
     fn the_warm_up_is_checked_but_not_measured() {
-        let mut ledger = Ledger::new(1, WINDOW);
-        let id = ledger.sent(0, 500, 500);
-        ledger.acknowledged(id, 1, 900);
-        ledger.seen(id, Side::Customer, 1, 900);
-        let outcome = ledger.close();
+        let mut recorder = Recorder::new(1, WINDOW);
+        let id = recorder.sent(0, 500, 500);
+        recorder.acknowledged(id, 1, 900);
+        recorder.seen(id, Side::Customer, 1, 900);
+        let outcome = recorder.close();
         assert_eq!(
             (outcome.ack_us.len(), outcome.lag_us.len(), outcome.throughput),
             (0, 0, 0.0)
@@ -239,12 +239,12 @@ mod tests {
 
     #[test]
     fn refusals_are_counted_by_code_and_what_nobody_sent_hurts_nobody() {
-        let (mut ledger, ids) = with(2);
-        settle(&mut ledger, ids[0], 1);
-        ledger.refused(ids[1], "overloaded".to_owned());
-        ledger.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
-        assert_eq!(ledger.open(), 0);
-        let outcome = ledger.close();
+        let (mut recorder, ids) = with(2);
+        settle(&mut recorder, ids[0], 1);
+        recorder.refused(ids[1], "overloaded".to_owned());
+        recorder.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
+        assert_eq!(recorder.open(), 0);
+        let outcome = recorder.close();
         assert_eq!(
             (outcome.faults.count(), outcome.refused.get("overloaded")),
             (0, Some(&1))
@@ -253,12 +253,12 @@ mod tests {
 
     #[test]
     fn lost_and_unanswered_are_told_apart() {
-        let (mut ledger, ids) = with(3);
-        ledger.acknowledged(ids[0], 1, 6_000);
-        ledger.seen(ids[0], Side::Customer, 1, 6_000);
-        ledger.refused(ids[1], "overloaded".to_owned());
-        assert_eq!(ledger.open(), 2);
-        let outcome = ledger.close();
+        let (mut recorder, ids) = with(3);
+        recorder.acknowledged(ids[0], 1, 6_000);
+        recorder.seen(ids[0], Side::Customer, 1, 6_000);
+        recorder.refused(ids[1], "overloaded".to_owned());
+        assert_eq!(recorder.open(), 2);
+        let outcome = recorder.close();
         let expected = Faults {
             lost: 1,
             unanswered: 1,
@@ -270,26 +270,26 @@ mod tests {
 
     #[test]
     fn duplicates_and_wrong_orders_are_found() {
-        let (mut ledger, ids) = with(3);
-        settle(&mut ledger, ids[0], 1);
-        ledger.seen(ids[0], Side::Agent, 1, 7_000);
-        ledger.seen(ids[2], Side::Agent, 3, 7_000);
-        ledger.seen(ids[1], Side::Agent, 2, 7_000); // after a later one
-        ledger.seen(ids[1], Side::Customer, 9, 7_000);
-        ledger.seen(ids[2], Side::Customer, 3, 7_000); // before an earlier one
-        ledger.acknowledged(ids[1], 2, 7_000); // elsewhere than the customer saw it
-        ledger.acknowledged(ids[2], 4, 7_000); // elsewhere than both sides saw it
-        let faults = ledger.close().faults;
+        let (mut recorder, ids) = with(3);
+        settle(&mut recorder, ids[0], 1);
+        recorder.seen(ids[0], Side::Agent, 1, 7_000);
+        recorder.seen(ids[2], Side::Agent, 3, 7_000);
+        recorder.seen(ids[1], Side::Agent, 2, 7_000); // after a later one
+        recorder.seen(ids[1], Side::Customer, 9, 7_000);
+        recorder.seen(ids[2], Side::Customer, 3, 7_000); // before an earlier one
+        recorder.acknowledged(ids[1], 2, 7_000); // elsewhere than the customer saw it
+        recorder.acknowledged(ids[2], 4, 7_000); // elsewhere than both sides saw it
+        let faults = recorder.close().faults;
         assert_eq!((faults.lost, faults.duplicated, faults.misordered), (0, 1, 4));
     }
 
     #[test]
     fn a_message_that_was_never_sent_is_none() {
-        let (mut ledger, _) = with(1);
-        ledger.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
-        ledger.seen(MessageId { sender: 0, number: 1 }, Side::Agent, 1, 6_000);
-        assert_eq!(ledger.open(), 1);
-        let faults = ledger.close().faults;
+        let (mut recorder, _) = with(1);
+        recorder.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
+        recorder.seen(MessageId { sender: 0, number: 1 }, Side::Agent, 1, 6_000);
+        assert_eq!(recorder.open(), 1);
+        let faults = recorder.close().faults;
         assert_eq!((faults.unanswered, faults.count()), (1, 1), "the one that was sent");
     }
 }

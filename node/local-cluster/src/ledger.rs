@@ -1,0 +1,231 @@
+//! Verifies that messages are processed exactly once.
+//!
+//! [`Ledger`] compares what clients were told with what a node has stored. [`DeliveryLedger`] checks what connected clients
+//! receive while a conversation runs.
+
+mod delivery;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+pub use delivery::{DeliveryLedger, Faults, Side, Stream, Unseen};
+
+/// A record of sent, acknowledged and rejected messages.
+///
+/// `Id` identifies a message, for example by a unique text. `Position` is its place in the store, such as a sequence number.
+/// A message that was sent and never answered may be stored once or not at all.
+///
+/// ```
+/// use local_cluster::ledger::{Ledger, ViolationKind};
+///
+/// let mut ledger = Ledger::default();
+/// ledger.sent("hello");
+/// ledger.acknowledged("hello", Some(1));
+/// assert!(ledger.audit([("hello", 1)]).is_empty());
+/// assert_eq!(ledger.audit([("hello", 1), ("hello", 2)])[0].kind, ViolationKind::Duplicated);
+/// ```
+#[derive(Clone, Debug)]
+pub struct Ledger<Id, Position> {
+    sent: BTreeSet<Id>,
+    rejected: BTreeSet<Id>,
+    /// A set of pairs, so that a second acknowledgement with another position cannot hide the first.
+    acknowledged: BTreeSet<(Id, Option<Position>)>,
+}
+
+/// The ways in which stored messages can contradict a [`Ledger`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ViolationKind {
+    /// The message was acknowledged and is not stored.
+    Lost,
+    /// The first stored copy is not at the acknowledged position. Reordered messages are reported this way.
+    Misplaced,
+    /// The message is stored more than once.
+    Duplicated,
+    /// The message is stored and was never recorded by [`Ledger::sent`].
+    Phantom,
+    /// The message was rejected and is stored.
+    StoredAfterRejection,
+}
+
+/// A message that was not processed exactly once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation<Id, Position> {
+    /// The guarantee that was violated.
+    pub kind: ViolationKind,
+    /// The message.
+    pub message: Id,
+    /// The position that the acknowledgement named. Only set for lost and misplaced messages.
+    pub acknowledged_at: Option<Position>,
+    /// The positions of all stored copies.
+    pub stored_at: Vec<Position>,
+}
+
+impl<Id, Position> Default for Ledger<Id, Position> {
+    fn default() -> Self {
+        Self {
+            sent: BTreeSet::new(),
+            rejected: BTreeSet::new(),
+            acknowledged: BTreeSet::new(),
+        }
+    }
+}
+
+impl<Id: Clone + Ord, Position: Copy + Ord> Ledger<Id, Position> {
+    /// Records that a message is about to be sent.
+    pub fn sent(&mut self, message: Id) {
+        self.sent.insert(message);
+    }
+
+    /// Records an acknowledgement, with the position that it named, if any.
+    pub fn acknowledged(&mut self, message: Id, position: Option<Position>) {
+        self.acknowledged.insert((message, position));
+    }
+
+    /// Records that the cluster rejected a message. A timeout is not a rejection, because the message may have been stored.
+    pub fn rejected(&mut self, message: Id) {
+        self.rejected.insert(message);
+    }
+
+    /// Returns the number of distinct acknowledgements.
+    pub fn acknowledgements(&self) -> usize {
+        self.acknowledged.len()
+    }
+
+    /// Compares the ledger with all messages that one node has stored. Copies of a message must come in stored order.
+    ///
+    /// Each acknowledgement yields at most one violation, either `Lost` or `Misplaced`. These come first in the result.
+    pub fn audit(&self, stored: impl IntoIterator<Item = (Id, Position)>) -> Vec<Violation<Id, Position>> {
+        let mut copies: BTreeMap<Id, Vec<Position>> = BTreeMap::new();
+        for (message, position) in stored {
+            copies.entry(message).or_default().push(position);
+        }
+        let mut violations = Vec::new();
+        let mut report = |kind: ViolationKind, message: &Id, acknowledged_at: Option<Position>| {
+            violations.push(Violation {
+                kind,
+                message: message.clone(),
+                acknowledged_at,
+                stored_at: copies.get(message).cloned().unwrap_or_default(),
+            });
+        };
+        for (message, position) in &self.acknowledged {
+            match copies.get(message) {
+                None => report(ViolationKind::Lost, message, *position),
+                Some(stored_at) if position.is_some_and(|position| position != stored_at[0]) => {
+                    report(ViolationKind::Misplaced, message, *position);
+                }
+                Some(_) => {}
+            }
+        }
+        for (message, stored_at) in &copies {
+            if stored_at.len() > 1 {
+                report(ViolationKind::Duplicated, message, None);
+            }
+            if !self.sent.contains(message) {
+                report(ViolationKind::Phantom, message, None);
+            }
+            if self.rejected.contains(message) {
+                report(ViolationKind::StoredAfterRejection, message, None);
+            }
+        }
+        violations
+    }
+}
+
+impl ViolationKind {
+    /// Returns whether the violation breaks an acknowledgement, as opposed to adding something that should not be stored.
+    pub fn breaks_acknowledgement(self) -> bool {
+        matches!(self, Self::Lost | Self::Misplaced)
+    }
+}
+
+impl<Id: fmt::Debug, Position: fmt::Debug> fmt::Display for Violation<Id, Position> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let problem = match self.kind {
+            ViolationKind::Lost => "is lost",
+            ViolationKind::Misplaced => "is misplaced",
+            ViolationKind::Duplicated => "is duplicated",
+            ViolationKind::Phantom => "was never sent",
+            ViolationKind::StoredAfterRejection => "was rejected",
+        };
+        write!(f, "{:?} {problem}: ", self.message)?;
+        if let Some(position) = &self.acknowledged_at {
+            write!(f, "acknowledged at {position:?}, ")?;
+        }
+        write!(f, "stored at {:?}", self.stored_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ViolationKind::{Duplicated, Lost, Misplaced, Phantom, StoredAfterRejection};
+    use super::*;
+
+    /// "first" and "second" are acknowledged at 1 and 2, "anywhere" without a position. "unanswered" timed out.
+    fn ledger() -> Ledger<&'static str, u64> {
+        let mut ledger = Ledger::default();
+        for message in ["first", "second", "anywhere", "unanswered", "rejected"] {
+            ledger.sent(message);
+        }
+        ledger.acknowledged("first", Some(1));
+        ledger.acknowledged("second", Some(2));
+        ledger.acknowledged("anywhere", None);
+        ledger.rejected("rejected");
+        ledger
+    }
+
+    /// Audits a transcript whose positions count from 1.
+    fn audit(ledger: &Ledger<&'static str, u64>, transcript: &[&'static str]) -> Vec<(ViolationKind, &'static str)> {
+        let violations = ledger.audit(transcript.iter().copied().zip(1_u64..));
+        violations.iter().map(|found| (found.kind, found.message)).collect()
+    }
+
+    #[test]
+    fn an_unanswered_message_may_be_stored_or_not() {
+        assert!(audit(&ledger(), &["first", "second", "anywhere"]).is_empty());
+        assert!(audit(&ledger(), &["first", "second", "unanswered", "anywhere"]).is_empty());
+    }
+
+    #[test]
+    fn detects_lost_messages() {
+        assert_eq!(audit(&ledger(), &["first"]), [(Lost, "anywhere"), (Lost, "second")]);
+    }
+
+    #[test]
+    fn detects_reordered_messages() {
+        let found = audit(&ledger(), &["second", "first", "anywhere"]);
+        assert_eq!(found, [(Misplaced, "first"), (Misplaced, "second")]);
+    }
+
+    #[test]
+    fn detects_duplicates_with_or_without_an_acknowledgement() {
+        let found = audit(
+            &ledger(),
+            &["first", "second", "anywhere", "first", "unanswered", "unanswered"],
+        );
+        assert_eq!(found, [(Duplicated, "first"), (Duplicated, "unanswered")]);
+    }
+
+    #[test]
+    fn a_retry_that_was_applied_again_breaks_its_acknowledgement() {
+        let found = audit(&ledger(), &["second", "second", "anywhere"]);
+        assert_eq!(found, [(Lost, "first"), (Misplaced, "second"), (Duplicated, "second")]);
+    }
+
+    #[test]
+    fn detects_phantom_and_rejected_messages() {
+        let found = audit(&ledger(), &["first", "second", "anywhere", "phantom", "rejected"]);
+        assert_eq!(found, [(Phantom, "phantom"), (StoredAfterRejection, "rejected")]);
+    }
+
+    #[test]
+    fn detects_conflicting_acknowledgements() {
+        let mut ledger = ledger();
+        ledger.acknowledged("first", Some(1));
+        assert_eq!(ledger.acknowledgements(), 3, "an identical acknowledgement counts once");
+        ledger.acknowledged("first", Some(9));
+        let violations = ledger.audit([("first", 9), ("second", 2), ("anywhere", 3)]);
+        let messages: Vec<String> = violations.iter().map(ToString::to_string).collect();
+        assert_eq!(messages, [r#""first" is misplaced: acknowledged at 1, stored at [9]"#]);
+    }
+}

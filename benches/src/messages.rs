@@ -3,7 +3,7 @@
 
 mod drive;
 pub(crate) mod instructions;
-mod ledger;
+mod recorder;
 mod report;
 mod schedule;
 mod search;
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use client::local::LocalOptions;
+use local_cluster::LocalOptions;
 use serde_json::json;
 
 use crate::machine;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use client::local::Scrape;
+use local_cluster::Scrape;
 use parking_lot::Mutex;
 use protocol::status::{ShardBody, StatusBody};
 use tokio::task::JoinHandle;
@@ -345,13 +345,13 @@ mod tests {
             node,
             cluster: None,
             nodes: BTreeMap::new(),
-            public: BTreeMap::new(),
+            public_urls: BTreeMap::new(),
             draining: vec![],
             versions: BTreeMap::new(),
             upgrade: None,
             time_zones: None,
             shards: vec![shard],
-            elsewhere: vec![],
+            remote_shards: vec![],
             replicas: None,
             zones: BTreeMap::new(),
         };

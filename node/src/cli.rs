@@ -14,7 +14,7 @@ mod replay;
 mod report;
 mod start;
 mod status;
-pub(crate) mod tenant;
+mod tenant;
 mod token;
 mod why;
 
@@ -26,10 +26,10 @@ use std::time::Duration;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::demo::DemoOptions;
-use ::cluster::transport::tls::{TlsError, certificate_ends_unix};
+use ::cluster::transport::tls::{TlsError, certificate_expiry_unix};
 use ::policy::tenant_file::TenantFileErrors;
 use ::policy::toml_input::duration_ms;
+use demo::DemoOptions;
 use protocol::status::ReloadBody;
 use protocol::token::unix_now_s;
 use server::certificate::{BETWEEN_NODES, Certificate, FOR_CLIENTS};
@@ -54,7 +54,7 @@ enum Command {
     /// Runs one node
     Serve(ServeArgs),
     /// Holds the calls of a telephone line, beside Kamailio and rtpengine: music, ringing, mixing, recording
-    Bridge(crate::bridge::BridgeArgs),
+    Bridge(bridge::BridgeArgs),
     /// Makes a cluster, looks at it, changes it
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -212,7 +212,7 @@ impl CliError {
 
 /// Runs the command of this process's arguments.
 pub(crate) fn main() -> ExitCode {
-    ::cluster::private::from_now_on();
+    ::cluster::private::restrict_umask();
     // For every command, because `restore` and `cluster recover` also depend on `server::next_format`.
     let _failpoints = fail::has_failpoints().then(fail::FailScenario::setup);
     match run(Cli::parse()) {
@@ -229,7 +229,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Demo(args) => demo(args),
         Command::Start(args) => start::run(&args),
         Command::Serve(args) => serve(args, async { Ok(()) }),
-        Command::Bridge(args) => Ok(block_on(crate::bridge::run(args))??),
+        Command::Bridge(args) => Ok(block_on(bridge::run(args))??),
         Command::Cluster(command) => cluster::run(command),
         Command::Backup(command) => backup::run(command),
         Command::Restore(args) => backup::restore(&args),
@@ -275,7 +275,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
         nodes,
         customers_per_minute,
     };
-    Ok(block_on(crate::demo::run(options))??)
+    Ok(block_on(demo::run(options, tenant::load_file))??)
 }
 
 /// `beside` runs with the node, and ends it if it fails.
@@ -307,7 +307,7 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
             say(&format!("{}: right, for node {}", file.display(), config.node.id));
             match &config.tls {
                 None => say("note: the links between nodes are plaintext (`insecure_plaintext = true`)"),
-                Some(files) => certificate(BETWEEN_NODES, certificate_ends_unix(config.node.id, files))?,
+                Some(files) => certificate(BETWEEN_NODES, certificate_expiry_unix(config.node.id, files))?,
             }
             if let Some(files) = &config.node.api_https {
                 certificate(FOR_CLIENTS, Https::load(files).map(|https| https.not_after_unix()))?;
@@ -343,7 +343,7 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
         .await?;
     let ReloadBody { changes } = admin::read(answer)?;
     for change in &changes {
-        let when = match (change.waits_for_start, dry_run) {
+        let when = match (change.requires_restart, dry_run) {
             (true, _) => "holds from the next start on",
             (false, true) => "would hold at once",
             (false, false) => "holds now",

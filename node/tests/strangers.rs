@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::local::{LocalCluster, LocalOptions, Place};
 use cluster::descriptors::Descriptors;
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use reqwest::Method;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::json;
@@ -21,9 +21,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// One node, started by a shell that says `first` before.
 async fn start(folder: &Path, first: &str, more: &str) -> LocalCluster {
     let script = format!("{first}; exec \"$0\" \"$@\"");
-    let place = Place {
+    let place = NodeSetup {
         launcher: ["sh", "-c", &script].map(Into::into).into(),
-        ..Place::default()
+        ..NodeSetup::default()
     };
     let options = LocalOptions {
         more: more.to_owned(),
@@ -108,7 +108,7 @@ async fn too_many_open_files_are_no_damage() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = start(
         folder.path(),
-        "export KAIWA_CLUSTER__SNAPSHOT_ENTRIES=100 KAIWA_CLUSTER__KEEP_ENTRIES=0",
+        "export KAIWA_CLUSTER__SNAPSHOT_ENTRIES=100 KAIWA_CLUSTER__RETAINED_LOG_ENTRIES=0",
         "",
     )
     .await;

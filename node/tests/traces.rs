@@ -7,7 +7,7 @@ use std::time::Instant;
 use axum::Router;
 use axum::body::Bytes;
 use axum::routing::post;
-use client::local::{LocalCluster, LocalOptions};
+use local_cluster::{LocalCluster, LocalOptions};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use parking_lot::Mutex;
@@ -61,7 +61,7 @@ async fn one_trace_from_a_socket_through_the_log_to_the_other_socket() {
     let (url, traces) = collector().await;
     let folder = tempfile::tempdir().unwrap();
     let options = LocalOptions {
-        more: format!("[tracing]\notlp_url = \"{url}\"\none_in = 1\n"),
+        more: format!("[tracing]\notlp_url = \"{url}\"\nsample_one_in = 1\n"),
         log: "info,server::traces=debug".to_owned(),
         ..real_nodes::options(folder.path(), 3)
     };

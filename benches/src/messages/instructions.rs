@@ -15,10 +15,10 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use client::local::{LocalOptions, Place};
+use local_cluster::{LocalOptions, NodeSetup};
 
 use super::drive::{say, settle};
-use super::ledger::{Ledger, Window};
+use super::recorder::{Recorder, Window};
 use super::stage::{Crowd, Current, Stage};
 
 /// Of one customer, and of one agent.
@@ -97,7 +97,7 @@ pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
 async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
     let dir = tempfile::tempdir()?;
     let out = format!("--callgrind-out-file={}/profile", dir.path().display());
-    let place = Place {
+    let place = NodeSetup {
         launcher: [
             "valgrind",
             "--tool=callgrind",
@@ -112,7 +112,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         .into(),
         // Its threads take turns anyway, and the figure should not depend on the number of cores.
         environment: [("TOKIO_WORKER_THREADS".to_owned(), "1".into())].into(),
-        ..Place::default()
+        ..NodeSetup::default()
     };
     let options = LocalOptions {
         places: [(1, place)].into(),
@@ -146,18 +146,18 @@ async fn waves(stage: &Stage, run: u64, waves: usize) -> Result<u64> {
         from_us: 0,
         until_us: u64::MAX,
     };
-    let (started, ledger) = (Instant::now(), Ledger::new(stage.pairs.len(), window));
-    stage.board.begin(Current { run, started, ledger });
+    let (started, recorder) = (Instant::now(), Recorder::new(stage.pairs.len(), window));
+    stage.board.begin(Current { run, started, recorder });
     for _ in 0..waves {
         for sender in 0..2 * stage.pairs.len() {
             let id = stage
                 .board
-                .ledger(run, |ledger, now_us| ledger.sent(sender, now_us, now_us));
+                .recorder(run, |recorder, now_us| recorder.sent(sender, now_us, now_us));
             say(&stage.pairs, run, id.context("the run has an account")?, BYTES);
         }
         settle(stage, run).await;
     }
-    let outcome = stage.board.end().context("the run has an account")?.ledger.close();
+    let outcome = stage.board.end().context("the run has an account")?.recorder.close();
     let (faults, refused) = (outcome.faults, outcome.refused);
     ensure!(
         faults.count() == 0 && refused.is_empty(),

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use client::local::LocalCluster;
+use local_cluster::LocalCluster;
+use local_cluster::ledger::Side;
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
@@ -20,7 +21,6 @@ use super::page::lines;
 use super::pairs::{self, Clients, Crowd, Script, Talk};
 use super::{Against, Finding, Output, Setting, Watch, row};
 use crate::machine::load_average;
-use crate::run::account::Side;
 use crate::run::sampler::Sample;
 use crate::run::stage::{SHARDS, Stage};
 use crate::run::{self, OwnArgs, record::Summary};

@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
-use client::local::Scrape;
+use local_cluster::Scrape;
+use local_cluster::ledger::Side;
 use protocol::frames::ClientFrame;
 use serde_json::json;
 use tokio::sync::watch;
@@ -22,7 +23,6 @@ use super::pairs::{self, Clients, Crowd, Script, Talk};
 use super::raw::{Greeting, Reasons, Socket, greet, idle, next, send};
 use super::{Against, Finding, Output, Setting, Watch, cpu, row};
 use crate::machine::{Memory, load_average};
-use crate::run::account::Side;
 use crate::run::record::Summary;
 use crate::run::sampler::Sample;
 use crate::run::stage::{Stage, client};

@@ -24,7 +24,7 @@ use counted::{Counted, CountedTotal};
 use table::{Kind, METRICS};
 use told::{ENDS_AFTER, Recorders, Told};
 
-use crate::channels::out::Took;
+use crate::channels::out::SendResult;
 use crate::error::EngineError;
 use crate::files::scanner::Verdict;
 use crate::webhooks::Outcome;
@@ -284,12 +284,12 @@ pub fn channel_received(taken: bool) {
 }
 
 /// What came of sending a message by a channel.
-pub fn channel_sent(took: &Took) {
+pub fn channel_sent(took: &SendResult) {
     let outcome = match took {
-        Took::Taken(_) => "taken",
-        Took::Refused(_) | Took::Gone(_) => "refused",
-        Took::Later(..) => "later",
-        Took::Unknown(_) => "unknown",
+        SendResult::Accepted(_) => "taken",
+        SendResult::Rejected(_) | SendResult::AddressGone(_) => "refused",
+        SendResult::Retry(..) => "later",
+        SendResult::Unknown(_) => "unknown",
     };
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }
@@ -408,6 +408,21 @@ pub fn actor_restart(actor_type: &'static str, reason: &'static str) {
 /// A mailbox was full.
 pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
+}
+
+/// Counts restarts of a background worker. Zero creates the series, so that alerts see the first restart.
+pub fn worker_restarts(worker: &'static str, restarts: u64) {
+    counter!("kaiwa_worker_restarts_total", "worker" => worker).increment(restarts);
+}
+
+/// Changes the number of running workers with this name.
+pub fn workers_running(worker: &'static str, change: f64) {
+    gauge!("kaiwa_workers_running", "worker" => worker).increment(change);
+}
+
+/// Changes the number of workers with this name that keep failing.
+pub fn workers_failing(worker: &'static str, change: f64) {
+    gauge!("kaiwa_workers_failing", "worker" => worker).increment(change);
 }
 
 // ---- edge

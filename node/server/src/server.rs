@@ -108,7 +108,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let for_clients = DoorLimits::public(&config.limits, proxies, descriptors);
     let for_admins = DoorLimits::admin(&config.limits, descriptors);
     let https = config.node.api_https.as_ref().map(Https::load).transpose();
-    let https = https.context("node.api_certificate")?;
+    let https = https.context("node.api_tls_cert_file")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
     let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
     let mail_listener = match config.node.lmtp_listen {
@@ -179,10 +179,10 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     }
 
     tracing::info!("stopping: draining first");
-    let drain_limit = Duration::from_secs(config.node.drain_s);
+    let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
     if tokio::time::timeout(drain_limit, drain(&engine)).await.is_err() {
         tracing::warn!(
-            seconds = config.node.drain_s,
+            seconds = config.node.drain_timeout_s,
             "the drain took too long and was cut short"
         );
     }
@@ -199,6 +199,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         .chain(&mail)
         .chain([&fetching])
         .for_each(tokio::task::JoinHandle::abort);
+    engine.workers().stop();
     engine.shards().stop().await;
     tracing::info!("stopped");
     Ok(())
@@ -222,7 +223,7 @@ fn keep_private(config: &NodeConfig, file: &Path) {
     }
     let keys = config.auth.admin_keys.iter().map(|key| key.key.as_str());
     let of_store = config.files.secret_key.iter().map(|secret| secret.0.as_str());
-    if private::tells_everybody(file, keys.chain(of_store)) {
+    if private::is_world_readable(file, keys.chain(of_store)) {
         tracing::warn!(
             file = %file.display(),
             "every user of this machine can read the secrets in this file: run `chmod 600` on it, or give them by the environment"
@@ -231,7 +232,7 @@ fn keep_private(config: &NodeConfig, file: &Path) {
     let between_nodes = config.tls.as_ref().map(|tls| &tls.key);
     let for_clients = config.node.api_https.as_ref().map(|files| &files.key);
     for key in between_nodes.into_iter().chain(for_clients) {
-        if private::tells_everybody(key, ["PRIVATE KEY"]) {
+        if private::is_world_readable(key, ["PRIVATE KEY"]) {
             tracing::warn!(
                 file = %key.display(),
                 "every user of this machine can read this node's private key, and be taken for it: run `chmod 600` on it"
@@ -430,13 +431,13 @@ async fn report_gauges(engine: Engine, https: Option<Https>) {
     let (mut between_nodes, mut for_clients) = (Watched::new(BETWEEN_NODES), Watched::new(FOR_CLIENTS));
     loop {
         engine.shards().report_metrics();
-        if let Some(ends) = engine.shards().certificate_ends_unix() {
+        if let Some(ends) = engine.shards().certificate_expiry_unix() {
             between_nodes.look(ends);
         }
         if let Some(https) = &https {
             for_clients.look(https.not_after_unix());
         }
-        crate::wall_clock::agreed(engine.shards().agreed_time());
+        crate::wall_clock::agreed(engine.shards().cluster_time());
         tokio::time::sleep(GAUGES_EVERY).await;
     }
 }

@@ -9,7 +9,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ::cluster::backup::{About, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
+use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
@@ -143,7 +143,7 @@ async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
         let mut last = None;
         for file in &files {
             let about = check(store.open(file).await?, secret).with_context(|| file.to_string())?;
-            let before = last.as_ref().map_or(0, |last: &About| last.index);
+            let before = last.as_ref().map_or(0, |last: &BackupInfo| last.index);
             if about.shard != shard || about.after > before {
                 return Err(CliError::Failed(anyhow!(
                     "{file}: what came after entry {before} is missing"
@@ -151,7 +151,7 @@ async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
             }
             last = Some(about);
         }
-        if let Some(About { index, at_ms, .. }) = last {
+        if let Some(BackupInfo { index, at_ms, .. }) = last {
             let bytes: u64 = files.iter().map(|file| file.bytes).sum();
             let (count, megabytes, at) = (files.len(), bytes.div_ceil(1 << 20), when(at_ms));
             say(&format!(
@@ -172,7 +172,7 @@ async fn some_files(store: &Store, place: &str) -> Result<BTreeMap<ShardId, Vec<
 }
 
 /// Reads a file to its end.
-fn check(file: File, secret: Option<&str>) -> anyhow::Result<About> {
+fn check(file: File, secret: Option<&str>) -> anyhow::Result<BackupInfo> {
     Ok(verify(open(file, secret)?, FORMAT)?)
 }
 
@@ -190,7 +190,7 @@ fn open(file: File, secret: Option<&str>) -> anyhow::Result<Box<dyn Read + Send>
 
 /// Each shard of the cluster, and a node that holds it; and the cluster's number.
 async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String), CliError> {
-    let (mut holders, mut elsewhere, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut holders, mut remote_shards, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for admin in admins {
         let status: StatusBody = read(admin.call(Method::GET, "/v1/admin/cluster/status", None).await?)?;
         let Some(cluster) = status.cluster else {
@@ -200,11 +200,11 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
         for shard in status.shards.iter().filter(|shard| shard.closed.is_none()) {
             holders.entry(ShardId(shard.shard)).or_insert(admin);
         }
-        elsewhere.extend(status.elsewhere.into_iter().map(ShardId));
+        remote_shards.extend(status.remote_shards.into_iter().map(ShardId));
     }
-    elsewhere.retain(|shard| !holders.contains_key(shard));
-    if !elsewhere.is_empty() {
-        let missing: Vec<String> = elsewhere.iter().map(ShardId::to_string).collect();
+    remote_shards.retain(|shard| !holders.contains_key(shard));
+    if !remote_shards.is_empty() {
+        let missing: Vec<String> = remote_shards.iter().map(ShardId::to_string).collect();
         let why = "held by other nodes: name all nodes by --admin, with commas between them";
         return Err(CliError::Usage(format!("shard {}: {why}", missing.join(", "))));
     }

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
-use policy::documents::{Document, Secret, Telephone, WebRtc};
+use policy::documents::{Document, Secret, VoiceLine, WebRtc};
 use protocol::access::{Action, Identity, other_end};
 use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
@@ -22,9 +22,9 @@ use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::channels::request::{at_most, client, short};
 use crate::requests::documents_of;
-use crate::telephone::wire::DeskOffer;
 use crate::telephone::{phone_of, seats, text_of};
 use crate::wall_clock::now_ms;
+use protocol::bridge::DeskOffer;
 
 /// For so long a TURN server takes a credential, in seconds.
 const CREDENTIAL_S: u64 = 4 * 3_600;
@@ -150,7 +150,7 @@ pub async fn softphone(
         let detail = format!("the bridge of the telephone `{line}` did not connect the desk: {why}");
         Problem::new(StatusCode::BAD_GATEWAY, "bridge_away", detail)
     };
-    let said: Option<Telephone> = state.document(identity.tenant, line).await?;
+    let said: Option<VoiceLine> = state.document(identity.tenant, line).await?;
     let said = said.ok_or_else(|| away("its document was removed".to_owned()))?;
     let secret: Secret = state
         .document(identity.tenant, &said.secret)

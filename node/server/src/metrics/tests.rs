@@ -40,6 +40,9 @@ fn report_everything() {
     actor_message_duration("conversation", ms);
     actor_restart("conversation", "panic");
     actor_mailbox_rejected("conversation");
+    worker_restarts("announce", 1);
+    workers_running("announce", 1.0);
+    workers_failing("announce", 1.0);
     connection_opened("agent", "websocket");
     connection_closed("agent", "websocket", "client");
     accepted_connections("api", 1.0);
@@ -65,7 +68,7 @@ fn report_everything() {
     file_scanned(&Verdict::Clean);
     file_store_call("put", true);
     channel_received(true);
-    channel_sent(&Took::Taken(None));
+    channel_sent(&SendResult::Accepted(None));
     tls_cert_not_after("node", 1_900_000_000);
 }
 

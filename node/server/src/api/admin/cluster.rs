@@ -39,7 +39,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .routes(routes!(remove_node))
         .routes(routes!(set_replicas))
         .routes(routes!(transfer_leader))
-        .routes(routes!(switch_version))
+        .routes(routes!(enable_version))
         .routes(routes!(back_up))
 }
 
@@ -195,7 +195,7 @@ pub async fn status(State(state): State<ApiState>, _: Administrator) -> Reply<St
         versions,
         upgrade,
         shards,
-        elsewhere,
+        remote_shards,
     } = state.backend.status();
     let directory = state.backend.directory();
     Ok(axum::Json(StatusBody {
@@ -205,7 +205,7 @@ pub async fn status(State(state): State<ApiState>, _: Administrator) -> Reply<St
             .iter()
             .map(|(node, peer)| (node.to_string(), peer.to_string()))
             .collect(),
-        public: directory
+        public_urls: directory
             .nodes
             .iter()
             .map(|(node, url)| (node.to_string(), url.clone()))
@@ -230,7 +230,7 @@ pub async fn status(State(state): State<ApiState>, _: Administrator) -> Reply<St
             })
         },
         shards: shards.iter().map(replica).collect(),
-        elsewhere: elsewhere.iter().map(|shard| shard.0).collect(),
+        remote_shards: remote_shards.iter().map(|shard| shard.0).collect(),
         replicas: directory.placement.replicas,
         zones: {
             let zones = directory.placement.zones.iter();
@@ -388,11 +388,11 @@ pub struct Switched {
     post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = SwitchBody,
     responses((status = 200, body = Switched))
 )]
-pub async fn switch_version(
+pub async fn enable_version(
     State(state): State<ApiState>,
     _: Administrator,
     Given(SwitchBody { to }): Given<SwitchBody>,
 ) -> Reply<Switched> {
-    let version = state.backend.switch_version(to).await?;
+    let version = state.backend.enable_version(to).await?;
     Ok(axum::Json(Switched { version }))
 }

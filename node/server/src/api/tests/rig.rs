@@ -379,7 +379,7 @@ impl Backend for OneNode {
             versions: BTreeMap::from([(NodeId(1), Versions::up_to(VERSION))]),
             upgrade: None,
             shards: Vec::new(),
-            elsewhere: Default::default(),
+            remote_shards: Default::default(),
         }
     }
 
@@ -403,7 +403,7 @@ impl Backend for OneNode {
         Err(MembershipError::NoLeader(shard))
     }
 
-    async fn switch_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
+    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         Ok(to.unwrap_or(VERSION))
     }
 }

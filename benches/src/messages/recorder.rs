@@ -1,0 +1,295 @@
+//! What became of every message: latencies from the intended time of sending, and what went wrong.
+//!
+//! A message is settled when it is refused, or acknowledged and seen by both sides of its conversation.
+
+use std::collections::BTreeMap;
+
+use hdrhistogram::Histogram;
+use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
+
+use crate::run::record::{histogram, took};
+
+/// Which message: of a sender (conversation × 2, + 1 for the agent), from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MessageId {
+    /// Who sent it.
+    pub sender: usize,
+    /// How many that sender had sent before.
+    pub number: u32,
+}
+
+impl MessageId {
+    /// The side that sent it.
+    pub(super) fn side(self) -> Side {
+        if self.sender.is_multiple_of(2) {
+            Side::Customer
+        } else {
+            Side::Agent
+        }
+    }
+
+    fn stream(self) -> Stream {
+        Stream::of(self.side(), 0)
+    }
+}
+
+/// Times of one run, microseconds from its start.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Window {
+    /// Messages that were meant to be sent earlier are not measured.
+    pub from_us: u64,
+    /// The schedule's end.
+    pub until_us: u64,
+}
+
+/// Measures the latencies of one run and passes every event on to the conversation's [`DeliveryLedger`].
+pub(super) struct Recorder {
+    window: Window,
+    conversations: Vec<DeliveryLedger>,
+    open: u32,
+    sent: u64,
+    acknowledged: u64,
+    acknowledged_in_window: u64,
+    refused: BTreeMap<String, u64>,
+    /// Of the last acknowledgement in the window, and the longest time without one.
+    last_ack_us: u64,
+    quiet_us: u64,
+    ack_us: Histogram<u64>,
+    delivery_us: Histogram<u64>,
+    lag_us: Histogram<u64>,
+}
+
+/// Latency and counts of a run.
+pub(super) struct Outcome {
+    /// Messages that were sent, warm-up included.
+    pub sent: u64,
+    /// Acknowledged, warm-up included.
+    pub acknowledged: u64,
+    /// Acknowledgements that came within the measured window, per second.
+    pub throughput: f64,
+    /// The longest time within the measured window in which nothing was acknowledged, µs.
+    pub quiet_us: u64,
+    /// What must not happen.
+    pub faults: Faults,
+    /// Refused messages, by code.
+    pub refused: BTreeMap<String, u64>,
+    /// Intended sending to acknowledgement, µs.
+    pub ack_us: Histogram<u64>,
+    /// Intended sending to the other side's client, µs.
+    pub delivery_us: Histogram<u64>,
+    /// Intended to actual sending, µs.
+    pub lag_us: Histogram<u64>,
+}
+
+impl Recorder {
+    /// Empty.
+    pub(super) fn new(conversations: usize, window: Window) -> Self {
+        Self {
+            window,
+            conversations: vec![DeliveryLedger::default(); conversations],
+            open: 0,
+            sent: 0,
+            acknowledged: 0,
+            acknowledged_in_window: 0,
+            refused: BTreeMap::new(),
+            last_ack_us: window.from_us,
+            quiet_us: 0,
+            ack_us: histogram(),
+            delivery_us: histogram(),
+            lag_us: histogram(),
+        }
+    }
+
+    /// Does something with the account of a sender's conversation. `None`: there is none.
+    fn with<T>(&mut self, sender: usize, act: impl FnOnce(&mut DeliveryLedger) -> T) -> Option<T> {
+        let account = self.conversations.get_mut(sender / 2)?;
+        let before = account.open();
+        let done = act(account);
+        self.open = self.open + account.open() - before;
+        Some(done)
+    }
+
+    /// A message goes out; its number follows on the sender's last.
+    pub(super) fn sent(&mut self, sender: usize, intended_us: u64, now_us: u64) -> MessageId {
+        let mut id = MessageId { sender, number: 0 };
+        let number = self.with(sender, |account| account.sent(id.stream(), intended_us));
+        id.number = number.unwrap_or_default();
+        self.sent += 1;
+        if intended_us >= self.window.from_us {
+            took(&mut self.lag_us, now_us.saturating_sub(intended_us));
+        }
+        id
+    }
+
+    /// Its acknowledgement came.
+    pub(super) fn acknowledged(&mut self, id: MessageId, seq: u64, now_us: u64) {
+        self.acknowledged += 1;
+        if (self.window.from_us..self.window.until_us).contains(&now_us) {
+            self.acknowledged_in_window += 1;
+            self.quiet_us = self.quiet_us.max(now_us.saturating_sub(self.last_ack_us));
+            self.last_ack_us = now_us;
+        }
+        let intended_us = self.with(id.sender, |account| account.acknowledged(id.stream(), id.number, seq));
+        if let Some(intended_us) = intended_us.flatten().filter(|at| *at >= self.window.from_us) {
+            took(&mut self.ack_us, now_us.saturating_sub(intended_us));
+        }
+    }
+
+    /// It was refused.
+    pub(super) fn refused(&mut self, id: MessageId, code: String) {
+        self.with(id.sender, |account| account.refused(id.stream(), id.number));
+        *self.refused.entry(code).or_default() += 1;
+    }
+
+    /// A client of one side was given it.
+    pub(super) fn seen(&mut self, id: MessageId, by: Side, seq: u64, now_us: u64) {
+        let agent = (by == Side::Agent).then_some(0);
+        let intended_us = self.with(id.sender, |account| account.seen(id.stream(), id.number, agent, seq));
+        if let Some(intended_us) = intended_us.flatten().filter(|at| *at >= self.window.from_us) {
+            took(&mut self.delivery_us, now_us.saturating_sub(intended_us));
+        }
+    }
+
+    /// Messages that are not settled.
+    pub(super) fn open(&self) -> usize {
+        self.open as usize
+    }
+
+    /// The account, closed.
+    pub(super) fn close(self) -> Outcome {
+        let mut faults = Faults::default();
+        self.conversations
+            .iter()
+            .for_each(|account| faults.add(&account.close()));
+        let seconds = (self.window.until_us - self.window.from_us) as f64 / 1e6;
+        Outcome {
+            sent: self.sent,
+            acknowledged: self.acknowledged,
+            throughput: self.acknowledged_in_window as f64 / seconds,
+            quiet_us: self.quiet_us.max(self.window.until_us.saturating_sub(self.last_ack_us)),
+            faults,
+            refused: self.refused,
+            ack_us: self.ack_us,
+            delivery_us: self.delivery_us,
+            lag_us: self.lag_us,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WINDOW: Window = Window {
+        from_us: 1_000,
+        until_us: 2_001_000,
+    };
+
+    /// A recorder with one conversation and so many messages of the customer, 10 µs apart from 5,000 on.
+    fn with(messages: u64) -> (Recorder, Vec<MessageId>) {
+        let mut recorder = Recorder::new(1, WINDOW);
+        let ids = (0..messages)
+            .map(|n| recorder.sent(0, 5_000 + 10 * n, 5_004 + 10 * n))
+            .collect();
+        (recorder, ids)
+    }
+
+    fn settle(recorder: &mut Recorder, id: MessageId, seq: u64) {
+        recorder.acknowledged(id, seq, 6_000);
+        recorder.seen(id, Side::Customer, seq, 6_100);
+        recorder.seen(id, Side::Agent, seq, 7_000);
+    }
+
+    #[test]
+    fn latencies_count_from_the_intended_time() {
+        let (mut recorder, ids) = with(2);
+        let late = recorder.sent(1, 4_000, 9_000);
+        assert_eq!(late.side(), Side::Agent);
+        settle(&mut recorder, ids[0], 1);
+        settle(&mut recorder, ids[1], 2);
+        assert_eq!(recorder.open(), 1);
+        settle(&mut recorder, late, 3);
+        assert_eq!(recorder.open(), 0);
+        let outcome = recorder.close();
+        assert_eq!(outcome.faults.count(), 0);
+        assert_eq!(
+            (outcome.ack_us.min(), outcome.ack_us.max(), outcome.ack_us.len()),
+            (990, 2_000, 3)
+        );
+        // Of the agent's message, the customer is the other side: 6,100 - 4,000.
+        assert_eq!((outcome.delivery_us.min(), outcome.delivery_us.len()), (1_990, 3));
+        assert_eq!(outcome.delivery_us.max(), 2_101); // 2,100 within three digits
+        assert_eq!((outcome.lag_us.min(), outcome.lag_us.max()), (4, 5_003)); // 5,000 within three digits
+        assert_eq!(outcome.throughput, 1.5);
+    }
+
+    #[test]
+    fn the_warm_up_is_checked_but_not_measured() {
+        let mut recorder = Recorder::new(1, WINDOW);
+        let id = recorder.sent(0, 500, 500);
+        recorder.acknowledged(id, 1, 900);
+        recorder.seen(id, Side::Customer, 1, 900);
+        let outcome = recorder.close();
+        assert_eq!(
+            (outcome.ack_us.len(), outcome.lag_us.len(), outcome.throughput),
+            (0, 0, 0.0)
+        );
+        assert_eq!(outcome.faults.lost, 1);
+    }
+
+    #[test]
+    fn refusals_are_counted_by_code_and_what_nobody_sent_hurts_nobody() {
+        let (mut recorder, ids) = with(2);
+        settle(&mut recorder, ids[0], 1);
+        recorder.refused(ids[1], "overloaded".to_owned());
+        recorder.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
+        assert_eq!(recorder.open(), 0);
+        let outcome = recorder.close();
+        assert_eq!(
+            (outcome.faults.count(), outcome.refused.get("overloaded")),
+            (0, Some(&1))
+        );
+    }
+
+    #[test]
+    fn lost_and_unanswered_are_told_apart() {
+        let (mut recorder, ids) = with(3);
+        recorder.acknowledged(ids[0], 1, 6_000);
+        recorder.seen(ids[0], Side::Customer, 1, 6_000);
+        recorder.refused(ids[1], "overloaded".to_owned());
+        assert_eq!(recorder.open(), 2);
+        let outcome = recorder.close();
+        let expected = Faults {
+            lost: 1,
+            unanswered: 1,
+            ..Faults::default()
+        };
+        assert_eq!(outcome.faults, expected);
+        assert_eq!(outcome.refused.get("overloaded"), Some(&1));
+    }
+
+    #[test]
+    fn duplicates_and_wrong_orders_are_found() {
+        let (mut recorder, ids) = with(3);
+        settle(&mut recorder, ids[0], 1);
+        recorder.seen(ids[0], Side::Agent, 1, 7_000);
+        recorder.seen(ids[2], Side::Agent, 3, 7_000);
+        recorder.seen(ids[1], Side::Agent, 2, 7_000); // after a later one
+        recorder.seen(ids[1], Side::Customer, 9, 7_000);
+        recorder.seen(ids[2], Side::Customer, 3, 7_000); // before an earlier one
+        recorder.acknowledged(ids[1], 2, 7_000); // elsewhere than the customer saw it
+        recorder.acknowledged(ids[2], 4, 7_000); // elsewhere than both sides saw it
+        let faults = recorder.close().faults;
+        assert_eq!((faults.lost, faults.duplicated, faults.misordered), (0, 1, 4));
+    }
+
+    #[test]
+    fn a_message_that_was_never_sent_is_none() {
+        let (mut recorder, _) = with(1);
+        recorder.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
+        recorder.seen(MessageId { sender: 0, number: 1 }, Side::Agent, 1, 6_000);
+        assert_eq!(recorder.open(), 1);
+        let faults = recorder.close().faults;
+        assert_eq!((faults.unanswered, faults.count()), (1, 1), "the one that was sent");
+    }
+}

@@ -1,0 +1,122 @@
+//! Reads ended conversations back from every node and compares them with their ledgers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use local_cluster::ledger::Side;
+use reqwest::StatusCode;
+use routing::ids::ConversationId;
+use tokio::time::sleep;
+
+use super::fixture::Fixture;
+use super::tracker::StoredMessage;
+use super::watch::Nodes;
+use protocol::conversation::{EntryContent, EntryPage, Party, TranscriptEntry};
+use protocol::token::Role;
+
+/// What ended so long ago is read.
+const READ_AFTER: Duration = Duration::from_secs(3);
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// One supervisor reads everything: sometimes more than one may.
+const TOO_FAST: Duration = Duration::from_millis(100);
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// Reads back.
+pub(super) struct Auditor {
+    fixture: Arc<Fixture>,
+    nodes: Nodes,
+    http: reqwest::Client,
+    token: String,
+}
+
+impl Auditor {
+    /// With a supervisor's eyes.
+    pub(super) fn new(fixture: Arc<Fixture>, nodes: Nodes) -> Result<Self> {
+        let http = reqwest::Client::builder().timeout(ANSWER_WITHIN).no_proxy().build()?;
+        let token = fixture.issuer.token(Role::Supervisor, &fixture.personas.supervisor)?;
+        Ok(Self {
+            fixture,
+            nodes,
+            http,
+            token,
+        })
+    }
+
+    /// Goes on while the demo runs.
+    pub(super) async fn run(&self) {
+        loop {
+            while let Some(conversation) = self.fixture.tracker.next_to_read(READ_AFTER) {
+                if let Err(error) = self.read_back(conversation).await {
+                    // It stays tracked and is verified at shutdown.
+                    tracing::warn!(%conversation, %error, "a conversation could not be read back");
+                }
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Everything that is not compared yet. The nodes that were asked.
+    pub(super) async fn verify_remaining(&self) -> Result<Vec<u64>> {
+        for conversation in self.fixture.tracker.not_read() {
+            self.read_back(conversation).await?;
+        }
+        Ok(self.nodes.lock().await.running())
+    }
+
+    async fn read_back(&self, conversation: ConversationId) -> Result<()> {
+        let running = {
+            let mut cluster = self.nodes.lock().await;
+            let running = cluster.running();
+            let url = |id| Ok((id, cluster.api_url(id)?));
+            running.into_iter().map(url).collect::<Result<Vec<_>>>()?
+        };
+        let mut answers = Vec::new();
+        let mut failure = None;
+        for (node, url) in running {
+            match self.transcript(&url, conversation).await {
+                Ok(said) => answers.push((node, said)),
+                Err(error) => failure = Some(error.context(format!("node {node}"))),
+            }
+        }
+        // One that is starting, or was killed this moment, gives nothing: that says nothing of the conversation.
+        if answers.is_empty() {
+            return Err(failure.unwrap_or_else(|| anyhow::anyhow!("no node runs")));
+        }
+        self.fixture.tracker.compare(conversation, &answers);
+        Ok(())
+    }
+
+    async fn transcript(&self, url: &str, conversation: ConversationId) -> Result<Vec<StoredMessage>> {
+        let mut said = Vec::new();
+        let mut after = 0;
+        loop {
+            let url = format!("{url}/v1/conversations/{conversation}/entries?limit=500&after={after}");
+            let answer = self.http.get(url).bearer_auth(&self.token).send().await?;
+            if answer.status() == StatusCode::TOO_MANY_REQUESTS {
+                sleep(TOO_FAST).await;
+                continue;
+            }
+            let page: EntryPage = answer.error_for_status()?.json().await?;
+            said.extend(page.entries.into_iter().filter_map(message));
+            match page.next_after {
+                Some(next) => after = next,
+                None => return Ok(said),
+            }
+        }
+    }
+}
+
+fn message(entry: TranscriptEntry) -> Option<StoredMessage> {
+    let EntryContent::Message { author, body } = entry.content else {
+        return None;
+    };
+    let by = match author {
+        Party::Customer => Side::Customer,
+        Party::Agent { .. } => Side::Agent,
+        Party::Supervisor { .. } | Party::System | Party::Outsider { .. } | Party::Provider | Party::Device => {
+            return None;
+        }
+    };
+    Some(((by, body.text), entry.seq))
+}

@@ -1,0 +1,365 @@
+//! `kaiwa demo`: a local cluster with a sample tenant, simulated customers and agents, and a status page.
+//!
+//! The nodes are child processes ([`local_cluster`]). The simulated clients are tasks of this process and use only the public
+//! APIs. Every acknowledged message is recorded in a ledger and read back from each node after its conversation has ended.
+//! One agent and one queue are reserved for the user, so that the chat and the agent workspace in two tabs meet each other.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use futures::future::BoxFuture;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch as channel;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use local_cluster::{LocalCluster, LocalOptions};
+use policy::tenant_file::TenantFile;
+use protocol::token::Role;
+use routing::ids::TenantId;
+use server::config::NodeConfig;
+use server::doors::{self, DoorLimits};
+
+mod agents;
+mod audit;
+mod customers;
+mod fixture;
+mod folder;
+mod page;
+mod personas;
+pub mod practice;
+mod scenario;
+mod ticker;
+mod token_issuer;
+mod tracker;
+mod watch;
+
+use fixture::Fixture;
+use tracker::Totals;
+use watch::{Nodes, SharedView};
+
+/// Shards beside the directory.
+const SHARDS: u32 = 2;
+/// How long customers may take to go at closing time.
+const CLOSING: Duration = Duration::from_secs(15);
+/// The `sub` of the token that the page's link to the chat carries; the sample tenant has a rule for it.
+const VISITOR: &str = "visitor";
+
+/// Applies a tenant file through a node's admin API and returns the tenant's id. The CLI supplies its `tenant load`.
+pub type TenantLoader =
+    fn(admin_url: String, admin_key: String, file: TenantFile) -> BoxFuture<'static, Result<TenantId>>;
+
+/// Options of the demo.
+#[derive(Clone, Debug)]
+pub struct DemoOptions {
+    /// Empties `data` first. Refused for a folder that is not a demo's.
+    pub fresh: bool,
+    /// Folder for everything that the demo keeps.
+    pub data: PathBuf,
+    /// The page; node n listens on base + n (cluster), base + 100 + n (api) and base + 200 + n (admin).
+    pub port_base: u16,
+    /// Runs for so long, then stops and accounts for everything; `None`: until Ctrl-C.
+    pub for_: Option<Duration>,
+    /// Nodes.
+    pub nodes: u64,
+    /// Simulated customers that come, on average. 0: none.
+    pub customers_per_minute: u32,
+}
+
+impl Default for DemoOptions {
+    fn default() -> Self {
+        Self {
+            fresh: false,
+            data: PathBuf::from("data/demo"),
+            port_base: 7_400,
+            for_: None,
+            nodes: 3,
+            customers_per_minute: 20,
+        }
+    }
+}
+
+/// Runs the demo until Ctrl-C or for the configured time. The nodes are child processes of the current executable.
+///
+/// # Errors
+///
+/// Fails if the cluster does not start, a message is lost or duplicated, or a timed run completes no conversation.
+pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> {
+    let folder = folder::prepare(&options.data, options.fresh)?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let interrupted = CancellationToken::new();
+    let told = interrupted.clone();
+    let signals = tokio::spawn(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        told.cancel();
+    });
+    // Dropped half-way, the nodes end with it.
+    let result = tokio::select! {
+        demo = open(&options, load_tenant) => match demo {
+            Ok(demo) => demo.run(&options, &interrupted).await,
+            Err(error) => Err(error),
+        },
+        () = interrupted.cancelled() => Ok(()),
+    };
+    signals.abort();
+    drop(folder);
+    result
+}
+
+/// Everything that runs.
+struct RunningDemo {
+    fixture: Arc<Fixture>,
+    nodes: Nodes,
+    view: SharedView,
+    page: TcpListener,
+    tokens: Arc<(String, String)>,
+    load_tenant: TenantLoader,
+}
+
+async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<RunningDemo> {
+    let base = options.port_base;
+    let folder = options.data.display();
+    // Nodes know each other by their addresses.
+    if let Ok(first) = NodeConfig::load(&options.data.join("node-1.toml"))
+        && let Some(before) = first.node.cluster_listen.port().checked_sub(1)
+        && before != base
+    {
+        bail!(
+            "the cluster in {folder} was made with other ports: --port-base {before} goes on with it, --fresh begins anew"
+        );
+    }
+    let page = TcpListener::bind(("127.0.0.1", base))
+        .await
+        .with_context(|| format!("port {base} cannot be had: another demo? (--port-base chooses other ports)"))?;
+    say(&format!("Starting {} nodes in {folder} …", options.nodes));
+    let cluster = LocalCluster::start(LocalOptions {
+        port_base: Some(base),
+        shards: SHARDS,
+        log: "info,openraft=error,chunked_wal=warn,raft_log=warn".to_owned(),
+        ..LocalOptions::new(std::env::current_exe()?, &options.data, options.nodes)
+    })
+    .await?;
+    let (issuer, personas) = personas::load(&cluster, &options.data, load_tenant)
+        .await
+        .context("the sample tenant was not loaded")?;
+    let tokens = Arc::new((
+        issuer.token(Role::Customer, VISITOR)?,
+        issuer.token(Role::Agent, &personas.yours)?,
+    ));
+    let fixture = Arc::new(Fixture {
+        urls: cluster.api_urls(),
+        issuer,
+        personas,
+        tracker: tracker::Tracker::default(),
+        ticker: ticker::Ticker::default(),
+        nudge: channel::Sender::new(0),
+        draining: CancellationToken::new(),
+        shutdown: CancellationToken::new(),
+    });
+    Ok(RunningDemo {
+        fixture,
+        nodes: Arc::new(tokio::sync::Mutex::new(cluster)),
+        view: SharedView::default(),
+        page,
+        tokens,
+        load_tenant,
+    })
+}
+
+impl RunningDemo {
+    async fn run(self, options: &DemoOptions, interrupted: &CancellationToken) -> Result<()> {
+        self.greet(options).await?;
+        let Self {
+            fixture,
+            nodes,
+            view,
+            page: listener,
+            tokens,
+            load_tenant,
+        } = self;
+        let mut watching = JoinSet::new();
+        watching.spawn(watch::run(Arc::clone(&fixture), Arc::clone(&nodes), Arc::clone(&view)));
+        let page = page::Page {
+            fixture: Arc::clone(&fixture),
+            nodes: Arc::clone(&nodes),
+            view,
+            tokens,
+            load_tenant,
+            began_ms: server::wall_clock::now_ms(),
+        };
+        watching.spawn(async move {
+            doors::serve(
+                listener,
+                page::router(page),
+                DoorLimits::default(),
+                CancellationToken::new(),
+            )
+            .await;
+            Ok(())
+        });
+        let auditor = Arc::new(audit::Auditor::new(Arc::clone(&fixture), Arc::clone(&nodes))?);
+        let audits = Arc::clone(&auditor);
+        let auditing = tokio::spawn(async move { audits.run().await });
+
+        let played = &fixture.personas.played;
+        let mut agents: JoinSet<()> = played
+            .iter()
+            .map(|name| agents::play(Arc::clone(&fixture), name.clone()))
+            .collect();
+        let mut customers = tokio::spawn(customers::run(Arc::clone(&fixture), options.customers_per_minute));
+        tokio::select! {
+            () = interrupted.cancelled() => {}
+            () = sleep(options.for_.unwrap_or_default()), if options.for_.is_some() => {}
+            Some(ended) = watching.join_next() => ended?.context("the page")?,
+        }
+
+        let closing = if interrupted.is_cancelled() {
+            CLOSING / 5
+        } else {
+            CLOSING
+        };
+        say("Closing time …");
+        fixture.draining.cancel();
+        if timeout(closing, &mut customers).await.is_err() {
+            fixture.shutdown.cancel();
+            let _ = timeout(CLOSING / 5, &mut customers).await;
+            customers.abort();
+        }
+        fixture.shutdown.cancel();
+        let _ = timeout(CLOSING / 3, async { while agents.join_next().await.is_some() {} }).await;
+        agents.abort_all();
+        auditing.abort();
+        let verified = match timeout(CLOSING * 4, auditor.verify_remaining()).await {
+            Ok(verified) => verified,
+            Err(_) => Err(anyhow::anyhow!("reading back took too long")),
+        };
+        watching.abort_all();
+        nodes.lock().await.stop_all(Duration::from_secs(10)).await?;
+        let asked = verified.context("not everything could be read back")?;
+        say(&account(fixture.tracker.totals(), &asked));
+        verdict(
+            fixture.tracker.totals(),
+            &fixture.tracker.faults(),
+            options.for_.is_some(),
+        )
+    }
+
+    async fn greet(&self, options: &DemoOptions) -> Result<()> {
+        let (customer, agent) = self.tokens.as_ref();
+        let supervisor = self
+            .fixture
+            .issuer
+            .token(Role::Supervisor, &self.fixture.personas.supervisor)?;
+        let cluster = self.nodes.lock().await;
+        let urls = &self.fixture.urls;
+        let chat = page::link(urls, urls.first().map(String::as_str), "chat", customer);
+        let desk = page::link(urls, urls.last().map(String::as_str), "desk", agent);
+        let mut text = format!(
+            "\nkaiwa demo is up: {} nodes, everything on disk in {}\n\n  Open  http://127.0.0.1:{}/\n\n",
+            options.nodes,
+            options.data.display(),
+            options.port_base
+        );
+        for id in cluster.ids() {
+            let (api, admin) = (cluster.api_url(id)?, cluster.admin_url(id)?);
+            text += &format!(
+                "  node {id}   api {api}   admin {admin}   pid {}   log {}\n",
+                cluster.pid(id).unwrap_or_default(),
+                cluster.log_file(id).display()
+            );
+        }
+        let admin_url = cluster.admin_url(1)?;
+        text += &format!(
+            "\n  admin key         {}\n  tenant            {}\n  customer token    {customer}\n  agent token       \
+             {agent}\n  supervisor token  {supervisor}\n\nTo try:\n  - Open the page, and from it the shop and the desk \
+             in two tabs: you meet yourself. The chat and the desk as links:\n      {}\n      {}\n  - Kill the node that leads, by the \
+             page's button or by kill -9, and go on chatting. Start it again.\n  - curl -H 'Authorization: Bearer \
+             {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \
+             {admin_url}\n\nCtrl-C stops everything.\n",
+            cluster.admin_key(),
+            self.fixture.issuer.tenant,
+            chat.as_str().unwrap_or_default(),
+            desk.as_str().unwrap_or_default(),
+            urls.first().map_or("", String::as_str),
+            cluster.admin_key(),
+        );
+        say(&text);
+        Ok(())
+    }
+}
+
+fn account(totals: Totals, asked: &[u64]) -> String {
+    let nodes: Vec<String> = asked.iter().map(u64::to_string).collect();
+    format!(
+        "Conversations: {} started, {} answered, {} closed; {} customers lost patience.\nMessages: {} acknowledged, {} \
+         refused. Read back from nodes {}: {} conversations, {} messages found; {} lost, {} duplicated; {} gaps in what \
+         clients were given.",
+        totals.started,
+        totals.answered,
+        totals.closed,
+        totals.gave_up,
+        totals.acknowledged,
+        totals.refused,
+        nodes.join(", "),
+        totals.read_back,
+        totals.found,
+        totals.lost,
+        totals.duplicated,
+        totals.gaps,
+    )
+}
+
+fn verdict(totals: Totals, faults: &[String], timed: bool) -> Result<()> {
+    if totals.lost > 0 || totals.duplicated > 0 || !faults.is_empty() {
+        bail!(
+            "{} acknowledged messages lost, {} duplicated:\n  {}",
+            totals.lost,
+            totals.duplicated,
+            faults.join("\n  ")
+        );
+    }
+    if timed && [totals.started, totals.answered, totals.closed, totals.found].contains(&0) {
+        bail!("nothing happened: {totals:?}");
+    }
+    Ok(())
+}
+
+/// To whoever looks; that nobody does is no failure.
+fn say(text: &str) {
+    let _ = writeln!(std::io::stdout().lock(), "{text}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_and_loss_are_failures() {
+        let good = Totals {
+            started: 3,
+            answered: 2,
+            closed: 2,
+            acknowledged: 9,
+            read_back: 3,
+            found: 27,
+            ..Totals::default()
+        };
+        assert!(verdict(good, &[], true).is_ok());
+        assert!(verdict(Totals::default(), &[], false).is_ok(), "Ctrl-C at once");
+        assert!(verdict(Totals::default(), &[], true).is_err());
+        assert!(verdict(Totals { answered: 0, ..good }, &[], true).is_err());
+        assert!(verdict(Totals { lost: 1, ..good }, &[], false).is_err());
+        assert!(verdict(Totals { duplicated: 1, ..good }, &[], true).is_err());
+        assert!(verdict(good, &["replicas differ".to_owned()], true).is_err());
+        assert!(account(good, &[1, 3]).contains("from nodes 1, 3"));
+    }
+}

@@ -29,7 +29,7 @@ use self::maintenance::address_change::Addresses;
 pub use self::maintenance::placement::{PlacementPolicy, Placer, Step};
 use self::maintenance::resync::Resyncs;
 use self::maintenance::{
-    address_change, compaction, consistency_check, disk_space, failure_detector, placement, rebalance,
+    address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement, rebalance,
     replica_recovery, slow_disk,
 };
 pub(crate) use self::read_index::Rounds;
@@ -448,6 +448,8 @@ impl Shards {
             inner.clone(),
             inner.stop.child_token(),
         ));
+        let heartbeat_interval = Duration::from_millis(config.raft.heartbeat_ms);
+        inner.spawn_maintenance(heartbeats::run(inner.clone(), heartbeat_interval));
         inner.spawn_maintenance(failure_detector::watch(inner.clone(), config.raft));
         inner
             .tasks

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -35,6 +36,7 @@ pub(crate) struct Inbound {
     raft: Raft,
     snapshots: Arc<Receiver>,
     lanes: Mutex<BTreeMap<Caller, Lane>>,
+    heartbeat_accepted: Arc<AtomicBool>,
     tasks: TaskTracker,
 }
 
@@ -45,6 +47,7 @@ impl Inbound {
             raft,
             snapshots: Arc::new(snapshots),
             lanes: Mutex::default(),
+            heartbeat_accepted: Arc::default(),
             tasks,
         }
     }
@@ -93,15 +96,21 @@ impl Inbound {
         let _ = lane.appends.try_send((request, reply));
     }
 
+    /// Returns whether a leader's heartbeat was accepted since the last call. Each one restarts the election timeout.
+    pub(crate) fn take_heartbeat_accepted(&self) -> bool {
+        self.heartbeat_accepted.swap(false, Ordering::Relaxed)
+    }
+
     fn heartbeat(&self, body: &[u8], reply: Reply) {
         let Some((shard, request)) = unpack::<AppendEntriesRequest<TypeConfig>>(body) else {
             return;
         };
-        let raft = self.raft.clone();
+        let (raft, accepted) = (self.raft.clone(), self.heartbeat_accepted.clone());
         self.tasks.spawn(async move {
             let prev = request.prev_log_id;
             let last = request.entries.last().map(|entry| entry.log_id).or(prev);
             if let Ok(response) = raft.append_entries(request).await {
+                accepted.fetch_or(response.is_success(), Ordering::Relaxed);
                 let result: StreamAppendResult<TypeConfig> = response.into_stream_result(prev, last);
                 reply.send(pack(shard, &result));
             }

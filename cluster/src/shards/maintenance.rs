@@ -5,6 +5,7 @@ pub(super) mod compaction;
 pub(super) mod consistency_check;
 pub(super) mod disk_space;
 pub(super) mod failure_detector;
+pub(super) mod heartbeats;
 pub(super) mod placement;
 pub(super) mod rebalance;
 pub(super) mod replica_recovery;

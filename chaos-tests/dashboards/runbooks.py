@@ -402,6 +402,12 @@ def actors_restart(cluster):
     fail(cluster, "actors::queue_manager", "off")
 
 
+def worker_failing(cluster):
+    fail(cluster, "workers::feed_retention", "panic(walked)", nodes=(2,))
+    yield
+    fail(cluster, "workers::feed_retention", "off", nodes=(2,))
+
+
 def calls_not_served(cluster):
     customer = cluster.token("customer", "cleo")
     for node in cluster.nodes[:1] + cluster.nodes[2:]:
@@ -501,6 +507,7 @@ WALKS = {
     "KaiwaQueueStuck": queue_stuck,
     "KaiwaInvariantViolated": invariant_violated,
     "KaiwaActorsRestart": actors_restart,
+    "KaiwaWorkerFailing": worker_failing,
     "KaiwaBuildsDiffer": build_differs,
     "KaiwaCallsNotServed": calls_not_served,
     "KaiwaClientsCutOff": clients_cut_off,

@@ -10,6 +10,7 @@ use parking_lot::RwLock;
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use crate::limits::REQUEST_MAX_BYTES;
 use protocol::access::RightsVersion;
@@ -290,6 +291,7 @@ pub struct DirectoryHost {
     own: Arc<DirectoryState>,
     state: SharedDirectory,
     rights: RightsVersion,
+    changes: watch::Sender<()>,
     digest: u64,
 }
 
@@ -303,14 +305,21 @@ impl DirectoryHost {
             own: Arc::default(),
             state,
             rights,
+            changes: watch::Sender::new(()),
             digest: 0,
         }
+    }
+
+    /// Signals `changes` whenever readers see a new state.
+    pub fn notifying(self, changes: watch::Sender<()>) -> Self {
+        Self { changes, ..self }
     }
 
     fn show(&mut self, next: DirectoryState) {
         let same_rights = next.keys == self.own.keys && next.staff == self.own.staff;
         self.own = Arc::new(next);
         *self.state.write() = self.own.clone();
+        self.changes.send_replace(());
         if !same_rights {
             self.rights.grow();
         }

@@ -520,6 +520,11 @@ impl Engine {
         self.inner.replicas.directory().read().clone()
     }
 
+    /// Returns a receiver that is signaled when [`Self::directory`] may have changed.
+    pub fn directory_changes(&self) -> tokio::sync::watch::Receiver<()> {
+        self.inner.replicas.directory_changes()
+    }
+
     /// Waits until the local copy of the directory is as new as it was anywhere a moment ago. For what is not found in it: a
     /// node that has just started does not know yet what the cluster has known for long.
     pub async fn refresh_directory(&self) -> Result<(), EngineError> {

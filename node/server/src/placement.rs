@@ -33,11 +33,11 @@ fn wanted(directory: &DirectoryState) -> Option<PlacementPolicy> {
 /// Looks to it whenever this node leads the directory.
 pub async fn keep(engine: Engine, replace_after: Duration) {
     let mut placer = None;
+    let mut changes = engine.directory_changes();
     loop {
-        let leads = engine
-            .shards()
-            .leadership(DIRECTORY)
-            .is_some_and(|now| now.borrow().ready);
+        changes.mark_unchanged();
+        let mut leadership = engine.shards().leadership(DIRECTORY);
+        let leads = leadership.as_mut().is_some_and(|now| now.borrow_and_update().ready);
         let step = match wanted(&engine.directory()).filter(|_| leads) {
             Some(wanted) => {
                 let placer = placer.get_or_insert_with(|| Placer::new(engine.shards().clone(), replace_after));
@@ -45,6 +45,12 @@ pub async fn keep(engine: Engine, replace_after: Duration) {
             }
             None => {
                 placer = None;
+                if let Some(leadership) = &mut leadership {
+                    tokio::select! {
+                        _ = leadership.changed() => {}
+                        _ = changes.changed() => {}
+                    }
+                }
                 Ok(None)
             }
         };

@@ -7,7 +7,7 @@ use cluster::shards::Shards;
 use cluster::state_machine::{ShardId, StateMachine, StateMachineFactory};
 use parking_lot::RwLock;
 use routing::state::State;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::actors::feed::EventFeed;
 use crate::actors::mailbox::Mailbox;
@@ -30,8 +30,10 @@ pub struct Replicas {
 
 struct Inner {
     directory: SharedDirectory,
+    directory_changes: watch::Sender<()>,
     rights: RightsVersion,
     workers: Workers,
+    figures: ActorFigures,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
     opened: mpsc::UnboundedSender<ShardId>,
 }
@@ -44,7 +46,8 @@ struct Replica {
 }
 
 /// Tells of replicas that were opened; as many as shards, each once.
-pub struct Opened(mpsc::UnboundedReceiver<ShardId>);
+#[derive(Clone)]
+pub struct Opened(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
 
 impl Replicas {
     /// None yet.
@@ -52,12 +55,14 @@ impl Replicas {
         let (opened, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
             directory,
+            directory_changes: watch::Sender::new(()),
             rights: RightsVersion::default(),
             workers: Workers::default(),
+            figures: ActorFigures::default(),
             parts: RwLock::default(),
             opened,
         };
-        (Self { inner: Arc::new(inner) }, Opened(receiver))
+        (Self { inner: Arc::new(inner) }, Opened(Arc::new(Mutex::new(receiver))))
     }
 
     /// Makes the state machines that the cluster replicates.
@@ -68,10 +73,8 @@ impl Replicas {
 
     fn open(&self, shard: ShardId) -> Box<dyn StateMachine> {
         if shard == DIRECTORY {
-            return Box::new(DirectoryHost::new(
-                self.inner.directory.clone(),
-                self.inner.rights.clone(),
-            ));
+            let host = DirectoryHost::new(self.inner.directory.clone(), self.inner.rights.clone());
+            return Box::new(host.notifying(self.inner.directory_changes.clone()));
         }
         let mut parts = self.inner.parts.write();
         let replica = parts.entry(shard).or_insert_with(|| {
@@ -89,9 +92,9 @@ impl Replicas {
     }
 
     /// Starts a supervisor for each replica, as they open.
-    pub async fn supervise(self, shards: Shards, hub: Hub, mut opened: Opened) {
-        let figures = ActorFigures::default();
-        while let Some(shard) = opened.0.recv().await {
+    pub async fn supervise(self, shards: Shards, hub: Hub, opened: Opened) {
+        let mut opened = opened.0.lock().await;
+        while let Some(shard) = opened.recv().await {
             let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
                 continue;
             };
@@ -102,7 +105,7 @@ impl Replicas {
                 state: replica.state,
                 feed: replica.feed,
                 directory: self.inner.directory.clone(),
-                figures: figures.clone(),
+                figures: self.inner.figures.clone(),
                 workers: self.inner.workers.clone(),
             };
             let replicas = self.clone();
@@ -145,6 +148,11 @@ impl Replicas {
     /// Returns the node's background workers.
     pub fn workers(&self) -> &Workers {
         &self.inner.workers
+    }
+
+    /// Returns a receiver that is signaled when the applied directory may have changed.
+    pub fn directory_changes(&self) -> watch::Receiver<()> {
+        self.inner.directory_changes.subscribe()
     }
 
     /// The applied directory.

@@ -13,6 +13,7 @@ use cluster::transport::NodeId;
 use parking_lot::Mutex;
 use routing::ids::{AgentId, TenantId};
 use routing::settings::AgentSettings;
+use tokio::sync::Notify;
 
 use crate::calls::{RIGHTS, RightsMark};
 use crate::engine::Engine;
@@ -28,7 +29,10 @@ pub(crate) type Agents = BTreeMap<AgentId, Arc<AgentSettings>>;
 
 /// Those that are known here.
 #[derive(Default)]
-pub(crate) struct Rosters(Mutex<HashMap<TenantId, Roster>>);
+pub(crate) struct Rosters {
+    by_tenant: Mutex<HashMap<TenantId, Roster>>,
+    stored: Notify,
+}
 
 struct Roster {
     agents: Agents,
@@ -40,11 +44,15 @@ struct Roster {
 impl Rosters {
     /// Whether the tenant's is known.
     pub(crate) fn has(&self, tenant: TenantId) -> bool {
-        self.0.lock().contains_key(&tenant)
+        self.by_tenant.lock().contains_key(&tenant)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.by_tenant.lock().is_empty()
     }
 
     pub(crate) fn agent(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        let mut rosters = self.0.lock();
+        let mut rosters = self.by_tenant.lock();
         let roster = rosters.get_mut(&tenant)?;
         roster.used = Instant::now();
         roster.agents.get(&agent).cloned()
@@ -52,16 +60,17 @@ impl Rosters {
 
     /// Whether anything is other than it was.
     pub(crate) fn put(&self, tenant: TenantId, agents: Agents, mark: Option<(NodeId, RightsMark)>) -> bool {
-        let mut rosters = self.0.lock();
+        let mut rosters = self.by_tenant.lock();
         let before = rosters.get(&tenant);
         let (is_new, used) = before.map_or((true, Instant::now()), |roster| (roster.agents != agents, roster.used));
         rosters.insert(tenant, Roster { agents, mark, used });
+        self.stored.notify_one();
         is_new
     }
 
     /// Tenants whose agents may have changed since they were read from `leader`.
     fn behind(&self, leader: NodeId, mark: RightsMark, tenants: &[TenantId]) -> Vec<TenantId> {
-        let rosters = self.0.lock();
+        let rosters = self.by_tenant.lock();
         let is_behind = |tenant: &&TenantId| {
             let known = rosters.get(tenant).map(|roster| roster.mark);
             known.is_some_and(|known| known != Some((leader, mark)))
@@ -70,7 +79,7 @@ impl Rosters {
     }
 
     fn retain(&self, is_needed: impl Fn(TenantId) -> bool) -> Vec<TenantId> {
-        let mut rosters = self.0.lock();
+        let mut rosters = self.by_tenant.lock();
         rosters.retain(|tenant, roster| roster.used.elapsed() < KEPT && is_needed(*tenant));
         rosters.keys().copied().collect()
     }
@@ -79,6 +88,9 @@ impl Rosters {
 /// Keeps them as their leaders have them.
 pub async fn keep(engine: Engine) {
     loop {
+        while engine.rosters().is_empty() {
+            engine.rosters().stored.notified().await;
+        }
         tokio::time::sleep(LOOK_EVERY).await;
         let directory = engine.directory();
         let is_needed = |tenant| {

@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use axum::{Extension, Router};
 use cluster::format::check_data_dir;
 use cluster::shards::Shards;
+use futures::future::select_all;
 use parking_lot::Mutex;
 use routing::command::FORMAT;
 use tokio::io::AsyncReadExt;
@@ -55,10 +56,10 @@ use cluster::private;
 use policy::rules::Classifier;
 use policy::time_zones;
 
-/// Between two reports of the gauges that nobody else refreshes.
-const GAUGES_EVERY: Duration = Duration::from_secs(1);
-/// Between two looks whether the directory knows where this node is reached.
-const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
+/// How often the node adopts the cluster's time and checks when its certificates expire.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before each attempt to announce this node. It gives a restarted node time to replay the directory.
+const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 /// Between two times that what is too old of the feeds is forgotten.
 const FEEDS_FORGOTTEN_EVERY: Duration = Duration::from_secs(600);
 /// How long an address that is taken is tried again: the process before this one may still be ending.
@@ -101,7 +102,6 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     // First, because a directory of another build must stay untouched, including its permissions.
     check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
     metrics::install().context("metrics cannot be recorded")?;
-    traces::install(&config.tracing, config.node.id)?;
     keep_private(&config, &file);
     let descriptors = Descriptors::raise();
     let proxies = Proxies::new(&config.node.trusted_proxies);
@@ -120,6 +120,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let failed = config.node.data_dir.join(STORAGE_FAILED);
     tell_of_failure(&failed);
     let engine = start_engine(&config).await?;
+    traces::install(&config.tracing, config.node.id, engine.workers())?;
     let stop = CancellationToken::new();
     let admin_keys = AdminKeys::new(&config.auth.admin_keys);
     let reloader = Arc::new(Reloader {
@@ -139,37 +140,57 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let shutdown = Shutdown::default();
     let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
     let api_listener = Listener::new(api_listener, https.clone());
-    let servers = [
+    let mut servers = [
         clients.spawn(doors::serve(api_listener, public, for_clients, stop.clone())),
         tokio::spawn(doors::serve(admin_listener, admin, for_admins, stop.clone())),
     ];
-    let chores = [
-        tokio::spawn(announce(
-            engine.clone(),
-            config.node.api_advertise.clone(),
-            config.node.zone.clone(),
-        )),
-        tokio::spawn(placement::keep(
-            engine.clone(),
-            Duration::from_secs(config.cluster.replace_after_s),
-        )),
-        tokio::spawn(bots::keep(engine.clone(), state.clone())),
-        tokio::spawn(rosters::keep(engine.clone())),
-        tokio::spawn(feedback::later::keep(engine.clone(), state.clone())),
-        tokio::spawn(forget_old_feeds(engine.clone())),
-        tokio::spawn(left_behind::keep(engine.clone(), files)),
-        tokio::spawn(report_gauges(engine.clone(), https)),
-        tokio::spawn(reload::on_hangup(reloader)),
-    ];
+    let workers = engine.workers();
+    let address = (config.node.api_advertise.clone(), config.node.zone.clone());
+    workers.spawn_with("announce", (engine.clone(), address), |(engine, (url, zone))| {
+        announce(engine, url, zone)
+    });
+    let replace_after = Duration::from_secs(config.cluster.replace_after_s);
+    workers.spawn_with("placement", engine.clone(), move |engine| {
+        placement::keep(engine, replace_after)
+    });
+    workers.spawn_with("bots", (engine.clone(), state.clone()), |(engine, state)| {
+        bots::keep(engine, state)
+    });
+    workers.spawn_with("surveys", (engine.clone(), state.clone()), |(engine, state)| {
+        feedback::later::keep(engine, state)
+    });
+    workers.spawn_with("rosters", engine.clone(), rosters::keep);
+    workers.spawn_with("feed_retention", engine.clone(), forget_old_feeds);
+    workers.spawn_with("upload_cleanup", (engine.clone(), files), |(engine, files)| {
+        left_behind::keep(engine, files)
+    });
+    workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
+        track_time(engine, https)
+    });
+    workers.spawn_with("config_reload", reloader, reload::on_hangup);
     let boxes = Arc::new(Boxes::default());
-    let fetching = tokio::spawn(imap::keep(engine.clone(), state.clone(), boxes.clone()));
-    let mail = mail_listener.map(|listener| clients.spawn(lmtp::serve(listener, state, boxes)));
+    workers.spawn_with(
+        "imap",
+        (engine.clone(), state.clone(), boxes.clone()),
+        |(engine, state, boxes)| imap::keep(engine, state, boxes),
+    );
+    if let Some(listener) = mail_listener {
+        let (workers, arguments) = (workers.clone(), (Arc::new(listener), state, boxes));
+        // A worker runs on the runtime that starts it.
+        clients.spawn(async move {
+            workers.spawn_with("lmtp", arguments, |(listener, state, boxes)| {
+                lmtp::serve(listener, state, boxes)
+            });
+        });
+    }
     tracing::info!(
         node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
         cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
     );
     tokio::select! {
         () = wait_for_the_end(until) => {}
+        // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
+        (ended, ..) = select_all(&mut servers) => bail!("a listener has stopped: {ended:?}"),
         // The log has told it as well.
         why = engine.shards().broken() => {
             // If the disk takes it.
@@ -194,11 +215,6 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
             tracing::debug!("a listener was ended with connections open");
         }
     }
-    chores
-        .iter()
-        .chain(&mail)
-        .chain([&fetching])
-        .for_each(tokio::task::JoinHandle::abort);
     engine.workers().stop();
     engine.shards().stop().await;
     tracing::info!("stopped");
@@ -255,11 +271,13 @@ async fn start_engine(config: &NodeConfig) -> Result<Engine> {
     let shards = Shards::start(config.to_cluster_config(), replicas.factory(), Arc::new(service))
         .await
         .context("the node cannot start")?;
-    hub.connect(shards.clone());
+    hub.connect(shards.clone(), replicas.workers().clone());
     let engine = Engine::new(shards.clone(), replicas.clone(), hub.clone());
     // Set once: this is the only place that makes an engine.
     let _ = cell.set(engine.clone());
-    tokio::spawn(replicas.supervise(shards, hub, opened));
+    engine.workers().spawn("replicas", move || {
+        replicas.clone().supervise(shards.clone(), hub.clone(), opened.clone())
+    });
     Ok(engine)
 }
 
@@ -287,6 +305,7 @@ fn routers(
     let rates = settings.rates.clone();
     let sockets = gateway::router(Arc::new(sockets), settings);
     let (to_drain, reloader) = (engine.clone(), Arc::clone(reloader));
+    let shards = engine.shards().clone();
     let state = ApiState {
         backend: Arc::new(engine.clone()),
         authority,
@@ -300,7 +319,10 @@ fn routers(
         channels: Channels::default(),
         systems: Systems::default(),
         readiness: health::readiness_of(engine.clone()),
-        metrics: Arc::new(metrics::render),
+        metrics: Arc::new(move || {
+            shards.report_metrics();
+            metrics::render()
+        }),
         drain: Arc::new(move || {
             let engine = to_drain.clone();
             tokio::spawn(async move { drain(&engine).await });
@@ -380,38 +402,32 @@ async fn wait_for_the_end(until: Until) {
 async fn drain(engine: &Engine) {
     metrics::draining(true);
     engine.drain().await;
-    while engine.hub().sockets() > 0 {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    engine.hub().all_sockets_closed().await;
 }
 
-/// Keeps the directory told of where this node is, and where clients reach it.
+/// Keeps this node's zone and public URL in the directory.
 async fn announce(engine: Engine, url: String, zone: String) {
     let node = engine.shards().node().0;
+    let mut changes = engine.directory_changes();
     loop {
-        tokio::time::sleep(ANNOUNCE_EVERY).await;
+        tokio::time::sleep(ANNOUNCE_DELAY).await;
+        changes.mark_unchanged();
         let directory = engine.directory();
-        let set_zone = DirectoryCommand::SetZone {
-            node,
-            zone: zone.clone(),
-        };
-        let known = directory.placement.zones.get(&node).map_or("", String::as_str);
-        if known != zone
-            && engine.shards().cluster_id().is_some()
-            && let Err(error) = engine.direct(set_zone).await
-        {
-            tracing::debug!(%error, "the directory does not know yet in which zone this node is");
-        }
-        let known =
+        let has_zone = directory.placement.zones.get(&node).map_or("", String::as_str) == zone;
+        let has_url =
             directory.nodes.get(&node) == Some(&url) && (engine.draining() || !directory.draining.contains(&node));
-        if engine.shards().cluster_id().is_none() || known {
-            continue;
-        }
-        if let Err(error) = engine
-            .direct(DirectoryCommand::PutNode { node, url: url.clone() })
-            .await
-        {
-            tracing::debug!(%error, "the directory does not know yet where this node is reached");
+        if has_zone && has_url {
+            // The engine holds the sender.
+            let _ = changes.changed().await;
+        } else if engine.shards().cluster_id().is_some() {
+            let zone = zone.clone();
+            if !has_zone && let Err(error) = engine.direct(DirectoryCommand::SetZone { node, zone }).await {
+                tracing::debug!(%error, "the directory does not know yet in which zone this node is");
+            }
+            let url = url.clone();
+            if !has_url && let Err(error) = engine.direct(DirectoryCommand::PutNode { node, url }).await {
+                tracing::debug!(%error, "the directory does not know yet where this node is reached");
+            }
         }
     }
 }
@@ -427,10 +443,10 @@ async fn forget_old_feeds(engine: Engine) {
     }
 }
 
-async fn report_gauges(engine: Engine, https: Option<Https>) {
+/// Keeps the wall clock in step with the cluster, and warns of certificates that expire soon.
+async fn track_time(engine: Engine, https: Option<Https>) {
     let (mut between_nodes, mut for_clients) = (Watched::new(BETWEEN_NODES), Watched::new(FOR_CLIENTS));
     loop {
-        engine.shards().report_metrics();
         if let Some(ends) = engine.shards().certificate_expiry_unix() {
             between_nodes.look(ends);
         }
@@ -438,6 +454,6 @@ async fn report_gauges(engine: Engine, https: Option<Https>) {
             for_clients.look(https.not_after_unix());
         }
         crate::wall_clock::agreed(engine.shards().cluster_time());
-        tokio::time::sleep(GAUGES_EVERY).await;
+        tokio::time::sleep(CLOCK_INTERVAL).await;
     }
 }

@@ -9,7 +9,7 @@
 //! Nodes carry nothing along for this: a trace's number follows from tenant, conversation and entry, which everybody knows who has a part in it,
 //! and so does the choice of which traces are recorded.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
@@ -25,10 +25,11 @@ use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Receipt};
 use routing::ids::{ConversationId, Millis, Seq, TenantId};
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::config::TracingSettings;
+use crate::workers::Workers;
 
 /// Spans that wait for the collector, at most; more are let fall.
 const WAITING_MAX: usize = 8_192;
@@ -57,7 +58,7 @@ struct Trace {
 ///
 /// # Errors
 /// There can be no client for it.
-pub fn install(settings: &TracingSettings, node: NodeId) -> Result<()> {
+pub fn install(settings: &TracingSettings, node: NodeId, workers: &Workers) -> Result<()> {
     let Some(collector) = &settings.otlp_url else {
         return Ok(());
     };
@@ -84,12 +85,14 @@ pub fn install(settings: &TracingSettings, node: NodeId) -> Result<()> {
         scope: InstrumentationScope::builder("kaiwa").build(),
     };
     if TRACER.set(tracer).is_ok() {
-        tokio::spawn(export(exporter, waiting));
+        let (exporter, waiting) = (Arc::new(exporter), Arc::new(Mutex::new(waiting)));
+        workers.spawn("trace_export", move || export(exporter.clone(), waiting.clone()));
     }
     Ok(())
 }
 
-async fn export(exporter: opentelemetry_otlp::SpanExporter, mut waiting: mpsc::Receiver<SpanData>) {
+async fn export(exporter: Arc<opentelemetry_otlp::SpanExporter>, waiting: Arc<Mutex<mpsc::Receiver<SpanData>>>) {
+    let mut waiting = waiting.lock().await;
     let mut is_taken = true;
     loop {
         let mut batch = Vec::new();

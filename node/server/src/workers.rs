@@ -85,6 +85,15 @@ impl Workers {
         tokio::spawn(worker.supervise());
     }
 
+    /// Like [`Self::spawn`], but passes a clone of `arguments` to each run.
+    pub fn spawn_with<A, Fut>(&self, name: &'static str, arguments: A, run: impl Fn(A) -> Fut + Send + Sync + 'static)
+    where
+        A: Clone + Send + Sync + 'static,
+        Fut: Future<Output = ()> + Send + 'static,
+    {
+        self.spawn(name, move || run(arguments.clone()));
+    }
+
     /// Returns a group that stops with this one, and also when `stop` is called on it. Its failing workers count as this group's.
     pub fn child(&self) -> Self {
         Self {

@@ -23,27 +23,22 @@ use policy::time_zones::{TimeZones, current};
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Looks at once and from time to time until the leadership ends.
-pub fn keep(leader: Arc<LeaderContext>) {
-    tokio::spawn(async move {
-        loop {
-            let due = due(&leader.state.read(), now_ms(), &current());
-            for (tenant, command) in due {
-                match leader.try_propose(tenant, Lane::Decision, &command, DEADLINE).await {
-                    Ok(Ok(_)) => {}
-                    Ok(Err(why)) => {
-                        tracing::warn!(shard = %leader.shard, %tenant, %why, "a calendar was not extended");
-                    }
-                    Err(error) => {
-                        tracing::warn!(shard = %leader.shard, %tenant, %error, "a calendar is not extended yet");
-                    }
+pub async fn keep(leader: Arc<LeaderContext>) {
+    loop {
+        let due = due(&leader.state.read(), now_ms(), &current());
+        for (tenant, command) in due {
+            match leader.try_propose(tenant, Lane::Decision, &command, DEADLINE).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(why)) => {
+                    tracing::warn!(shard = %leader.shard, %tenant, %why, "a calendar was not extended");
+                }
+                Err(error) => {
+                    tracing::warn!(shard = %leader.shard, %tenant, %error, "a calendar is not extended yet");
                 }
             }
-            tokio::select! {
-                () = leader.ended.cancelled() => return,
-                () = tokio::time::sleep(CALENDAR_LOOK) => {}
-            }
         }
-    });
+        tokio::time::sleep(CALENDAR_LOOK).await;
+    }
 }
 
 /// What has to be extended, or made anew because the rules of time zones are newer than those that it was made by.

@@ -14,10 +14,10 @@ use super::supervisor::LeaderContext;
 use crate::engine::answer::retention_rules;
 use crate::error::EngineError;
 
-/// Between looks for tenants without keys.
-const LOOK: Duration = Duration::from_secs(1);
-/// Between looks at the rules, in looks.
-const RULES_EVERY: u32 = 60;
+/// The delay before a tenant without keys gets them here. Whoever creates a tenant normally adds them first.
+const KEYS_DELAY: Duration = Duration::from_secs(1);
+/// With [`KEYS_DELAY`], the retention rules are applied once a minute.
+const RULES_INTERVAL: Duration = Duration::from_secs(59);
 /// How long one proposal may take; the next look makes it again.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// What is kept no longer is forgotten an hour's worth at a time.
@@ -25,31 +25,27 @@ const STEP_MS: Millis = 3_600_000;
 const DAY_MS: Millis = 24 * STEP_MS;
 
 /// Looks at once and from time to time until the leadership ends.
-pub fn keep(leader: Arc<LeaderContext>) {
-    tokio::spawn(async move {
-        for look in 0_u32.. {
-            let mut due = without_keys(&leader);
-            if look % RULES_EVERY == 0 {
-                match too_old(&leader) {
-                    Ok(old) => due.extend(old),
-                    Err(error) => {
-                        tracing::warn!(shard = %leader.shard, %error, "it is not known yet what is kept no longer");
-                    }
-                }
-            }
-            for (tenant, command) in due {
-                match leader.try_propose(tenant, Lane::Decision, &command, DEADLINE).await {
-                    Ok(Ok(_)) => {}
-                    Ok(Err(why)) => tracing::debug!(shard = %leader.shard, %tenant, %why, "nothing is forgotten now"),
-                    Err(error) => tracing::warn!(shard = %leader.shard, %tenant, %error, "nothing is forgotten yet"),
-                }
-            }
-            tokio::select! {
-                () = leader.ended.cancelled() => return,
-                () = tokio::time::sleep(LOOK) => {}
+pub async fn keep(leader: Arc<LeaderContext>) {
+    loop {
+        let mut due = without_keys(&leader);
+        let lacks_keys = !due.is_empty();
+        match too_old(&leader) {
+            Ok(old) => due.extend(old),
+            Err(error) => tracing::warn!(shard = %leader.shard, %error, "it is not known yet what is kept no longer"),
+        }
+        for (tenant, command) in due {
+            match leader.try_propose(tenant, Lane::Decision, &command, DEADLINE).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(why)) => tracing::debug!(shard = %leader.shard, %tenant, %why, "nothing is forgotten now"),
+                Err(error) => tracing::warn!(shard = %leader.shard, %tenant, %error, "nothing is forgotten yet"),
             }
         }
-    });
+        if !lacks_keys {
+            // Whether a tenant was added or the rules are due, the next pass handles both.
+            let _ = tokio::time::timeout(RULES_INTERVAL, leader.tenant_added.notified()).await;
+        }
+        tokio::time::sleep(KEYS_DELAY).await;
+    }
 }
 
 /// The first keys of those that have none.

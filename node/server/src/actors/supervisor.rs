@@ -16,7 +16,7 @@ use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
 
 pub use self::leader_context::LeaderContext;
@@ -121,6 +121,7 @@ impl ShardSupervisor {
             fan_out: FanOut::new(self.shards.clone(), self.hub.clone(), self.shard, term),
             ended: CancellationToken::new(),
             workers: self.workers.child(),
+            tenant_added: Notify::new(),
             directory: self.directory.clone(),
         });
         let (tenants, signed_in, measures) = {
@@ -137,8 +138,10 @@ impl ShardSupervisor {
                 .collect();
             (tenants, signed_in, Measures::of(&shared))
         };
-        super::calendar_keeper::keep(leader.clone());
-        super::forgetting::keep(leader.clone());
+        let workers = &leader.workers;
+        workers.spawn_with("calendars", leader.clone(), super::calendar_keeper::keep);
+        workers.spawn_with("retention", leader.clone(), super::forgetting::keep);
+        workers.spawn_with("shard_tick", state.myself.clone(), post_ticks);
         crate::webhooks::keep(leader.clone());
         state.actors = Some(ShardActors::new(leader, measures));
         for tenant in tenants {
@@ -268,6 +271,9 @@ impl ShardSupervisor {
         for event in &batch.events {
             actors.measures.count(event, || actors.leader.tenant_name(event.tenant));
         }
+        if !unknown.is_empty() {
+            actors.leader.tenant_added.notify_one();
+        }
         for tenant in unknown {
             self.start_queue_manager(tenant, state).await;
         }
@@ -393,10 +399,22 @@ impl ShardSupervisor {
     }
 }
 
+async fn post_ticks(to: Mailbox<SupervisorMessage>) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        // A tick that finds the mailbox full is replaced by the next.
+        let _ = to.post(SupervisorMessage::Tick);
+    }
+}
+
 async fn pump_events(feed: EventFeed, to: Mailbox<SupervisorMessage>) {
     loop {
+        // Waits first, so that a restart of this worker drops no events that it has taken.
+        wait_for_room(&to).await;
         let fed = feed.take().await;
-        post_when_room(&to, SupervisorMessage::Fed(fed)).await;
+        if to.post(SupervisorMessage::Fed(fed)).is_err() {
+            post_when_room(&to, SupervisorMessage::Fed(Fed::StartAgain)).await;
+        }
     }
 }
 
@@ -417,10 +435,14 @@ async fn pump_leadership(shards: Shards, shard: ShardId, to: Mailbox<SupervisorM
     }
 }
 
-async fn post_when_room(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+async fn wait_for_room(to: &Mailbox<SupervisorMessage>) {
     while to.depth() >= crate::limits::MAILBOX_MAX / 2 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+}
+
+async fn post_when_room(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+    wait_for_room(to).await;
     // To one that failed there is nothing to say: its successor begins from the state.
     let _ = to.post(message);
 }
@@ -431,15 +453,8 @@ impl Actor for ShardSupervisor {
     type Arguments = ();
 
     async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Supervising, ActorProcessingErr> {
-        let mailbox = Mailbox::new(myself, ACTOR_TYPE);
-        let tick = mailbox.clone();
-        tokio::spawn(async move {
-            while tick.post(SupervisorMessage::Tick) != Err(super::mailbox::NotPosted::Ended) {
-                tokio::time::sleep(TICK).await;
-            }
-        });
         Ok(Supervising {
-            myself: mailbox,
+            myself: Mailbox::new(myself, ACTOR_TYPE),
             actors: None,
             restarts: Restarts::default(),
             checked_until: ConversationId(0),

@@ -20,7 +20,7 @@ const SESSION_MAX: Duration = Duration::from_secs(1_800);
 const LINE_MAX: usize = 4_096;
 
 /// Takes mail until the process ends.
-pub(crate) async fn serve(listener: TcpListener, state: ApiState, boxes: Arc<Boxes>) {
+pub(crate) async fn serve(listener: Arc<TcpListener>, state: ApiState, boxes: Arc<Boxes>) {
     let places = Arc::new(Semaphore::new(MAIL_CONNECTIONS_MAX));
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
         let Ok((socket, from)) = listener.accept().await else {

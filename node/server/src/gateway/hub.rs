@@ -20,12 +20,14 @@ use routing::command::Reader;
 use routing::event::{AgentItem, ConversationView, Entry};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 use self::telling::ShardListening;
 use super::inbox::Inbox;
 use crate::actors::fan_out::open_pushes;
 use crate::calls::{Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind};
 use crate::directory::SharedDirectory;
+use crate::workers::Workers;
 
 /// What a socket is given.
 #[derive(Clone, Debug)]
@@ -70,7 +72,9 @@ struct Inner {
     numbers: AtomicU64,
     directory: SharedDirectory,
     shards: OnceLock<Shards>,
+    workers: OnceLock<Workers>,
     followers: Mutex<Followers>,
+    last_socket_closed: Notify,
 }
 
 type Key = (TenantId, Followed);
@@ -111,7 +115,9 @@ impl Hub {
                 numbers: AtomicU64::new(1),
                 directory,
                 shards: OnceLock::new(),
+                workers: OnceLock::new(),
                 followers: Mutex::default(),
+                last_socket_closed: Notify::new(),
             }),
         }
     }
@@ -122,8 +128,9 @@ impl Hub {
     }
 
     /// Gives the hub its way to the leaders. Nothing is pushed before.
-    pub fn connect(&self, shards: Shards) {
+    pub fn connect(&self, shards: Shards, workers: Workers) {
         // A second connect would be the same node's.
+        let _ = self.inner.workers.set(workers);
         let _ = self.inner.shards.set(shards);
     }
 
@@ -198,9 +205,15 @@ impl Hub {
         }
     }
 
-    /// Sockets that watch for a drain: all that there are.
-    pub fn sockets(&self) -> usize {
-        self.inner.followers.lock().drains.len()
+    /// Waits until this node has no sockets.
+    pub async fn all_sockets_closed(&self) {
+        loop {
+            let closed = self.inner.last_socket_closed.notified();
+            if self.inner.followers.lock().drains.is_empty() {
+                return;
+            }
+            closed.await;
+        }
     }
 
     /// Takes a frame of pushes from a leader.
@@ -274,6 +287,9 @@ impl Hub {
         let mut followers = self.inner.followers.lock();
         let Some(key) = key else {
             followers.drains.remove(&number);
+            if followers.drains.is_empty() {
+                self.inner.last_socket_closed.notify_waiters();
+            }
             return;
         };
         let mut was_customer = false;
@@ -306,9 +322,11 @@ impl Hub {
             listening.all.remove(&key);
         }
         listening.wake.notify_one();
-        if new && let Some(shards) = self.inner.shards.get() {
-            let wake = listening.wake.clone();
-            tokio::spawn(self.clone().keep_told(shards.clone(), shard, wake));
+        if new && let (Some(shards), Some(workers)) = (self.inner.shards.get(), self.inner.workers.get()) {
+            let (hub, shards, wake) = (self.clone(), shards.clone(), listening.wake.clone());
+            workers.spawn("subscriptions", move || {
+                hub.clone().keep_told(shards.clone(), shard, wake.clone())
+            });
         }
         Some(listening)
     }

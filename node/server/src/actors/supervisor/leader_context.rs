@@ -11,6 +11,7 @@ use routing::command::Command;
 use routing::event::Receipt;
 use routing::ids::TenantId;
 use routing::rejection::Rejection;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::actors::fan_out::FanOut;
@@ -38,6 +39,8 @@ pub struct LeaderContext {
     pub ended: CancellationToken,
     /// Background workers that stop when leadership is lost.
     pub workers: Workers,
+    /// Wakes the retention worker when the shard has a new tenant.
+    pub(crate) tenant_added: Notify,
     pub(crate) directory: SharedDirectory,
 }
 

@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use ractor::{Actor, ActorCell, ActorProcessingErr};
-use tokio::task::JoinHandle;
 
 use super::shard_actors::Child;
 use super::{
@@ -47,13 +46,16 @@ impl ShardSupervisor {
                 Ok((actor, ended)) => {
                     let mailbox = Mailbox::new(actor, ACTOR_TYPE);
                     started(mailbox.clone());
-                    let pumps = [
-                        tokio::spawn(pump_events(self.feed.clone(), mailbox.clone())),
-                        tokio::spawn(pump_leadership(self.shards.clone(), self.shard, mailbox)),
-                    ];
+                    let pumps = self.workers.child();
+                    let (feed, to) = (self.feed.clone(), mailbox.clone());
+                    pumps.spawn("shard_events", move || pump_events(feed.clone(), to.clone()));
+                    let (shards, shard) = (self.shards.clone(), self.shard);
+                    pumps.spawn("shard_leadership", move || {
+                        pump_leadership(shards.clone(), shard, mailbox.clone())
+                    });
                     // How it ended the actor has told.
                     let _ = ended.await;
-                    pumps.iter().for_each(JoinHandle::abort);
+                    pumps.stop();
                 }
                 Err(error) => tracing::error!(shard = %self.shard, %error, "the supervisor of a shard did not start"),
             }

@@ -217,7 +217,7 @@ def group(cluster, services, conversation):
 
     for name, account, address in (("seller", "slack", "D7"), ("driver", "telegram", "7")):
         at = {"account": account, "address": address}
-        cluster.ask("POST", f"/v1/conversations/{conversation}/outsiders", {"name": name, "at": at})
+        cluster.ask("POST", f"/v1/conversations/{conversation}/external-participants", {"name": name, "at": at})
     # All have a conversation of their own, too, and are heard where they were told something last.
     cluster.say(conversation, "Where is the parcel?")
     for name in ("line", "slack", "telegram"):
@@ -232,7 +232,7 @@ def group(cluster, services, conversation):
     for name in ("line", "slack", "telegram"):
         until(f"{name} hears the agent", lambda: last(name) == "Thank you all.")
     said = [entry["content"]["author"]["role"] for entry in cluster.entries(conversation) if entry["content"]["kind"] == "message"]
-    assert said[-3:] == ["outsider", "customer", "agent"], said
+    assert said[-3:] == ["external", "customer", "agent"], said
 
 
 if __name__ == "__main__":

@@ -132,7 +132,7 @@ impl Chat {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let carrier = json!({"name": "carrier", "at": {"account": "pigeon", "address": "P2"}});
-        self.does("aiko", "outsiders", carrier).await;
+        self.does("aiko", "external-participants", carrier).await;
         self.compare("an answer did not arrive, and a carrier is asked").await;
         self.does("aiko", "close", json!({})).await;
         self.conversation = this;

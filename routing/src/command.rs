@@ -654,8 +654,8 @@ pub enum Author {
         /// Who.
         agent: AgentId,
     },
-    /// Somebody who is neither the customer nor staff, and takes part by a channel.
-    Outsider {
+    /// An external participant: a third party who takes part through a channel.
+    External {
         /// What they are called in the conversation.
         name: String,
     },

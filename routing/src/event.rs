@@ -267,7 +267,7 @@ pub enum EntryKind {
     /// A message did not reach the customer. Not for customers.
     Undelivered { of: Seq, why: String },
     /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer.
-    Outsider { name: String, joined: bool },
+    ExternalParticipant { name: String, joined: bool },
     /// A participant whom the customer already sees became the owner. Not for customers.
     TookOver { agent: AgentId },
 }

@@ -159,7 +159,7 @@ pub const EXPLAINED_CANDIDATES: usize = 5;
 /// Agents that declined one conversation and are remembered.
 pub const DECLINES_MAX: usize = 32;
 /// Who may take part in one conversation by channels beside its customer: each is sent all that is said.
-pub const OUTSIDERS_MAX: usize = 8;
+pub const EXTERNAL_PARTICIPANTS_MAX: usize = 8;
 /// Colleagues whom one note may mention.
 pub const MENTIONED_MAX: usize = 16;
 /// Mentions that an agent has not seen yet; the oldest go first.

@@ -38,7 +38,7 @@ pub enum Party {
     /// The system itself.
     System,
     /// Somebody who is neither the customer nor staff, and takes part by a channel: a courier, a seller.
-    Outsider {
+    External {
         /// What they are called here.
         name: String,
     },
@@ -62,7 +62,7 @@ impl From<Writer> for Party {
                 Self::Supervisor { agent, api_key }
             }
             Writer::System => Self::System,
-            Writer::Outsider(name) => Self::Outsider { name },
+            Writer::External(name) => Self::External { name },
         }
     }
 }
@@ -217,7 +217,7 @@ pub enum EntryContent {
         why: String,
     },
     /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer.
-    Outsider {
+    ExternalParticipant {
         /// What they are called here.
         name: String,
         /// Whether they take part now.
@@ -304,7 +304,7 @@ impl TranscriptEntry {
                 of: *of,
                 why: why.clone(),
             },
-            EntryKind::Outsider { name, joined } => EntryContent::Outsider {
+            EntryKind::ExternalParticipant { name, joined } => EntryContent::ExternalParticipant {
                 name: name.clone(),
                 joined: *joined,
             },
@@ -372,9 +372,9 @@ pub struct Conversation {
     /// Its tags; for staff only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    /// Who takes part by channels beside the customer; for staff only.
+    /// Third parties who take part through channels; for staff only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub outsiders: Vec<Outsider>,
+    pub external_participants: Vec<ExternalParticipant>,
     /// Agents whom notes have asked to look; for staff only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mentioned: Vec<AgentId>,
@@ -428,9 +428,9 @@ pub struct Conversation {
     pub relaxed: Option<u8>,
 }
 
-/// Somebody who is neither the customer nor staff, and takes part by a channel.
+/// A third party, such as a courier, who takes part in a conversation through a channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Outsider {
+pub struct ExternalParticipant {
     /// What they are called here.
     pub name: String,
     /// The account that tells them what is said: a document of the kind `channel`.
@@ -507,7 +507,7 @@ impl Conversation {
             .collect();
         let mentioned = attributes.keys().filter_map(|name| mentioned_in(name)).collect();
         attributes.retain(|name, _| !is_shown_otherwise(name) && name != PUSH);
-        let outsider = |outsider: routing::channels::Outsider<'_>| Outsider {
+        let outsider = |outsider: routing::channels::Outsider<'_>| ExternalParticipant {
             name: outsider.name.to_owned(),
             account: outsider.reach.account.to_string(),
             address: outsider.reach.address.to_string(),
@@ -525,7 +525,7 @@ impl Conversation {
             customer_present: view.customer_present,
             attributes,
             tags,
-            outsiders: outsiders(&view.attributes).map(outsider).collect(),
+            external_participants: outsiders(&view.attributes).map(outsider).collect(),
             mentioned,
             read: (view.read.iter())
                 .map(|&(reader, seq)| ReadCursor {

@@ -37,7 +37,7 @@ export class Beside {
 
   /** What was wrong, if anything. */
   put(conversation, said) {
-    return this.api.tell("POST", `/v1/conversations/${conversation}/outsiders`, said);
+    return this.api.tell("POST", `/v1/conversations/${conversation}/external-participants`, said);
   }
 
   /** Asks who it is, and where they are reached. */
@@ -73,8 +73,8 @@ export class Beside {
   }
 
   /** Those who take part, for the list of participants. */
-  outsiders(conversation, outsiders = []) {
-    return outsiders.map(({ name, account }) => {
+  externalParticipants(conversation, participants = []) {
+    return participants.map(({ name, account }) => {
       const letGo = make("button", { onclick: async () => this.tell((await this.put(conversation, { name })) ?? "") }, this.say.let_go);
       return make("li", {}, `${name} · ${account} `, letGo);
     });

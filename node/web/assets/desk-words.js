@@ -180,7 +180,7 @@ const en = {
     callback: (contact) => `The customer wants to be called back: ${contact}`,
     identified: (was) => `The customer is known now; they were ${was}`,
     undelivered: (why) => `An answer did not reach the customer: ${why}`,
-    outsider: (name, joined) => (joined ? `${name} takes part by a channel` : `${name} takes part no longer`),
+    external_participant: (name, joined) => (joined ? `${name} takes part by a channel` : `${name} takes part no longer`),
     rated: (rating, comment) => `The customer's rating: ${rating} of 5${comment ? ` (${comment})` : ""}`,
   },
 };
@@ -363,7 +363,7 @@ const ja = {
     callback: (contact) => `折り返しの希望：${contact}`,
     identified: (was) => `お客様が特定されました（以前は${was}）`,
     undelivered: (why) => `返信がお客様に届きませんでした：${why}`,
-    outsider: (name, joined) => (joined ? `${name}がチャネル経由で参加しました` : `${name}が外れました`),
+    external_participant: (name, joined) => (joined ? `${name}がチャネル経由で参加しました` : `${name}が外れました`),
     rated: (rating, comment) => `お客様の評価：5段階中${rating}${comment ? `（${comment}）` : ""}`,
   },
 };

@@ -267,7 +267,7 @@ function roleIn(view) {
 function update(known, view) {
   const { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms } = view;
   Object.assign(known, { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms, owner: view.agent });
-  Object.assign(known, { role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], outsiders: view.outsiders });
+  Object.assign(known, { role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], externalParticipants: view.external_participants });
   for (const { reader, seq } of view.read) {
     cameTo(known, reader, seq);
     if (reader.agent === me) known.seen = Math.max(known.seen, seq);
@@ -565,7 +565,7 @@ function showParticipants(known) {
     if (!guest) item.append(act(say.take_back, () => about("remove", { agent })));
     return item;
   });
-  $("participants").replaceChildren(...owner, ...present, ...invited, ...beside.outsiders(chosen, known.outsiders));
+  $("participants").replaceChildren(...owner, ...present, ...invited, ...beside.externalParticipants(chosen, known.externalParticipants));
 }
 
 /** Only who is signed in takes part; who is away is offered nothing. */

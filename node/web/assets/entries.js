@@ -43,7 +43,7 @@ export class Entries {
       identified: ({ was }) => events.identified(was),
       rated: ({ rating, comment }) => events.rated(rating, comment),
       undelivered: ({ why }) => events.undelivered(why),
-      outsider: ({ name, joined }) => events.outsider(name, joined),
+      external_participant: ({ name, joined }) => events.external_participant(name, joined),
     };
   }
 

@@ -379,8 +379,8 @@ export class Talk {
         return say.put_off(clock(content.at_ms, say.code));
       case "callback_requested":
         return say.called_back(content.contact);
-      case "outsider":
-        return (content.joined ? say.outsider_joined : say.outsider_left)(content.name);
+      case "external_participant":
+        return (content.joined ? say.external_joined : say.external_left)(content.name);
       default:
         return say[content.kind] ?? content.kind;
     }

@@ -73,8 +73,8 @@ const en = {
   participant_joined: "A colleague has joined",
   participant_left: "The colleague has left",
   called_back: (contact) => `You will be called back (${contact})`,
-  outsider_joined: (name) => `${name} reads along from now on, and may answer`,
-  outsider_left: (name) => `${name} does not read along any more`,
+  external_joined: (name) => `${name} reads along from now on, and may answer`,
+  external_left: (name) => `${name} does not read along any more`,
   notify: "Notify me of answers",
   notified: "You are told of answers when you have left the page.",
 };
@@ -149,8 +149,8 @@ const ja = {
   participant_joined: "別の担当者が参加しました",
   participant_left: "別の担当者が退出しました",
   called_back: (contact) => `折り返しご連絡します（${contact}）`,
-  outsider_joined: (name) => `${name}が会話に参加しました`,
-  outsider_left: (name) => `${name}が会話から外れました`,
+  external_joined: (name) => `${name}が会話に参加しました`,
+  external_left: (name) => `${name}が会話から外れました`,
   notify: "返信を通知する",
   notified: "ページを離れても、返信を通知でお知らせします。",
 };

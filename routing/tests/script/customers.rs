@@ -83,8 +83,8 @@ pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<
     })
 }
 
-/// `outsider c1 driver ken@line` takes part in `c1`; without the address they do not any more.
-pub(super) fn outsider(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+/// `external c1 driver ken@line` takes part in `c1`; without the address they do not any more.
+pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let conversation = names.conversation(words.next("conversation")?);
     let name = words.next("name")?;
     let value = words

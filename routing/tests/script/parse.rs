@@ -535,7 +535,7 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
         "fate" => customers::fate(names, words)?,
         "accounts" => customers::accounts(words),
         "write_first" => customers::write_first(names, words)?,
-        "outsider" => customers::outsider(names, words)?,
+        "external" => customers::external_participant(names, words)?,
         "reroute" => Command::Reroute {
             conversation: names.conversation(words.next("conversation")?),
             classification: Some(classification(names, words)?).filter(|given| !given.queues.is_empty()),

@@ -100,7 +100,7 @@ impl Names {
             Author::Supervisor(who) => format!("supervisor {}", self.principal(who)),
             Author::System => "system".to_owned(),
             Author::Participant { agent } => format!("participant {}", self.a(*agent)),
-            Author::Outsider { name } => format!("outsider {name}"),
+            Author::External { name } => format!("external {name}"),
         }
     }
 
@@ -255,8 +255,8 @@ impl Names {
             } => format!("{} sends {name} ({media_type}, {bytes} bytes)", self.author(author)),
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
             EntryKind::Undelivered { of, why } => format!("#{of} did not reach the customer: {why}"),
-            EntryKind::Outsider { name, joined: true } => format!("outsider {name} takes part"),
-            EntryKind::Outsider { name, joined: false } => format!("outsider {name} takes no part any more"),
+            EntryKind::ExternalParticipant { name, joined: true } => format!("external {name} takes part"),
+            EntryKind::ExternalParticipant { name, joined: false } => format!("external {name} takes no part any more"),
         }
     }
 

@@ -37,7 +37,7 @@ pub enum Writer {
     /// The system itself.
     System,
     /// Somebody who is neither the customer nor staff.
-    Outsider(String),
+    External(String),
 }
 
 /// Whether others may see the conversation after this entry than before it. The view that comes with the same command tells who.
@@ -50,7 +50,7 @@ pub fn changes_hands(kind: &EntryKind) -> bool {
             | EntryKind::CallbackRequested { .. }
             | EntryKind::Rated { .. }
             | EntryKind::File { .. }
-            | EntryKind::Outsider { .. }
+            | EntryKind::ExternalParticipant { .. }
     )
 }
 
@@ -86,7 +86,7 @@ impl Eyes {
             Author::Participant { agent } => Writer::Participant(*agent),
             Author::Supervisor(who) => Writer::Supervisor((self == Self::Staff).then(|| who.clone())),
             Author::System => Writer::System,
-            Author::Outsider { name } => Writer::Outsider(name.clone()),
+            Author::External { name } => Writer::External(name.clone()),
         }
     }
 

@@ -28,7 +28,7 @@ use crate::systems::{self, Card};
 pub fn routes() -> OpenApiRouter<ApiState> {
     OpenApiRouter::new()
         .routes(routes!(accounts))
-        .routes(routes!(outsider))
+        .routes(routes!(set_external_participant))
         .routes(routes!(system))
         .routes(routes!(note))
         .routes(routes!(parts))
@@ -79,21 +79,21 @@ pub async fn accounts(State(state): State<ApiState>, Staff(identity): Staff) -> 
     Ok(axum::Json(ChannelNames { channels }))
 }
 
-/// Somebody who is neither the customer nor staff.
+/// An external participant to add or remove.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OutsiderBody {
+pub struct ExternalParticipantBody {
     /// What they are called in the conversation.
     #[schema(min_length = 1, max_length = 32, example = "driver")]
     pub name: String,
     /// Where they are told what is said, and from where they answer. Left out: they take part no longer.
-    pub at: Option<OutsiderAt>,
+    pub at: Option<ExternalAddress>,
 }
 
 /// Where somebody is reached.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OutsiderAt {
+pub struct ExternalAddress {
     /// A document of the kind `channel`.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
@@ -102,22 +102,22 @@ pub struct OutsiderAt {
     pub address: String,
 }
 
-/// Has somebody take part by a channel who is neither the customer nor staff: a courier, a seller. They are sent all that is said from then on, and what they
-/// answer is said to all. For staff, as long as it is open.
+/// Adds or removes an external participant, such as a courier or a seller. The participant receives every later message through a channel, and
+/// everyone sees their replies. For staff, while the conversation is open. A conversation has at most 8 (`too_large`).
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/outsiders", tag = "participants", request_body = OutsiderBody,
+    post, path = "/v1/conversations/{conversation}/external-participants", tag = "participants", request_body = ExternalParticipantBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn outsider(
+pub async fn set_external_participant(
     State(state): State<ApiState>,
-    Act(on, OutsiderBody { name, at }): Act<OutsiderBody>,
+    Act(on, ExternalParticipantBody { name, at }): Act<ExternalParticipantBody>,
 ) -> Reply<ReceiptBody> {
     on.permitted(Action::BringIn).await?;
     let tenant = on.identity.tenant;
     let value = match at {
         None => None,
-        Some(OutsiderAt { account, address }) => {
+        Some(ExternalAddress { account, address }) => {
             files::can_be_told(&state, tenant).await?;
             let said: Option<ChannelAccount> = state.document(tenant, &account).await?;
             let said = said.filter(|said| said.push.is_none()).ok_or_else(|| {

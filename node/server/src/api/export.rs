@@ -231,7 +231,7 @@ impl Export {
                 api_key: Some(name), ..
             } => name.clone(),
             Party::Supervisor { .. } => "Supervisor".to_owned(),
-            Party::Outsider { name } => name.clone(),
+            Party::External { name } => name.clone(),
             Party::System | Party::Provider | Party::Device => "System".to_owned(),
         }
     }
@@ -274,7 +274,7 @@ impl Export {
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
                 EntryContent::Identified { was } => format!("* the customer is known now; they were {was}"),
                 EntryContent::Undelivered { of, why } => format!("* message {of} did not reach the customer: {why}"),
-                EntryContent::Outsider { name, joined } => {
+                EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }
                 EntryContent::Unknown => continue,

@@ -34,7 +34,7 @@ const QUESTION_MAX_BYTES: usize = 240;
 /// Where a flow waits.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct FlowPlace {
+pub struct FlowState {
     /// From 0.
     #[schema(maximum = 200)]
     pub step: usize,
@@ -72,7 +72,7 @@ struct Run<'a> {
     is_first: bool,
     /// It says no more than hello.
     is_greeting: bool,
-    place: FlowPlace,
+    place: FlowState,
     talk: &'a mut Talk,
 }
 
@@ -81,9 +81,9 @@ pub(crate) async fn run(
     state: &ApiState,
     flow: &Flow,
     people: (bool, bool),
-    (place, within): (Option<FlowPlace>, Duration),
+    (place, within): (Option<FlowState>, Duration),
     talk: &mut Talk,
-) -> Result<Result<FlowPlace, String>, Problem> {
+) -> Result<Result<FlowState, String>, Problem> {
     let waited = place.is_some();
     let mut run = Run {
         state,
@@ -97,7 +97,7 @@ pub(crate) async fn run(
         talk,
     };
     match run.steps(waited).await {
-        Ok(()) => Ok(Ok(FlowPlace {
+        Ok(()) => Ok(Ok(FlowState {
             answers: run.answers(),
             ..run.place
         })),
@@ -115,7 +115,7 @@ fn written(value: &Value) -> String {
 }
 
 impl Run<'_> {
-    /// See [`FlowPlace::answers`].
+    /// See [`FlowState::answers`].
     fn answers(&self) -> String {
         let steps = self.flow.steps.iter();
         let names = steps.filter_map(|step| {

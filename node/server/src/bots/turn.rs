@@ -18,7 +18,7 @@ use routing::turn::{Moves, PLACE, Then, Turn};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::flow::{self, FlowPlace};
+use super::flow::{self, FlowState};
 use super::{Done, RETRY_AFTER, webhook};
 use crate::api::ApiState;
 use crate::api::problem::Problem;
@@ -55,7 +55,7 @@ struct Place {
     read: Seq,
     language: String,
     /// A conversation ends with the version of the flow with which it began.
-    flow: Option<(String, u64, FlowPlace)>,
+    flow: Option<(String, u64, FlowState)>,
 }
 
 /// What a bot knows in one turn, and what it has decided so far.
@@ -174,7 +174,7 @@ pub(crate) fn spoken(entry: &Entry) -> Option<(bool, String)> {
         EntryKind::File { author, name, .. } if name != crate::channels::mail::ORIGINAL => (author, name.clone()),
         _ => return None,
     };
-    (!matches!(author, Author::System | Author::Outsider { .. })).then_some((*author == Author::Customer, text))
+    (!matches!(author, Author::System | Author::External { .. })).then_some((*author == Author::Customer, text))
 }
 
 /// What the customer has said after an entry, and since anybody answered.

@@ -244,7 +244,7 @@ impl Sender {
             return Vec::new();
         };
         // What programs answer on their own would be answered by others, and so on.
-        let is_inbound = matches!(author, Party::Customer | Party::Outsider { .. });
+        let is_inbound = matches!(author, Party::Customer | Party::External { .. });
         let original = |file: &OutboundFile| is_inbound && file.name == mail::ORIGINAL;
         let is_said = !tenant.is_by_program(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
         let is_automatic = match &author {
@@ -261,12 +261,12 @@ impl Sender {
         };
         let beside = outsiders(&view.attributes)
             .filter(|outsider| is_said && !is_automatic && outsider.since < entry.seq)
-            .filter(|outsider| !matches!(&author, Party::Outsider { name } if name == outsider.name))
+            .filter(|outsider| !matches!(&author, Party::External { name } if name == outsider.name))
             .map(|outsider| (Some(outsider.name.to_owned()), outsider.reach));
         let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);
         // Among several, it has to be said who speaks; nobody else speaks for the house.
         let speaker = match &author {
-            Party::Outsider { name } => Some(name.clone()),
+            Party::External { name } => Some(name.clone()),
             Party::Customer => Some(self.name_for_others(tenant, &view)),
             _ => None,
         };

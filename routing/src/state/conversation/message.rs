@@ -41,8 +41,8 @@ pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Res
         Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
-        Author::Outsider { name } if outsiders(&row.attributes).any(|outsider| outsider.name == name) => {}
-        Author::Outsider { .. } => return Err(validate::not_yours()),
+        Author::External { name } if outsiders(&row.attributes).any(|outsider| outsider.name == name) => {}
+        Author::External { .. } => return Err(validate::not_yours()),
     }
     Ok(())
 }
@@ -66,7 +66,7 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     let answers = match &author {
         Author::Agent { .. } => true,
         Author::Participant { agent } => participants::may_speak(d, id, *agent)?,
-        Author::Customer | Author::Supervisor(_) | Author::System | Author::Outsider { .. } => false,
+        Author::Customer | Author::Supervisor(_) | Author::System | Author::External { .. } => false,
     };
     let seq = match &author {
         Author::Customer => customer_says(d, id, said)?,
@@ -230,10 +230,10 @@ fn come_and_go(
     (before, after): (&BTreeMap<String, Value>, &BTreeMap<String, Value>),
 ) -> Result<(), Rejection> {
     let number = outsiders(after).count();
-    validate::at_most("number of outsiders", number, limits::OUTSIDERS_MAX)?;
+    validate::at_most("number of outsiders", number, limits::EXTERNAL_PARTICIPANTS_MAX)?;
     let mut come_or_go = |outsider: &Outsider<'_>, joined| {
         let name = outsider.name.to_owned();
-        d.entry(id, EntryKind::Outsider { name, joined })
+        d.entry(id, EntryKind::ExternalParticipant { name, joined })
     };
     for gone in outsiders(before).filter(|one| !outsiders(after).any(|other| other.is(one))) {
         come_or_go(&gone, false)?;

@@ -97,7 +97,7 @@ pub(crate) fn put_off(
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         Author::Customer if !owned => {}
         Author::System => {}
-        Author::Customer | Author::Participant { .. } | Author::Outsider { .. } => return Err(validate::not_yours()),
+        Author::Customer | Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
     }
     match stage {
         Stage::Waiting | Stage::Scheduled => {}
@@ -155,7 +155,7 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
             }
             wanted_by = Some((*agent, limits::LAST_AGENT_WAIT_MS));
         }
-        Author::Outsider { .. } => return Err(validate::not_yours()),
+        Author::External { .. } => return Err(validate::not_yours()),
     }
     begin(d, id, wanted_by)?;
     Ok(d.receipt_for(id))
@@ -277,7 +277,7 @@ pub(crate) fn request_callback(
         Author::Customer => start::is_present(d, id)?,
         Author::System => {}
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
-        Author::Agent { .. } | Author::Participant { .. } | Author::Outsider { .. } => {
+        Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } => {
             return Err(validate::not_yours());
         }
     }

@@ -40,7 +40,7 @@ pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Customer => start::is_present(d, id)?,
         Author::System => {}
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
-        Author::Participant { .. } | Author::Outsider { .. } => return Err(validate::not_yours()),
+        Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
         Author::Agent { agent, epoch } => {
             validate::owner(d, id, *agent, *epoch)?;
             crate::state::draft::must_be_here(d.agent(owner)?)?;

@@ -150,7 +150,7 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
     let outsider = |customer: &CustomerId| outsiders(&row.attributes).find(|outsider| outsider.customer == *customer);
     Ok(match by {
         Principal::Customer(customer) if *customer != *row.customer => match outsider(customer) {
-            Some(outsider) => Author::Outsider {
+            Some(outsider) => Author::External {
                 name: outsider.name.to_owned(),
             },
             None => Author::Customer,

@@ -173,7 +173,7 @@ fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &Reach) -> Option<Au
     let row = d.conversation(id).ok()?;
     let outsider = outsiders(&row.attributes).find(|outsider| outsider.reach == *from)?;
     let name = outsider.name.to_owned();
-    Some(Author::Outsider { name })
+    Some(Author::External { name })
 }
 
 /// Whether its customer writes, as far as one can know.

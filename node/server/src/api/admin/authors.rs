@@ -22,7 +22,7 @@ use crate::api::input::{Asked, At, Given};
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::articles::{self, ArticleVotes, UNANSWERED};
-use crate::bots::flow::{self, FlowPlace};
+use crate::bots::flow::{self, FlowState};
 use crate::bots::turn::{Talk, attribute, language_of, wants_person};
 use crate::channels::parts;
 use crate::limits::SEARCH_ANSWER_WITHIN;
@@ -56,7 +56,7 @@ pub struct FlowTrial {
     #[schema(max_length = 8000)]
     pub text: String,
     /// Of the last answer; left out: it begins.
-    pub place: Option<FlowPlace>,
+    pub flow_state: Option<FlowState>,
     /// Of the last answer.
     #[serde(default)]
     pub attributes: BTreeMap<String, Attribute>,
@@ -77,7 +77,7 @@ pub struct FlowTried {
     /// Why it gave up.
     pub note: Option<String>,
     /// For the next turn.
-    pub place: Option<FlowPlace>,
+    pub flow_state: Option<FlowState>,
     /// As they would be.
     pub attributes: BTreeMap<String, Attribute>,
 }
@@ -105,7 +105,7 @@ pub async fn try_flow(
     }
     articles::refresh(&state, tenant).await?;
     let mut attributes = attributes_in(trial.attributes);
-    if let Some(language) = detect(&trial.text).filter(|_| trial.place.is_none()) {
+    if let Some(language) = detect(&trial.text).filter(|_| trial.flow_state.is_none()) {
         attributes.insert("language".to_owned(), attribute(language));
     }
     let mut talk = Talk {
@@ -125,7 +125,7 @@ pub async fn try_flow(
                 &state,
                 &trial.flow,
                 (!trial.closed, !trial.closed),
-                (trial.place, TRIAL_MAX),
+                (trial.flow_state, TRIAL_MAX),
                 &mut talk,
             )
             .await?
@@ -148,7 +148,7 @@ pub async fn try_flow(
             Then::Close { .. } => "end",
         },
         note: talk.moves.note.map(|note| note.text),
-        place: place.filter(|_| talk.moves.then == Then::Wait),
+        flow_state: place.filter(|_| talk.moves.then == Then::Wait),
         attributes: attributes_out(&talk.attributes),
     }))
 }

@@ -20,7 +20,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "attributes" => json!({"attributes": {"plan": "gold"}}),
         "tags" => json!({"remove": ["press"]}),
         "transcript" => json!({"address": "ann@example.org"}),
-        "outsiders" => json!({"name": "driver"}),
+        "external-participants" => json!({"name": "driver"}),
         "close" | "reopen" | "resume" | "pause" | "offer/accept" | "wrap-up/finish" => json!({"epoch": epoch}),
         "transfer" => json!({"epoch": epoch, "to": {"kind": "queue", "queue": QUEUE}}),
         "override" => json!({"change": {"priority": 9}}),

@@ -40,20 +40,24 @@ async fn a_driver_takes_part_by_a_channel() {
     rig.with_pigeons().await;
     let (id, _) = rig.anns_with_aiko().await;
     let path = format!("/v1/conversations/{id}");
-    let outsiders = format!("{path}/outsiders");
+    let participants = format!("{path}/external-participants");
     let driver = json!({"name": "driver", "at": {"account": "pigeon", "address": "090-1234-5678"}});
     let wrong = json!({"name": "driver", "at": {"account": "no such", "address": "1"}});
-    let refused = rig.post(&outsiders, &agent("aiko"), wrong).await;
+    let refused = rig.post(&participants, &agent("aiko"), wrong).await;
     assert_eq!(refused.problem(), (404, "unknown_channel"));
-    rig.post(&outsiders, &agent("aiko"), driver).await.ok();
+    rig.post(&participants, &agent("aiko"), driver).await.ok();
     rig.writes(1, "819012345678", "at+the+door").await;
 
     let shown = rig.get(&path, &agent("aiko")).await.ok();
     let at = json!([{"name": "driver", "account": "pigeon", "address": "+819012345678"}]);
-    assert_eq!(shown["outsiders"], at, "{shown}");
+    assert_eq!(shown["external_participants"], at, "{shown}");
     assert_eq!(shown["attributes"].get("staff.outsider.driver"), None);
     let shown = rig.get(&path, &customer("ann")).await.ok();
-    assert_eq!(shown.get("outsiders"), None, "their numbers are not hers to know");
+    assert_eq!(
+        shown.get("external_participants"),
+        None,
+        "their numbers are not hers to know"
+    );
 
     for token in [agent("aiko"), customer("ann")] {
         let entries = rig.get(&format!("{path}/entries"), &token).await.ok();
@@ -63,10 +67,10 @@ async fn a_driver_takes_part_by_a_channel() {
             .iter()
             .map(|entry| &entry["content"])
             .collect();
-        let joined = json!({"kind": "outsider", "name": "driver", "joined": true});
+        let joined = json!({"kind": "external_participant", "name": "driver", "joined": true});
         assert!(said.contains(&&joined), "{said:?}");
         let last = said.last().unwrap();
-        assert_eq!(last["author"], json!({"role": "outsider", "name": "driver"}));
+        assert_eq!(last["author"], json!({"role": "external", "name": "driver"}));
         assert_eq!(last["body"]["text"], "at the door");
     }
 }

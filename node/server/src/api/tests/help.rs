@@ -214,7 +214,7 @@ async fn articles_need_no_model_and_internal_ones_stay_inside() {
 async fn tried(rig: &Rig, steps: &Value, said: &[&str]) -> Value {
     let mut last = json!({ "attributes": { "staff.risk": "high" } });
     for text in said {
-        let trial = json!({ "flow": { "steps": steps }, "text": text, "place": last["place"], "attributes": last["attributes"] });
+        let trial = json!({ "flow": { "steps": steps }, "text": text, "flow_state": last["flow_state"], "attributes": last["attributes"] });
         last = rig
             .admin("POST", &format!("/v1/admin/tenants/{OURS}/flows/try"), Some(trial))
             .await

@@ -37,7 +37,7 @@ POST whispers             whisper             -         +      -          +     
 PUT read                  read                +         +      -          +      +
 PATCH attributes          .                   +         +      -          -      +
 PATCH tags                .                   -         +      -          -      +
-POST outsiders            .                   -         +      -          -      +
+POST external-participants  .                 -         +      -          -      +
 POST close                close               +         +      -          -      +
 POST reopen               reopen              +         +      -          -      +
 POST pause                pause               -         +      -          -      -

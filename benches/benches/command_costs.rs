@@ -115,6 +115,7 @@ fn start(id: u128) -> Command {
         channel: chat(),
         customer: CustomerId(format!("customer {id}")),
         attributes: [].into(),
+        tags: Default::default(),
         classification: Classification {
             queues: vec![Q],
             preferred_agent: Some(Preference {

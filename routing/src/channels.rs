@@ -1,7 +1,6 @@
 //! Customers who are not connected: what comes from them by a channel's account, and what becomes of what is sent to them.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -31,60 +30,6 @@ pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
 /// Attribute of a chat whose customer and owner are in a call, with the epoch of that assignment: so it ends with a transfer.
 pub const IN_CALL: &str = "staff.in_call";
-
-/// Attribute of a customer's chat with the address of their browser, for notifications when they have left the page.
-pub const PUSH: &str = "push";
-
-/// So begin the names of attributes that tell who else takes part by a channel; the rest is what they are called.
-pub const OUTSIDER_ATTRIBUTES: &str = "staff.outsider.";
-
-/// Somebody who is neither the customer nor staff, and takes part by a channel: a courier, a seller.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outsider<'a> {
-    /// What they are called in the conversation.
-    pub name: &'a str,
-    /// Where they are told what is said.
-    pub reach: Reach,
-    /// Who they are when they write themselves.
-    pub customer: CustomerId,
-    /// They are told what was said after this. The state fills it in.
-    pub since: Seq,
-}
-
-impl Outsider<'_> {
-    /// The value of their attribute.
-    pub fn value(&self) -> Value {
-        let Reach { account, address } = &self.reach;
-        Value::Text(format!("{}\n{account}\n{address}\n{}", self.since, self.customer.0))
-    }
-
-    /// Whether they are the same, whenever they came.
-    pub(crate) fn is(&self, other: &Outsider<'_>) -> bool {
-        (self.name, &self.reach, &self.customer) == (other.name, &other.reach, &other.customer)
-    }
-}
-
-/// Those of a conversation, as its attributes tell.
-pub fn outsiders(attributes: &BTreeMap<String, Value>) -> impl Iterator<Item = Outsider<'_>> {
-    let from = (Bound::Included(OUTSIDER_ATTRIBUTES), Bound::Unbounded);
-    let all = attributes.range::<str, _>(from);
-    all.map_while(|(name, value)| Some((name.strip_prefix(OUTSIDER_ATTRIBUTES)?, value)))
-        .filter_map(|(name, value)| {
-            let Value::Text(text) = value else { return None };
-            let mut parts = text.splitn(4, '\n');
-            let since = parts.next()?.parse().ok()?;
-            let (account, address, customer) = (parts.next()?, parts.next()?, parts.next()?);
-            Some(Outsider {
-                name,
-                reach: Reach {
-                    account: account.into(),
-                    address: address.into(),
-                },
-                customer: CustomerId(customer.to_owned()),
-                since,
-            })
-        })
-}
 
 /// Where a customer was last heard from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -118,6 +63,7 @@ pub struct OutboundStart {
     pub channel: Channel,
     pub customer: CustomerId,
     pub attributes: BTreeMap<String, Value>,
+    pub tags: BTreeSet<String>,
     pub classification: Classification,
     pub message: Option<Body>,
     pub schedule: Option<Schedule>,

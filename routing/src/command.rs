@@ -1,6 +1,6 @@
 //! The commands of the log, and the identifiers of its format.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 use crate::channels::{Fate, ProviderId, Reach, Sent};
 use crate::customers::Known;
 use crate::documents::{DocumentChange, DocumentId};
+use crate::features::PushSubscription;
 use crate::files::Blob;
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
@@ -42,14 +43,6 @@ pub const VERSION: u16 = 1;
 
 /// So begin the names of attributes that a customer's signed token says, and not whoever sends the command.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
-
-/// So begin the names of attributes that tell which agents are mentioned in a conversation; the rest is their id.
-pub const MENTION_ATTRIBUTES: &str = "staff.mentioned.";
-
-/// The attribute of a conversation in which an agent is mentioned: in which entry for the last time.
-pub fn mentioned(agent: AgentId) -> String {
-    format!("{MENTION_ATTRIBUTES}{agent}")
-}
 
 /// What the log carries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -248,6 +241,7 @@ pub enum Command {
         channel: Channel,
         customer: CustomerId,
         attributes: BTreeMap<String, Value>,
+        tags: BTreeSet<String>,
         classification: Classification,
         /// The first message, if there is one.
         message: Option<Body>,
@@ -608,6 +602,26 @@ pub enum Command {
     },
     /// Staff start a conversation by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
+
+    // ---- feature state
+    /// Removes tags and then adds tags, while the conversation is open or in wrap-up.
+    ChangeTags {
+        conversation: ConversationId,
+        add: BTreeSet<String>,
+        remove: BTreeSet<String>,
+    },
+    /// Adds, replaces or removes the external participant with this name, while the conversation is open or in wrap-up.
+    SetExternalParticipant {
+        conversation: ConversationId,
+        name: String,
+        /// The participant's address and the contact that writes from it. `None` removes the participant.
+        contact: Option<(Reach, CustomerId)>,
+    },
+    /// Replaces the customer's Web Push subscription. `None` removes it.
+    SetPushSubscription {
+        conversation: ConversationId,
+        subscription: Option<PushSubscription>,
+    },
 }
 
 impl Command {

@@ -67,7 +67,7 @@ pub enum Event {
         reader: Reader,
         seq: Seq,
     },
-    /// The conversation's state, queue, owner, priority or attributes changed: what a desk or widget shows.
+    /// The conversation's state, queue, owner, priority, attributes or feature state changed: what a desk or widget shows.
     Conversation(Box<ConversationView>),
     /// An item of an agent's own stream.
     Agent(AgentItem),
@@ -436,6 +436,8 @@ pub struct ConversationView {
     pub customer_present: bool,
     /// Attributes.
     pub attributes: Arc<std::collections::BTreeMap<String, crate::command::Value>>,
+    /// Tags, mentions, external participants and other feature state.
+    pub features: crate::features::Features,
     /// Read cursors.
     pub read: Vec<(Reader, Seq)>,
     /// Why it was offered to whom it was offered last, or how else it came to its agent.

@@ -65,6 +65,7 @@ fn offered() -> (State, History) {
             channel: chat(),
             customer: CustomerId("bob".to_owned()),
             attributes: BTreeMap::new(),
+            tags: Default::default(),
             classification: Classification {
                 queues: vec![SUPPORT],
                 ..Classification::default()

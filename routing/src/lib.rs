@@ -36,6 +36,7 @@ pub mod decimal;
 pub mod document;
 pub mod documents;
 pub mod event;
+pub mod features;
 pub mod feed;
 pub mod files;
 pub mod ids;

@@ -158,8 +158,16 @@ pub const AGENT_STREAM_WINDOW: usize = 256;
 pub const EXPLAINED_CANDIDATES: usize = 5;
 /// Agents that declined one conversation and are remembered.
 pub const DECLINES_MAX: usize = 32;
-/// Who may take part in one conversation by channels beside its customer: each is sent all that is said.
+/// External participants of one conversation. Every message is sent to each of them.
 pub const EXTERNAL_PARTICIPANTS_MAX: usize = 8;
+/// Tags of one conversation.
+pub const TAGS_MAX: usize = 64;
+/// Distinct agents who are mentioned in one conversation.
+pub const MENTIONED_AGENTS_MAX: usize = 64;
+/// The URL of a Web Push subscription, in bytes.
+pub const PUSH_ENDPOINT_MAX_BYTES: usize = 2048;
+/// Each key of a Web Push subscription, in bytes of base64url.
+pub const PUSH_KEY_MAX_BYTES: usize = 128;
 /// Colleagues whom one note may mention.
 pub const MENTIONED_MAX: usize = 16;
 /// Mentions that an agent has not seen yet; the oldest go first.

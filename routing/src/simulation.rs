@@ -271,6 +271,7 @@ impl World {
             channel: Channel(std::mem::take(&mut arrival.channel.0)),
             customer: CustomerId(std::mem::take(&mut arrival.customer.0)),
             attributes: std::mem::take(&mut arrival.attributes),
+            tags: Default::default(),
             classification: std::mem::take(&mut arrival.classification),
             message: arrival.message.take(),
             schedule: arrival.schedule.take(),

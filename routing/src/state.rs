@@ -30,7 +30,7 @@ mod snapshot;
 mod timers;
 mod validate;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ pub use snapshot::Captured;
 
 use self::config::{calendar, policy, put};
 use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
-use self::platform::{bot_turn, contacts, erasure, files, handoff, inbound, mentions, outbound, resources};
+use self::platform::{bot_turn, contacts, erasure, features, files, handoff, inbound, mentions, outbound, resources};
 use self::rows::conversation::{Conversation, Stage};
 use self::rows::{index, tenant};
 use crate::audit;
@@ -87,6 +87,7 @@ use idempotency::Planned;
 ///         channel: chat,
 ///         customer: CustomerId("hana".into()),
 ///         attributes: BTreeMap::new(),
+///         tags: Default::default(),
 ///         classification: Classification { queues: vec![queue], ..Classification::default() },
 ///         message: None,
 ///         schedule: None,
@@ -369,6 +370,7 @@ fn decide(
             channel,
             customer,
             attributes,
+            tags,
             classification,
             message,
             schedule,
@@ -379,6 +381,7 @@ fn decide(
                 channel,
                 customer,
                 attributes,
+                tags,
                 classification,
                 schedule: schedule.as_ref(),
                 callback: callback.as_deref(),
@@ -616,6 +619,7 @@ fn decide(
                 channel,
                 customer,
                 attributes,
+                tags: &BTreeSet::new(),
                 classification,
                 schedule: None,
                 callback: None,
@@ -632,6 +636,20 @@ fn decide(
             };
             inbound::receive(d, newcomer, &came)
         }
+        Command::ChangeTags {
+            conversation,
+            add,
+            remove,
+        } => features::change_tags(d, *conversation, add, remove),
+        Command::SetExternalParticipant {
+            conversation,
+            name,
+            contact,
+        } => features::set_external_participant(d, *conversation, name, contact.as_ref()),
+        Command::SetPushSubscription {
+            conversation,
+            subscription,
+        } => features::set_push_subscription(d, *conversation, subscription.as_ref()),
         Command::Turn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
         Command::Fate { sent, fate } => inbound::fate(d, sent, fate),
@@ -651,6 +669,7 @@ fn decide(
                 channel,
                 customer,
                 attributes,
+                tags: &BTreeSet::new(),
                 classification: &Classification {
                     queues: vec![*queue],
                     priority: limits::PRIORITY_DEFAULT,

@@ -1,17 +1,16 @@
 //! What a program that the cluster runs does to a conversation, in one command: a bot's answer, or what a model has found.
 //!
-//! Its messages and the place where it goes on are one entry of the log, so a leader that dies leaves all of them or none. And a turn says what it
+//! Its messages and its flow state are one entry of the log, so a leader that dies leaves all of them or none. And a turn says what it
 //! answers, so one that is proposed twice, or by two leaders, is said once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Body, Value};
+use crate::features::BotState;
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId, Seq};
 
-/// The attribute in which a bot keeps where it is. Nobody else sees or sets it.
-pub const PLACE: &str = "staff.bot_place";
 /// What a model takes the customer to want.
 pub const INTENT: &str = "staff.intent";
 /// How a model takes the customer to feel.
@@ -36,6 +35,8 @@ pub struct Turn {
     pub after: Option<Seq>,
     /// `None` removes one. Also of a conversation that is closed.
     pub attributes: BTreeMap<String, Option<Value>>,
+    /// Tags to add, also to a closed conversation.
+    pub tags: BTreeSet<String>,
     /// The priority is raised to this, and never lowered.
     pub priority: Option<u8>,
     /// What its owner does.
@@ -53,6 +54,8 @@ pub struct Moves {
     pub rating: Option<u8>,
     /// How it goes on.
     pub then: Then,
+    /// Replaces the bot's state. It is kept only if the bot waits for the customer.
+    pub state: Option<BotState>,
 }
 
 /// How a conversation goes on after a bot's turn. Append only.

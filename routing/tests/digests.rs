@@ -40,6 +40,7 @@ fn started() -> State {
         channel: Channel("chat".to_owned()),
         customer: CustomerId("bob".to_owned()),
         attributes: Default::default(),
+        tags: Default::default(),
         classification: Classification {
             queues: vec![queue],
             ..Classification::default()

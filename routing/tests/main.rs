@@ -3,6 +3,7 @@
 mod batch;
 mod digests;
 mod estimates;
+mod feature_state;
 mod matching;
 mod overtaking;
 mod properties;

@@ -236,6 +236,7 @@ fn of_conversation() -> impl Strategy<Value = Command> {
                     channel,
                     customer: CustomerId(format!("customer {}", conversation.0 % 3)),
                     attributes: BTreeMap::new(),
+                    tags: Default::default(),
                     classification,
                     message, schedule, callback,
     }

@@ -74,6 +74,7 @@ impl World {
             channel: Channel("chat".to_owned()),
             customer: CustomerId(customer.to_owned()),
             attributes: BTreeMap::new(),
+            tags: Default::default(),
             classification: Classification {
                 queues: vec![SUPPORT],
                 ..Classification::default()

@@ -279,6 +279,7 @@ impl Day {
             channel,
             customer: CustomerId(format!("customer {}", self.index % 97)),
             attributes: BTreeMap::new(),
+            tags: Default::default(),
             message: None,
             classification: Classification {
                 queues: vec![queue],

@@ -128,6 +128,7 @@ impl Whole {
             channel: chat(),
             customer: CustomerId(format!("customer {}", self.arrivals)),
             attributes: BTreeMap::new(),
+            tags: Default::default(),
             classification: Classification {
                 queues: vec![queue],
                 priority: (self.arrivals % 10) as u8,

@@ -99,6 +99,7 @@ fn commands() -> Vec<Vec<u8>> {
             channel: Channel("chat".to_owned()),
             customer: CustomerId("hana".to_owned()),
             attributes: Default::default(),
+            tags: Default::default(),
             classification: Classification {
                 queues: vec![queue],
                 ..Classification::default()

@@ -154,6 +154,7 @@ mod tests {
         let classification = |customer: &str| {
             let situation = policy::rules::Situation {
                 attributes: &Default::default(),
+                tags: &Default::default(),
                 channel: &protocol::frames::web_chat(),
                 customer: &routing::ids::CustomerId(customer.to_owned()),
             };

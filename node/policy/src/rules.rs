@@ -8,7 +8,7 @@
 
 mod check;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use routing::numbers::Numbers;
 use routing::settings::{Classification, Policy, Preference, Requirement, Rule};
 
 use protocol::attribute::float;
-use protocol::attribute::origin::for_rules;
+use protocol::attribute::origin::{TAG, for_rules};
 
 pub use check::{Position, RuleError, check, check_all, constant};
 pub(crate) use check::{check_expression, compile_over, without_values};
@@ -35,6 +35,8 @@ const PROGRAMS_KEPT: u64 = 4_096;
 pub struct Situation<'a> {
     /// The conversation's attributes.
     pub attributes: &'a BTreeMap<String, Value>,
+    /// Its tags. Rules see each as the trusted attribute `tag.NAME`.
+    pub tags: &'a BTreeSet<String>,
     /// Its channel.
     pub channel: &'a Channel,
     /// Its customer.
@@ -171,7 +173,9 @@ impl Classifier {
             let said = said
                 .into_iter()
                 .map(|(key, value)| (Key::from(key.to_owned()), cel_value(value)));
-            let map = Arc::new(said.collect::<HashMap<Key, cel::Value>>());
+            let tags = situation.tags.iter();
+            let tags = tags.map(|tag| (Key::from(format!("{TAG}{tag}")), cel::Value::Bool(true)));
+            let map = Arc::new(said.chain(tags).collect::<HashMap<Key, cel::Value>>());
             context.add_variable_from_value(name, cel::Value::Map(Map { map }));
         }
         context.add_variable_from_value("channel", situation.channel.0.clone());

@@ -20,7 +20,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use routing::command::{Author, IdempotencyKey, Principal, Reader, Role, Schedule, ScheduleUntil, Value, mentioned};
+use routing::command::{Author, IdempotencyKey, Principal, Reader, Role, Schedule, ScheduleUntil, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::settings::AgentSettings;
@@ -105,11 +105,13 @@ pub enum Action {
     RequestCallback,
     WantPerson,
     Rate,
+    /// Set or remove the customer's Web Push subscription.
+    SetPushSubscription,
 }
 
 impl Action {
     /// Every action.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::Read,
         Self::PostMessage,
         Self::PostNote,
@@ -143,6 +145,7 @@ impl Action {
         Self::RequestCallback,
         Self::WantPerson,
         Self::Rate,
+        Self::SetPushSubscription,
     ];
 }
 
@@ -297,7 +300,7 @@ pub fn other_end(from: Reader, view: &ConversationView) -> Option<Reader> {
 
 /// A colleague has asked them to look.
 fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
-    view.attributes.contains_key(&mentioned(agent))
+    view.features.mentioned.contains(&agent)
 }
 
 /// Who had a conversation at the end of these entries (`Some(None)`: nobody any more); `None`: they do not tell.
@@ -335,9 +338,11 @@ pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
     match (&identity.who, action) {
         (_, Read) => Ok(()),
         (Who::Customer(_), PostMessage | MarkRead | Typing | SetAttributes | Close | Reopen | Resume) => Ok(()),
-        (Who::Customer(_), Schedule | CancelSchedule | RequestCallback | WantPerson | Rate) => Ok(()),
+        (Who::Customer(_), Schedule | CancelSchedule | RequestCallback | WantPerson | Rate | SetPushSubscription) => {
+            Ok(())
+        }
         (Who::Customer(_), _) => Err(Denied::Forbidden("customers cannot do this")),
-        (_, WantPerson) => Err(Denied::Forbidden("this is for customers to say")),
+        (_, WantPerson | SetPushSubscription) => Err(Denied::Forbidden("this is for customers to say")),
         (_, Rate) => Err(Denied::Forbidden("customers rate their own conversations")),
         (Who::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
             Err(Denied::Forbidden("this needs a supervisor"))

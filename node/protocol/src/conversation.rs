@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use routing::channels::{PUSH, outsiders};
 use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
@@ -11,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::{Eyes, Writer};
-use crate::attribute::origin::{is_shown_otherwise, mentioned_in, tag_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 use crate::frames::Text;
 
@@ -37,7 +35,7 @@ pub enum Party {
     },
     /// The system itself.
     System,
-    /// Somebody who is neither the customer nor staff, and takes part by a channel: a courier, a seller.
+    /// An external participant, such as a courier or a seller.
     External {
         /// What they are called here.
         name: String,
@@ -216,7 +214,7 @@ pub enum EntryContent {
         /// What their provider says.
         why: String,
     },
-    /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer.
+    /// An external participant was added or removed.
     ExternalParticipant {
         /// What they are called here.
         name: String,
@@ -499,19 +497,6 @@ impl Conversation {
     /// As these eyes see it.
     pub fn of(view: &ConversationView, eyes: Eyes) -> Self {
         let (view, staff) = (&*eyes.conversation(view), eyes == Eyes::Staff);
-        let mut attributes = attributes_out(&view.attributes);
-        let tags = attributes
-            .keys()
-            .filter_map(|name| tag_of(name))
-            .map(str::to_owned)
-            .collect();
-        let mentioned = attributes.keys().filter_map(|name| mentioned_in(name)).collect();
-        attributes.retain(|name, _| !is_shown_otherwise(name) && name != PUSH);
-        let outsider = |outsider: routing::channels::Outsider<'_>| ExternalParticipant {
-            name: outsider.name.to_owned(),
-            account: outsider.reach.account.to_string(),
-            address: outsider.reach.address.to_string(),
-        };
         Self {
             conversation: view.conversation,
             channel: view.channel.clone(),
@@ -523,10 +508,16 @@ impl Conversation {
             last_seq: view.last_seq,
             started_at_ms: view.started_at_ms,
             customer_present: view.customer_present,
-            attributes,
-            tags,
-            external_participants: outsiders(&view.attributes).map(outsider).collect(),
-            mentioned,
+            attributes: attributes_out(&view.attributes),
+            tags: view.features.tags.iter().cloned().collect(),
+            external_participants: (view.features.external_participants.iter())
+                .map(|participant| ExternalParticipant {
+                    name: participant.name.clone(),
+                    account: participant.reach.account.to_string(),
+                    address: participant.reach.address.to_string(),
+                })
+                .collect(),
+            mentioned: view.features.mentioned.iter().copied().collect(),
             read: (view.read.iter())
                 .map(|&(reader, seq)| ReadCursor {
                     reader: reader.into(),

@@ -182,6 +182,7 @@ fn classification(
     let customer = CustomerId(of.conversation.to_string());
     let situation = Situation {
         attributes: &of.attributes,
+        tags: &of.tags,
         channel: &of.channel,
         customer: &customer,
     };

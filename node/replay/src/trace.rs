@@ -1,6 +1,6 @@
 //! A trace: what happened in a period, without a word of what was said.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use routing::command::{Schedule, Value};
@@ -73,6 +73,9 @@ pub struct TracedConversation {
     /// Attributes, for the rules of another policy.
     #[schema(value_type = Object)]
     pub attributes: BTreeMap<String, Value>,
+    /// Tags, for the rules of another policy.
+    #[serde(default)]
+    pub tags: BTreeSet<String>,
     /// When it first met an agent.
     pub answered_at_ms: Option<Millis>,
     /// When it ended; of what was opened again, the first time.
@@ -136,6 +139,7 @@ impl From<&ConversationView> for TracedConversation {
             preferred: view.preferred.clone(),
             selectors: view.selectors.clone(),
             attributes: (*view.attributes).clone(),
+            tags: view.features.tags.clone(),
             answered_at_ms: view.answered_at_ms,
             ended_at_ms: view.ended_at_ms,
             outcome: view.outcome,

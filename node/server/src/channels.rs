@@ -21,7 +21,7 @@ use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
-use routing::channels::{Fate, Reach, SUBJECT, Sent, outsiders, provider_id};
+use routing::channels::{Fate, Reach, SUBJECT, Sent, provider_id};
 use routing::command::Command;
 use routing::customers::Known;
 use routing::event::EntryKind;
@@ -251,7 +251,9 @@ async fn takes_part(
     from: &Reach,
 ) -> Result<bool, Problem> {
     match state.ask(tenant, Query::Conversation(conversation)).await? {
-        Answer::Conversation(Some(view)) => Ok(outsiders(&view.attributes).any(|one| one.reach == *from)),
+        Answer::Conversation(Some(view)) => {
+            Ok(view.features.external_participants.iter().any(|one| one.reach == *from))
+        }
         _ => Ok(false),
     }
 }

@@ -6,7 +6,7 @@ pub mod ticket;
 
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
-use protocol::attribute::origin::{for_rules, tag_of};
+use protocol::attribute::origin::for_rules;
 use protocol::limits::PAGE_MAX;
 use routing::command::Value;
 use routing::customers::{Feedback, Verdict};
@@ -56,8 +56,7 @@ impl Paged for (Position, Option<Heard>) {
 
 impl Heard {
     fn of(feedback: Feedback, view: ConversationView) -> Self {
-        let tags = view.attributes.keys().filter_map(|name| tag_of(name));
-        let mut topics: Vec<String> = tags.map(str::to_owned).collect();
+        let mut topics: Vec<String> = view.features.tags.iter().cloned().collect();
         let (said, trusted) = for_rules(&view.attributes);
         if let Some(Value::Text(topic)) = trusted.get(TOPIC).or(said.get(TOPIC))
             && !topics.contains(topic)

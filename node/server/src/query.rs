@@ -309,7 +309,7 @@ fn text_of_attributes(attributes: &BTreeMap<String, Value>) -> usize {
 
 impl Paged for ConversationView {
     fn text_bytes(&self) -> usize {
-        text_of_attributes(&self.attributes)
+        text_of_attributes(&self.attributes) + self.features.text_bytes()
     }
 }
 

@@ -85,6 +85,9 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::PostNote { conversation, .. }
         | Command::MarkRead { conversation, .. }
         | Command::SetAttributes { conversation, .. }
+        | Command::ChangeTags { conversation, .. }
+        | Command::SetExternalParticipant { conversation, .. }
+        | Command::SetPushSubscription { conversation, .. }
         | Command::Pause { conversation, .. }
         | Command::Resume { conversation, .. }
         | Command::Close { conversation, .. }

@@ -75,6 +75,8 @@ pub struct Start {
     pub channel: Channel,
     /// What the rules look at; see [`Start::new`].
     pub attributes: std::collections::BTreeMap<String, routing::command::Value>,
+    /// The tags that it starts with.
+    pub tags: std::collections::BTreeSet<String>,
     /// The first message.
     pub message: Option<Text>,
     /// Begins to wait later.
@@ -110,6 +112,7 @@ impl Start {
             customer,
             channel,
             attributes: identity.attributes(attributes_in(attributes))?,
+            tags: Default::default(),
             message: None,
             schedule,
             callback: None,
@@ -121,6 +124,7 @@ impl Start {
     pub fn situation(&self) -> Situation<'_> {
         Situation {
             attributes: &self.attributes,
+            tags: &self.tags,
             channel: &self.channel,
             customer: &self.customer,
         }
@@ -133,6 +137,7 @@ impl Start {
             channel: self.channel,
             customer: self.customer,
             attributes: self.attributes,
+            tags: self.tags,
             classification,
             message: self.message.map(Into::into),
             schedule: self.schedule.map(Into::into),
@@ -148,6 +153,7 @@ impl Start {
             channel: self.channel,
             customer: self.customer,
             attributes: self.attributes,
+            tags: self.tags,
             classification,
             message: self.message.map(Into::into),
             schedule: self.schedule.map(Into::into),

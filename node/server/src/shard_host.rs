@@ -413,6 +413,7 @@ mod tests {
                 channel: Channel("web_chat".to_owned()),
                 customer,
                 attributes: BTreeMap::new(),
+                tags: Default::default(),
                 classification: Classification {
                     queues: vec![queue],
                     selectors: (0..limits::SELECTORS_MAX).map(selector).collect(),

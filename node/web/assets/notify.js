@@ -14,7 +14,7 @@ export async function end(kept) {
   if (held?.endpoint === JSON.parse(kept).endpoint) await held.unsubscribe();
 }
 
-/** Where their notifications go, as the conversation has it. Fails when they do not want any. */
+/** Where their notifications go, as the widget stores it. Fails when they do not want any. */
 export async function subscribe({ account, key, worker }) {
   await navigator.serviceWorker.register(worker);
   const { pushManager } = await navigator.serviceWorker.ready;

@@ -216,6 +216,7 @@ export class Talk {
       this.banner(null);
       this.choose(answer.conversation);
       this.saveDraft();
+      this.on.started?.();
     }
     const detail = answer.detail?.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
     if (command.type === "start" && answer.type === "error") {

@@ -213,6 +213,7 @@ export class Widget {
       renew,
       unread: (count) => this.news(count),
       entry: (entry) => this.tell("entry", entry),
+      started: () => this.sendSubscription(),
       outdated: () => this.again(),
       refused: (code, detail) => {
         console.error(`kaiwa: ${detail} (${code})`);
@@ -229,7 +230,6 @@ export class Widget {
       page: location.href.slice(0, 1000),
       ...(this.cart ? { cart_total: this.cart } : {}),
       ...(this.invitedBy ? { invitation: this.invitedBy } : {}),
-      ...(this.kept.push ? { push: this.kept.push } : {}),
       ...this.told,
     });
     this.talk = new Talk(token, this.say, on, {
@@ -244,6 +244,14 @@ export class Widget {
     this.offerNotifications();
     this.talk.$("start-language").value = this.say.code;
     this.panel.replaceChildren(this.talk.root);
+  }
+
+  /** Returns the error, if any. */
+  async sendSubscription() {
+    const { talk, kept: { push } } = this;
+    if (!push || !talk.current) return;
+    const { account, endpoint, keys } = JSON.parse(push);
+    return talk.api.tell("PUT", `/v1/conversations/${talk.current}/push-subscription`, { subscription: { account, endpoint, ...keys } });
   }
 
   async endNotifications() {
@@ -268,10 +276,8 @@ export class Widget {
       ask.disabled = true;
       try {
         const { subscribe } = await import("/web/notify.js");
-        const push = await subscribe(notifications);
-        this.kept.keep({ push });
-        if (talk.current) await talk.api.tell("PATCH", `/v1/conversations/${talk.current}/attributes`, { attributes: { push } });
-        talk.banner(say.notified);
+        this.kept.keep({ push: await subscribe(notifications) });
+        talk.banner((await this.sendSubscription()) ?? say.notified);
       } catch (error) {
         console.error(`kaiwa: ${error.message}`);
       }

@@ -5,6 +5,7 @@
 pub(super) mod bot_turn;
 pub(super) mod contacts;
 pub(super) mod erasure;
+pub(super) mod features;
 pub(super) mod files;
 pub(super) mod handoff;
 pub(super) mod inbound;

@@ -72,6 +72,14 @@ pub(crate) fn not_yours() -> Rejection {
     }
 }
 
+/// Checks that the conversation is open or in wrap-up, when agents often record what it was about.
+pub(crate) fn editable(row: &Conversation) -> Result<(), Rejection> {
+    match row.stage.phase() {
+        crate::event::Phase::Closed => Err(wrong_state(row, "open")),
+        _ => Ok(()),
+    }
+}
+
 /// Of lengths and numbers of things.
 pub(crate) fn at_most(what: &str, is: usize, max: usize) -> Result<(), Rejection> {
     within(what, is as u64, max as u64)

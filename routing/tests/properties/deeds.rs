@@ -400,6 +400,7 @@ impl Act {
                     channel: Channel(CHANNELS[usize::from(*channel)].into()),
                     customer: CustomerId(format!("c{}", so_far % 3)),
                     attributes: BTreeMap::new(),
+                    tags: Default::default(),
                     classification: Classification {
                         queues: named,
                         priority: *priority,

@@ -3,11 +3,12 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use routing::channels::{Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
+use routing::channels::{Fate, Reach, Sent};
 use routing::command::*;
 use routing::customers::Known;
 use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
 use routing::event::ConversationView;
+use routing::features::{BotState, PushSubscription};
 use routing::files::Blob;
 use routing::ids::*;
 use routing::keys::RuleNumber;
@@ -32,6 +33,12 @@ fn turn() -> impl Strategy<Value = Command> {
                 note,
                 rating,
                 then,
+                state: Some(BotState {
+                    bot: AgentId(1),
+                    read: 0,
+                    language: "en".to_owned(),
+                    flow: None,
+                }),
             }
         });
     let owner = option::of((agent(), epoch(), moves));
@@ -40,10 +47,31 @@ fn turn() -> impl Strategy<Value = Command> {
             conversation,
             after: None,
             attributes: Default::default(),
+            tags: Default::default(),
             priority,
             owner,
         }))
     })
+}
+
+fn feature_command() -> impl Strategy<Value = Command> {
+    let tags = || proptest::collection::btree_set("[ab]", 0..2);
+    prop_oneof![
+        (conversation(), tags(), tags()).prop_map(|(conversation, add, remove)| Command::ChangeTags {
+            conversation,
+            add,
+            remove
+        }),
+        (conversation(), any::<bool>()).prop_map(|(conversation, subscribes)| Command::SetPushSubscription {
+            conversation,
+            subscription: subscribes.then(|| PushSubscription {
+                account: "push".to_owned(),
+                endpoint: "https://push.example/1".to_owned(),
+                p256dh: "key".to_owned(),
+                auth: "secret".to_owned(),
+            }),
+        }),
+    ]
 }
 
 fn role() -> impl Strategy<Value = Role> {
@@ -232,18 +260,13 @@ fn platform() -> impl Strategy<Value = Command> {
                 account: "line".into(),
                 address: customer.0.as_str().into(),
             };
-            let outsider = Outsider {
-                name: "driver",
-                reach,
-                customer,
-                since: 0,
-            };
-            let outsider = joins.then(|| outsider.value());
-            Command::SetAttributes {
+            Command::SetExternalParticipant {
                 conversation,
-                attributes: [(format!("{OUTSIDER_ATTRIBUTES}driver"), outsider)].into(),
+                name: "driver".to_owned(),
+                contact: joins.then_some((reach, customer)),
             }
         }),
+        feature_command(),
         (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, fate)| Command::Fate {
             sent: Sent::Entry { conversation, seq },
             fate: [

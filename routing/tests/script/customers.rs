@@ -1,6 +1,6 @@
 //! What comes from customers, and what is known of them.
 
-use routing::channels::{ACCOUNT_KIND, Fate, OUTSIDER_ATTRIBUTES, Outsider, Reach, Sent};
+use routing::channels::{ACCOUNT_KIND, Fate, Reach, Sent};
 use routing::command::{Command, Principal, Value};
 use routing::customers::Known;
 use routing::documents::{DocumentChange, DocumentContent, DocumentId};
@@ -87,7 +87,7 @@ pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<
 pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let conversation = names.conversation(words.next("conversation")?);
     let name = words.next("name")?;
-    let value = words
+    let contact = words
         .more()
         .and_then(|at| at.split_once('@'))
         .map(|(address, account)| {
@@ -95,18 +95,12 @@ pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> 
                 account: account.into(),
                 address: address.into(),
             };
-            let customer = CustomerId(address.to_owned());
-            let outsider = Outsider {
-                name,
-                reach,
-                customer,
-                since: 0,
-            };
-            outsider.value()
+            (reach, CustomerId(address.to_owned()))
         });
-    Ok(Command::SetAttributes {
+    Ok(Command::SetExternalParticipant {
         conversation,
-        attributes: [(format!("{OUTSIDER_ATTRIBUTES}{name}"), value)].into(),
+        name: name.to_owned(),
+        contact,
     })
 }
 
@@ -179,6 +173,7 @@ pub(super) fn turn(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command
             .into_iter()
             .map(|(name, value)| (name, Some(value)))
             .collect(),
+        tags: Default::default(),
         priority: words.key("priority").map(str::parse).transpose()?,
         owner: match words.key("by") {
             Some(bot) => Some((names.agent(bot), words.epoch()?, moves)),

@@ -290,6 +290,7 @@ fn start(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
         ),
         message: words.key("message").map(body),
         attributes: attributes(words),
+        tags: Default::default(),
         classification: classification(names, words)?,
         schedule: schedule(names, words)?,
         callback: words.key("callback").map(str::to_owned),

@@ -191,6 +191,16 @@ impl Names {
         for (key, is) in view.attributes.iter() {
             line += &format!(" {key}={}", value(is));
         }
+        for agent in &view.features.mentioned {
+            line += &format!(" mentioned={}", self.a(*agent));
+        }
+        for participant in &view.features.external_participants {
+            let (name, reach) = (&participant.name, &participant.reach);
+            line += &format!(
+                " external={name}:{}@{}#{}",
+                reach.address, reach.account, participant.since
+            );
+        }
         if let Some(disposition) = &view.disposition {
             line += &format!(" disposition={disposition}");
         }

@@ -203,13 +203,13 @@ impl Flow {
         self.steps.iter().position(|step| step.name.as_deref() == Some(name))
     }
 
-    /// Whether a bot may set an attribute of this name. Names with a dot mean who said it, tags and participants.
+    /// Whether a bot may set an attribute of this name. A dot is not allowed, because a prefix marks the origin of an attribute.
     ///
     /// # Errors
     /// What would be right.
     pub fn may_set(name: &str) -> Result<(), String> {
         let is_plain = (1..=48).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || c == '_');
-        match is_plain && routing::turn::PLACE.strip_prefix("staff.") != Some(name) {
+        match is_plain {
             true => Ok(()),
             false => Err(format!(
                 "`{name:.64}` cannot be set: an attribute's name has letters, digits and `_`, up to 48 bytes"

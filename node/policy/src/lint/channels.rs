@@ -23,6 +23,7 @@ pub fn lint_channels(policy: &Policy, agents: &Agents, accounts: &[Account]) -> 
         let channel = Channel(account.channel.clone());
         let situation = Situation {
             attributes: &BTreeMap::new(),
+            tags: &Default::default(),
             channel: &channel,
             customer: &CustomerId(String::new()),
         };

@@ -158,6 +158,7 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     );
     let situation = Situation {
         attributes: &attributes,
+        tags: &Default::default(),
         channel: &channel,
         customer: &customer,
     };

@@ -47,6 +47,7 @@ fn classify(
     );
     let situation = Situation {
         attributes: &attributes,
+        tags: &Default::default(),
         channel: &channel,
         customer: &customer,
     };

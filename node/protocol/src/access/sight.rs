@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use routing::command::{Author, Principal, Reader, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::features::Features;
 use routing::ids::{AgentId, Epoch, Seq};
 
 use super::{Identity, owns, role_in};
@@ -135,6 +136,7 @@ impl Eyes {
                 true => view.attributes.clone(),
                 false => Arc::new(seen_attributes(&view.attributes)),
             },
+            features: Features::default(),
             read: (view.read.iter().copied())
                 .filter(|(reader, _)| self.notice(*reader, view))
                 .collect(),

@@ -20,6 +20,7 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
         since_ms: 0,
         customer_present: true,
         attributes: Arc::default(),
+        features: Default::default(),
         read: Vec::new(),
         disposition: None,
         explanation: None,
@@ -109,7 +110,8 @@ fn a_customer_does_nothing_of_the_staff() {
             CancelSchedule,
             RequestCallback,
             WantPerson,
-            Rate
+            Rate,
+            SetPushSubscription
         ]
     );
 }

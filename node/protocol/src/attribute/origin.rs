@@ -5,46 +5,19 @@
 //! | `topic` | the customer, or the page that they are on | the customer; staff may remove it | all |
 //! | `token.vip` | the customer's signed token | nobody | all |
 //! | `staff.fraud_suspected` | agents, supervisors, administrators | staff | staff |
-//! | `staff.tag.press` | staff, as a tag | staff | staff, as a tag |
-//! | `staff.mentioned.agt_…` | a note that mentions them | nobody | staff, as `mentioned` |
-//! | `staff.outsider.driver` | staff, as somebody who takes part by a channel | staff | staff, as `outsiders` |
-//! | `staff.bot_place` | a bot that the cluster runs | that bot | nobody |
 //!
 //! Rules see all of them under their plain names in `attributes`, where staff count before tokens, and tokens before customers; and in
 //! `trusted` only what staff and tokens say.
 
 use std::collections::BTreeMap;
 
-use routing::channels::OUTSIDER_ATTRIBUTES;
-use routing::command::{MENTION_ATTRIBUTES, TOKEN_ATTRIBUTES as TOKEN, Value};
-use routing::ids::AgentId;
+use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
 
 use crate::access::{Denied, Identity};
 
 const STAFF: &str = "staff.";
-const TAG: &str = "staff.tag.";
-
-/// The attribute that a conversation with this tag has.
-pub fn tagged(tag: &str) -> String {
-    format!("{TAG}{tag}")
-}
-
-/// The tag that an attribute stands for.
-pub fn tag_of(name: &str) -> Option<&str> {
-    name.strip_prefix(TAG)
-}
-
-/// The agent whose mention an attribute stands for.
-pub fn mentioned_in(name: &str) -> Option<AgentId> {
-    name.strip_prefix(MENTION_ATTRIBUTES)?.parse().ok()
-}
-
-/// Whether it is shown as what it stands for, and not as an attribute.
-pub fn is_shown_otherwise(name: &str) -> bool {
-    [TAG, MENTION_ATTRIBUTES, OUTSIDER_ATTRIBUTES, routing::turn::PLACE]
-        .iter()
-        .any(|begin| name.starts_with(begin))
-}
+/// The prefix under which rules see a conversation's tags: `'tag.press' in trusted`.
+pub const TAG: &str = "tag.";
 
 /// Whether customers see it.
 pub fn for_customers(name: &str) -> bool {
@@ -105,9 +78,10 @@ impl Identity {
             None if !name.starts_with(STAFF) => format!("{STAFF}{name}"),
             _ => name,
         };
-        match is_shown_otherwise(&name) {
+        // Rules would take such an attribute for a tag.
+        match name.strip_prefix(STAFF).is_some_and(|name| name.starts_with(TAG)) {
             true => Err(Denied::Forbidden(
-                "what begins with `tag.`, `mentioned.` or `outsider.` is set as a tag, by a note, or by who takes part; `bot_place` by a bot",
+                "an attribute cannot start with `tag.`: add a tag instead",
             )),
             false => Ok(name),
         }

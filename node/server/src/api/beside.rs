@@ -3,7 +3,7 @@
 use axum::extract::State;
 use policy::documents::{ChannelAccount, Document};
 use protocol::access::Action;
-use routing::channels::{OUTSIDER_ATTRIBUTES, Outsider, Reach};
+use routing::channels::Reach;
 use routing::command::Command;
 use routing::ids::{Channel, ConversationId};
 use serde::{Deserialize, Serialize};
@@ -115,7 +115,7 @@ pub async fn set_external_participant(
 ) -> Reply<ReceiptBody> {
     on.permitted(Action::BringIn).await?;
     let tenant = on.identity.tenant;
-    let value = match at {
+    let contact = match at {
         None => None,
         Some(ExternalAddress { account, address }) => {
             files::can_be_told(&state, tenant).await?;
@@ -146,18 +146,13 @@ pub async fn set_external_participant(
                 account: account.into(),
                 address: address.into(),
             };
-            let outsider = Outsider {
-                name: &name,
-                reach,
-                customer,
-                since: 0,
-            };
-            Some(outsider.value())
+            Some((reach, customer))
         }
     };
-    let command = Command::SetAttributes {
+    let command = Command::SetExternalParticipant {
         conversation: on.conversation,
-        attributes: [(format!("{OUTSIDER_ATTRIBUTES}{name}"), value)].into(),
+        name,
+        contact,
     };
     on.submit(command).await
 }

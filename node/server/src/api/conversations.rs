@@ -118,9 +118,7 @@ pub async fn start(
     }
     let channel = body.channel.map_or_else(web_chat, Channel);
     let mut start = Start::new(&identity, customer, channel, body.attributes, body.schedule)?;
-    start
-        .attributes
-        .extend(tags::known(&state, identity.tenant, body.tags, "/tags").await?);
+    start.tags = tags::known(&state, identity.tenant, body.tags, "/tags").await?;
     let mut start = Start {
         message: body.message,
         callback: body.callback,

@@ -1,9 +1,11 @@
-//! What is said in a conversation: transcript, messages, notes, read cursors, attributes.
+//! What is said in a conversation: transcript, messages, notes, read cursors, attributes and the push subscription.
 
 use std::collections::BTreeMap;
 
 use axum::extract::State;
+use policy::documents::ChannelAccount;
 use routing::command::Command;
+use routing::features::PushSubscription;
 use routing::ids::{AgentId, ConversationId, Epoch, Seq};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
@@ -32,6 +34,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
         .routes(routes!(post_note))
         .routes(routes!(mark_read))
         .routes(routes!(set_attributes))
+        .routes(routes!(set_push_subscription))
 }
 
 /// Which entries.
@@ -190,6 +193,40 @@ pub async fn set_attributes(Act(on, AttributeChanges { attributes }): Act<Attrib
     let command = Command::SetAttributes {
         conversation: on.conversation,
         attributes: on.identity.attribute_changes(changes.collect())?,
+    };
+    on.submit(command).await
+}
+
+/// A change of the customer's Web Push subscription.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PushSubscriptionBody {
+    /// The new subscription. Omit it to unsubscribe.
+    pub subscription: Option<PushSubscription>,
+}
+
+/// Sets or removes the Web Push subscription that is notified of replies after the customer has left the page. For the customer only. No
+/// response contains the subscription. Fails with 404 `unknown_channel` if the account does not send notifications.
+#[utoipa::path(
+    put, path = "/v1/conversations/{conversation}/push-subscription", tag = "messages", request_body = PushSubscriptionBody,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn set_push_subscription(
+    State(state): State<ApiState>,
+    Act(on, PushSubscriptionBody { subscription }): Act<PushSubscriptionBody>,
+) -> Reply<ReceiptBody> {
+    on.permitted(Action::SetPushSubscription).await?;
+    if let Some(PushSubscription { account, .. }) = &subscription {
+        let found: Option<ChannelAccount> = state.document(on.identity.tenant, account).await?;
+        if found.is_none_or(|found| found.push.is_none()) {
+            let detail = format!("there is no channel account `{account}` that sends push notifications");
+            return Err(Problem::not_found("unknown_channel", detail).at("/subscription/account"));
+        }
+    }
+    let command = Command::SetPushSubscription {
+        conversation: on.conversation,
+        subscription,
     };
     on.submit(command).await
 }

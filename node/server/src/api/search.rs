@@ -31,7 +31,7 @@ pub fn routes() -> OpenApiRouter<ApiState> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct SearchAsked {
-    /// Words that are all in the conversation: in what was said, in names of files, in its attributes. Capitals and the width of letters do not
+    /// Words that are all in the conversation: in what was said, in names of files, in its attributes and tags. Capitals and the width of letters do not
     /// matter. Needed, unless `mine` is given.
     #[serde(default)]
     #[param(max_length = 200)]

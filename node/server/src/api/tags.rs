@@ -1,13 +1,11 @@
-//! Tags of conversations: words that staff puts on them. Which there are, say the tenant's documents; which a conversation has is among
-//! its attributes ([`protocol::attribute::origin`]), where rules find them.
+//! Tags of conversations. The tenant's `tag` resources define which tags staff may add.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use axum::extract::State;
 use policy::documents::{Document, Tag};
 use protocol::access::Action;
-use protocol::attribute::origin::tagged;
-use routing::command::{Command, Value};
+use routing::command::Command;
 use routing::ids::TenantId;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -40,15 +38,15 @@ pub struct TagChanges {
     pub remove: Vec<String>,
 }
 
-/// As attributes, if all of them may be put on conversations; else what is wrong with the one at `pointer`.
+/// Returns the tags as a set, or `unknown_tag` for the first that is undefined or retired. `pointer` locates the list in the request.
 pub(super) async fn known(
     state: &ApiState,
     tenant: TenantId,
     tags: Vec<String>,
     pointer: &str,
-) -> Result<BTreeMap<String, Value>, Problem> {
+) -> Result<BTreeSet<String>, Problem> {
     if tags.is_empty() {
-        return Ok(BTreeMap::new());
+        return Ok(BTreeSet::new());
     }
     let mut offered = Vec::new();
     for document in documents_of(&*state.backend, tenant, Tag::KIND).await? {
@@ -56,7 +54,7 @@ pub(super) async fn known(
         offered.extend(tag.filter(|tag| !tag.retired).map(|_| document.document.name));
     }
     let set = |(at, tag): (usize, String)| match offered.contains(&tag) {
-        true => Ok((tagged(&tag), Value::Bool(true))),
+        true => Ok(tag),
         false => {
             let more = if offered.len() > NAMED_MAX { ", …" } else { "" };
             let names = offered[..offered.len().min(NAMED_MAX)].join(", ");
@@ -72,7 +70,7 @@ pub(super) async fn known(
     tags.into_iter().enumerate().map(set).collect()
 }
 
-/// Puts tags on a conversation, and takes others off. For staff, as long as it is open.
+/// Puts tags on a conversation, and takes others off. For staff, as long as it is open. A conversation has at most 64 tags (`too_large`).
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/tags", tag = "messages", request_body = TagChanges,
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -83,12 +81,10 @@ pub async fn change(
     Act(on, TagChanges { add, remove }): Act<TagChanges>,
 ) -> Reply<ReceiptBody> {
     on.permitted(Action::Tag).await?;
-    let added = known(&state, on.identity.tenant, add, "/add").await?;
-    let removed = remove.iter().map(|tag| (tagged(tag), None));
-    let added = added.into_iter().map(|(name, value)| (name, Some(value)));
-    let command = Command::SetAttributes {
+    let command = Command::ChangeTags {
         conversation: on.conversation,
-        attributes: removed.chain(added).collect(),
+        add: known(&state, on.identity.tenant, add, "/add").await?,
+        remove: remove.into_iter().collect(),
     };
     on.submit(command).await
 }

@@ -10,6 +10,7 @@ mod customers;
 mod deleted_queue;
 mod document;
 mod documents;
+mod feature_state;
 mod feed;
 mod feedback;
 mod files;

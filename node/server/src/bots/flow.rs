@@ -8,13 +8,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use policy::documents::{Flow, FlowAnswerType, FlowLookUp, FlowStep};
 use policy::language::{is_greeting, pick};
+use routing::features::FlowState;
 use routing::turn::{MESSAGES_MAX, Then};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use text::template;
 use tokio::time::{Instant, timeout_at};
-use utoipa::ToSchema;
 
 use super::turn::Talk;
 use crate::api::ApiState;
@@ -30,24 +29,6 @@ const LOOK_UPS_MAX: usize = 8;
 const TRIES_MAX: u8 = 3;
 /// Of a question, so much is kept for the authors of articles.
 const QUESTION_MAX_BYTES: usize = 240;
-
-/// Where a flow waits.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct FlowState {
-    /// From 0.
-    #[schema(maximum = 200)]
-    pub step: usize,
-    /// Answers to it that did not fit.
-    #[schema(maximum = 3)]
-    pub tries: u8,
-    /// The article that was sent last.
-    pub article: Option<String>,
-    /// What that was to answer.
-    pub question: String,
-    /// A digest of the answers as they were checked. They are the customer's own attributes, which their page can change.
-    pub answers: String,
-}
 
 /// Why a run does not go on.
 enum Stop {

@@ -6,20 +6,19 @@ use std::time::{Duration, Instant};
 use policy::documents::{Bot, Flow, id_of};
 use policy::language::{detect, folded, is_code};
 use protocol::attribute::Attribute;
-use protocol::attribute::origin::{for_rules, is_shown_otherwise};
+use protocol::attribute::origin::for_rules;
 use protocol::frames::Text;
 use routing::command::{Author, Body, Command, Value as Kept};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
+use routing::features::{BotState, RunningFlow};
 use routing::ids::{AgentId, ConversationId, QueueId, Seq, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use routing::rejection::Rejection;
 use routing::settings::{Classification, Selector};
-use routing::turn::{Moves, PLACE, Then, Turn};
-use serde::{Deserialize, Serialize};
+use routing::turn::{Moves, Then, Turn};
 use serde_json::{Value, json};
 
-use super::flow::{self, FlowState};
-use super::{Done, RETRY_AFTER, webhook};
+use super::{Done, RETRY_AFTER, flow, webhook};
 use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::channels::{RICH, parts};
@@ -47,17 +46,6 @@ const PERSON: [&str; 12] = [
     "상담원",
 ];
 
-/// In [`PLACE`].
-#[derive(Debug, Serialize, Deserialize)]
-struct Place {
-    bot: AgentId,
-    /// The last entry that it has answered.
-    read: Seq,
-    language: String,
-    /// A conversation ends with the version of the flow with which it began.
-    flow: Option<(String, u64, FlowState)>,
-}
-
 /// What a bot knows in one turn, and what it has decided so far.
 pub(crate) struct Talk {
     pub tenant: TenantId,
@@ -80,9 +68,7 @@ impl Talk {
 
     /// `attributes` and `trusted`, as rules have them.
     pub(crate) fn known(&self) -> [Value; 2] {
-        let mut shown = self.attributes.clone();
-        shown.retain(|name, _| !is_shown_otherwise(name) && name != routing::channels::PUSH);
-        <[_; 2]>::from(for_rules(&shown)).map(|all| {
+        <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
             all.into_iter()
                 .map(|(name, value)| (name, json!(Attribute::from(value))))
                 .collect()
@@ -190,13 +176,10 @@ fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
 }
 
 /// `None`: it begins, also when somebody else has had the conversation since.
-fn place_of(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Option<Place> {
-    let Kept::Text(text) = view.attributes.get(PLACE)? else {
-        return None;
-    };
-    let place: Place = serde_json::from_str(text).ok()?;
-    let by_another = |entry: &Entry| entry.seq > place.read && entry.kind.new_owner().is_some_and(|agent| agent != bot);
-    (place.bot == bot && !entries.iter().any(by_another)).then_some(place)
+fn resumed_state(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Option<BotState> {
+    let saved = view.features.bot.as_ref()?;
+    let by_another = |entry: &Entry| entry.seq > saved.read && entry.kind.new_owner().is_some_and(|agent| agent != bot);
+    (saved.bot == bot && !entries.iter().any(by_another)).then(|| saved.clone())
 }
 
 /// Does what the conversation calls for. An error is the cluster's, and it is tried again.
@@ -235,10 +218,10 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
     let name = state.backend.agent_name(tenant, agent).unwrap_or_default();
     let bot: Bot = state.document(tenant, &name).await?.ok_or_else(Problem::internal)?;
     let entries = recent(&*state.backend, tenant, view).await?;
-    let place = place_of(view, agent, &entries);
-    let said = unanswered(&entries, place.as_ref().map_or(0, |place| place.read));
-    let waits = place.is_some() && said.is_empty();
-    let mut place = place.unwrap_or_else(|| Place {
+    let progress = resumed_state(view, agent, &entries);
+    let said = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
+    let waits = progress.is_some() && said.is_empty();
+    let mut progress = progress.unwrap_or_else(|| BotState {
         bot: agent,
         read: 0,
         language: detect(&said.join("\n"))
@@ -249,7 +232,7 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
     let mut talk = Talk {
         tenant,
         channel: view.channel.0.clone(),
-        language: place.language.clone(),
+        language: progress.language.clone(),
         people: bot.people,
         said,
         attributes: (*view.attributes).clone(),
@@ -271,11 +254,10 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
     } else if bot.url.is_some() {
         failed = webhook::ask(state, &bot, (view, &entries), &mut talk).await?.err();
     } else {
-        failed = follow(state, &bot, view, &mut place, &mut talk).await?.err();
+        failed = follow(state, &bot, view, &mut progress, &mut talk).await?.err();
     }
-    place.read = view.last_seq;
-    talk.attributes
-        .insert(PLACE.to_owned(), Kept::Text(json!(place).to_string()));
+    progress.read = view.last_seq;
+    talk.moves.state = Some(progress);
     propose(state, (agent, view), talk, failed).await?;
     Ok(Done::pause(Duration::ZERO))
 }
@@ -290,11 +272,11 @@ async fn follow(
     state: &ApiState,
     bot: &Bot,
     view: &ConversationView,
-    place: &mut Place,
+    progress: &mut BotState,
     talk: &mut Talk,
 ) -> Result<Result<(), String>, Problem> {
-    let (name, version, at) = match place.flow.take() {
-        Some((name, version, at)) => (name, Some(version), Some(at)),
+    let (name, version, at) = match progress.flow.take() {
+        Some(running) => (running.name, Some(running.version), Some(running.state)),
         None => (bot.flow.clone().unwrap_or_default(), None, None),
     };
     let document = id_of::<Flow>(&name);
@@ -323,7 +305,7 @@ async fn follow(
     let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.people);
     let within = Duration::from_millis(bot.deadline_ms);
     let at = flow::run(state, &flow, (open, open && people.staffed), (at, within), talk).await?;
-    Ok(at.map(|at| place.flow = Some((name, version, at))))
+    Ok(at.map(|state| progress.flow = Some(RunningFlow { name, version, state })))
 }
 
 async fn propose(
@@ -339,6 +321,7 @@ async fn propose(
             conversation,
             after,
             attributes,
+            tags: Default::default(),
             priority: None,
             owner,
         };
@@ -353,9 +336,6 @@ async fn propose(
         Then::HandOver { .. } => "handed_over",
         Then::Close { .. } => "closed",
     };
-    if talk.moves.then != Then::Wait {
-        talk.attributes.remove(PLACE);
-    }
     talk.moves.rating = talk.moves.rating.filter(|_| view.rating.is_none());
     let names = view.attributes.keys().chain(talk.attributes.keys());
     let changed = names.filter(|name| view.attributes.get(*name) != talk.attributes.get(*name));
@@ -368,7 +348,7 @@ async fn propose(
         Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Ok(()),
         Err(EngineError::Rejected(why)) => {
             let moves = given_up(talk.people, &format!("the bot's answer was refused: {why}"));
-            take(None, [(PLACE.to_owned(), None)].into(), moves).await?;
+            take(None, BTreeMap::new(), moves).await?;
             outcome = "failed";
         }
         taken => _ = taken?,

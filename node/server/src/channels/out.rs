@@ -9,7 +9,7 @@ use cluster::shards::Lane;
 use parking_lot::Mutex;
 use policy::documents::{ChannelAccount, Document, Secret, id_of};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::channels::{AUTOMATIC, EMAIL, Fate, PUSH, Reach, Route, Sent, outsiders, provider_id};
+use routing::channels::{AUTOMATIC, EMAIL, Fate, Reach, Route, Sent, provider_id};
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, FileId, Seq, TenantId};
@@ -20,7 +20,7 @@ use serde_json::json;
 use text::sms;
 
 use super::mail::EmailChannel;
-use super::push::{Subscription, WebPushChannel};
+use super::push::WebPushChannel;
 use super::request::{at_most, client, short};
 use super::service::{Answered, HttpChannel, cut};
 use super::{Account, Extras, mail, parts};
@@ -259,10 +259,10 @@ impl Sender {
             Route::Untracked if is_for_customer => self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves)),
             Route::Untracked | Route::Settled => None,
         };
-        let beside = outsiders(&view.attributes)
+        let beside = (view.features.external_participants.iter())
             .filter(|outsider| is_said && !is_automatic && outsider.since < entry.seq)
-            .filter(|outsider| !matches!(&author, Party::External { name } if name == outsider.name))
-            .map(|outsider| (Some(outsider.name.to_owned()), outsider.reach));
+            .filter(|outsider| !matches!(&author, Party::External { name } if *name == outsider.name))
+            .map(|outsider| (Some(outsider.name.clone()), outsider.reach.clone()));
         let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);
         // Among several, it has to be said who speaks; nobody else speaks for the house.
         let speaker = match &author {
@@ -316,10 +316,11 @@ impl Sender {
         if is_automatic || has_seen || !(leaves || tenant.has_left(view.conversation)) {
             return None;
         }
-        let notified = word(view, PUSH).and_then(|said| {
-            let subscription: Subscription = serde_json::from_str(&said).ok()?;
+        let notified = view.features.push_subscription.as_ref().and_then(|subscription| {
             let account = id_of::<ChannelAccount>(&subscription.account);
-            tenant.document(&account).map(|_| (subscription.account, said))
+            tenant
+                .document(&account)
+                .map(|_| (subscription.account.clone(), subscription.endpoint.clone()))
         });
         let (account, address) = match notified {
             Some(notified) if self.sends_notifications => notified,
@@ -389,13 +390,14 @@ impl Sender {
                 Err(why) => SendResult::Rejected(format!("the file could not be read: {why}")),
             },
             By::Push(pusher) => {
-                let page = {
+                let view = {
                     let state = self.leader.state.read();
                     let tenant = state.tenant(self.tenant);
-                    let view = tenant.and_then(|tenant| tenant.conversation(going.conversation));
-                    view.and_then(|view| word(&view, "page"))
+                    tenant.and_then(|tenant| tenant.conversation(going.conversation))
                 };
-                pusher.send(going, page.as_deref()).await
+                let page = view.as_ref().and_then(|view| word(view, "page"));
+                let subscription = view.and_then(|view| view.features.push_subscription.clone());
+                pusher.send(going, subscription.as_ref(), page.as_deref()).await
             }
         };
         metrics::channel_sent(&took);
@@ -406,9 +408,9 @@ impl Sender {
             SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
             SendResult::AddressGone(why) => {
                 // The next answer finds another way to them.
-                let command = Command::SetAttributes {
+                let command = Command::SetPushSubscription {
                     conversation: going.conversation,
-                    attributes: [(PUSH.to_owned(), None)].into(),
+                    subscription: None,
                 };
                 self.leader.propose(self.tenant, command);
                 Fate::Failed(why)

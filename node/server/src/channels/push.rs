@@ -9,7 +9,8 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use policy::documents::PushService;
 use protocol::token::unix_now_s;
 use reqwest::Url;
-use serde::{Deserialize, Serialize};
+use routing::features::PushSubscription;
+use serde::Serialize;
 use serde_json::json;
 use web_push_native::p256::elliptic_curve::sec1::ToEncodedPoint;
 use web_push_native::p256::pkcs8::EncodePrivateKey;
@@ -26,21 +27,6 @@ const KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
 const SIGNED_FOR_S: u64 = 12 * 3_600;
 /// Of what was said. The whole has to fit into four kilobytes.
 const SHOWN_CHARS: usize = 200;
-
-/// What a browser gives for notifications, as the widget keeps it with the conversation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Subscription {
-    /// The account whose key it was made with.
-    pub account: String,
-    endpoint: String,
-    keys: Keys,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Keys {
-    p256dh: String,
-    auth: String,
-}
 
 /// Sends notifications.
 pub struct WebPushChannel {
@@ -97,8 +83,8 @@ impl WebPushChannel {
     }
 
     /// Tells a browser of an answer. `Gone`: it wants nothing more.
-    pub async fn send(&self, going: &OutboundMessage, page: Option<&str>) -> SendResult {
-        let Ok(to) = serde_json::from_str::<Subscription>(&going.to.address) else {
+    pub async fn send(&self, going: &OutboundMessage, to: Option<&PushSubscription>, page: Option<&str>) -> SendResult {
+        let Some(to) = to else {
             return SendResult::AddressGone("their browser has given no address".to_owned());
         };
         if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
@@ -113,7 +99,7 @@ impl WebPushChannel {
         let shown: String = text.chars().take(SHOWN_CHARS).collect();
         let said =
             json!({ "title": self.said.title, "body": shown, "url": page, "tag": going.conversation.to_string() });
-        let request = match self.request(&to, &said.to_string()) {
+        let request = match self.request(to, &said.to_string()) {
             Ok(request) => request,
             Err(why) => return SendResult::AddressGone(why),
         };
@@ -136,12 +122,12 @@ impl WebPushChannel {
         }
     }
 
-    fn request(&self, to: &Subscription, said: &str) -> Result<reqwest::Request, String> {
+    fn request(&self, to: &PushSubscription, said: &str) -> Result<reqwest::Request, String> {
         let wrong = |_| "their browser has given no usable address".to_owned();
         let decoded = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
-        let theirs = PublicKey::from_sec1_bytes(&decoded(&to.keys.p256dh).map_err(wrong)?);
+        let theirs = PublicKey::from_sec1_bytes(&decoded(&to.p256dh).map_err(wrong)?);
         let theirs = theirs.map_err(|error| error.to_string())?;
-        let auth = decoded(&to.keys.auth).map_err(wrong)?;
+        let auth = decoded(&to.auth).map_err(wrong)?;
         let auth: [u8; 16] = auth
             .try_into()
             .map_err(|_| "their browser has given no usable address")?;

@@ -90,16 +90,11 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
         Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
         Command::Turn(turn) => {
-            // A bot's place has nothing that was not masked when it came, and a pattern of digits would break it.
-            let said = turn
-                .attributes
-                .iter_mut()
-                .filter(|(name, _)| *name != routing::turn::PLACE);
             let bodies = turn
                 .owner
                 .iter_mut()
                 .flat_map(|(.., moves)| moves.messages.iter_mut().chain(&mut moves.note));
-            said.flat_map(|(_, value)| value)
+            (turn.attributes.values_mut().flatten())
                 .filter_map(text)
                 .chain(bodies.map(|body| &mut body.text))
                 .collect()
@@ -237,6 +232,7 @@ mod tests {
             channel: routing::ids::Channel("web_chat".to_owned()),
             customer: routing::ids::CustomerId("ann".to_owned()),
             attributes: said.map(|(name, value)| (name.to_owned(), value)).into(),
+            tags: Default::default(),
             classification: Default::default(),
             message: Some(Body {
                 media_type: "text/plain".to_owned(),

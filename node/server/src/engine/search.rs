@@ -10,7 +10,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use icu_normalizer::ComposingNormalizerBorrowed;
 use protocol::access::had_last;
-use routing::command::{Value, mentioned};
+use routing::command::Value;
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
 
@@ -79,7 +79,7 @@ impl Reach {
     /// Whether an agent may read it; `None`: what was said has to tell.
     fn has(&self, view: &ConversationView) -> Option<bool> {
         let is_theirs = self.conversations.contains(&view.conversation)
-            || view.attributes.contains_key(&mentioned(self.agent))
+            || view.features.mentioned.contains(&self.agent)
             || (view.phase == Phase::Closed && self.customers.contains(&view.customer));
         match is_theirs {
             true => Some(true),
@@ -196,7 +196,16 @@ impl Search<'_> {
             Value::Text(text) => Some(folded(text)),
             _ => None,
         });
-        let known: Vec<String> = texts.chain([folded(&view.customer.0)]).collect();
+        let addresses = view
+            .features
+            .external_participants
+            .iter()
+            .map(|one| &*one.reach.address);
+        let names = view.features.tags.iter().map(String::as_str).chain(addresses);
+        let known: Vec<String> = texts
+            .chain(names.map(folded))
+            .chain([folded(&view.customer.0)])
+            .collect();
         let mut missing: Vec<bool> = words
             .iter()
             .map(|word| !known.iter().any(|text| text.contains(word)))

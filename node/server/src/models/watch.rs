@@ -1,12 +1,11 @@
 //! What a model does unasked, by the tenant's feed: summaries, tags, and the sentiment of those who wait. How far it has come is in the log, so the next
 //! leader writes the summary that this one did not finish.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use policy::documents::Tag;
-use protocol::attribute::origin::tagged;
 use routing::command::{Author, Command, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -160,7 +159,7 @@ impl Helper<'_> {
                 (SENTIMENT.to_owned(), attribute(ANGRY)),
                 (RAISED.to_owned(), attribute(&why)),
             ];
-            self.record(view, found.into(), Some(priority)).await;
+            self.record(view, found.into(), BTreeSet::new(), Some(priority)).await;
         }
         Ok(true)
     }
@@ -180,8 +179,13 @@ impl Helper<'_> {
             schema: None,
         };
         let said = self.ask(prompt).await?;
-        self.record(view, vec![(SUMMARY.to_owned(), attribute(&said.text))], None)
-            .await;
+        self.record(
+            view,
+            vec![(SUMMARY.to_owned(), attribute(&said.text))],
+            BTreeSet::new(),
+            None,
+        )
+        .await;
         Ok(())
     }
 
@@ -209,18 +213,26 @@ impl Helper<'_> {
         labels.retain(|_, said| said == "yes");
         let names: Vec<_> = labels.into_keys().collect();
         if !names.is_empty() {
-            let mut found: Vec<_> = names.iter().map(|name| (tagged(name), Value::Bool(true))).collect();
-            found.push((TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", ")))));
-            self.record(view, found, None).await;
+            let source = (TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", "))));
+            // Two commands, so that the tags are added even if there is no room for another attribute.
+            self.record(view, vec![source], BTreeSet::new(), None).await;
+            self.record(view, Vec::new(), names.into_iter().collect(), None).await;
         }
         Ok(())
     }
 
-    async fn record(&self, view: &ConversationView, found: Vec<(String, Value)>, priority: Option<u8>) {
+    async fn record(
+        &self,
+        view: &ConversationView,
+        found: Vec<(String, Value)>,
+        tags: BTreeSet<String>,
+        priority: Option<u8>,
+    ) {
         let command = Command::Turn(Box::new(Turn {
             conversation: view.conversation,
             after: None,
             attributes: found.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+            tags,
             priority,
             owner: None,
         }));

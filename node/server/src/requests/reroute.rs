@@ -70,6 +70,7 @@ async fn classify(
     };
     let situation = Situation {
         attributes: &view.attributes,
+        tags: &view.features.tags,
         channel: &view.channel,
         customer: &view.customer,
     };

@@ -74,6 +74,7 @@ impl World {
             channel: Channel(channel.to_owned()),
             customer: CustomerId("ann".to_owned()),
             attributes: BTreeMap::new(),
+            tags: Default::default(),
             classification: Classification {
                 queues: vec![QueueId(1)],
                 ..Classification::default()

@@ -4,7 +4,6 @@
 //! comparison afterward. Every other case, including every rejection, goes through [`super::message`], which defines the behavior. The
 //! tests check that both paths give the same results, events and bytes.
 
-use crate::channels::outsiders;
 use crate::command::{Author, Command};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::Millis;
@@ -57,7 +56,7 @@ impl Tenant {
     }
 }
 
-/// Customer and owner have both spoken before, one of them speaks, and nobody takes part by a channel.
+/// Customer and owner have both spoken before, one of them speaks, and there is no external participant.
 fn is_usual(row: &Conversation, author: &Author) -> bool {
     let Stage::Assigned { agent: owner, .. } = row.stage else {
         return false;
@@ -68,7 +67,7 @@ fn is_usual(row: &Conversation, author: &Author) -> bool {
         _ => false,
     };
     let has_begun = row.customer_spoke && row.replied && !row.waits_for_a_word();
-    speaks && has_begun && row.delivery().reach.is_none() && outsiders(&row.attributes).next().is_none()
+    speaks && has_begun && row.delivery().reach.is_none() && row.features().external_participants.is_empty()
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{close, idle, participants, resume, snooze, start};
-use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, outsiders};
-use crate::command::{Author, Body, Reader, Value, mentioned};
+use crate::command::{Author, Body, Reader, Value};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, ConversationId, Seq};
 use crate::limits;
@@ -41,7 +40,7 @@ pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Res
         Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
-        Author::External { name } if outsiders(&row.attributes).any(|outsider| outsider.name == name) => {}
+        Author::External { name } if row.features().external_participants.iter().any(|one| one.name == *name) => {}
         Author::External { .. } => return Err(validate::not_yours()),
     }
     Ok(())
@@ -79,7 +78,7 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         idle::broken(d, id)?;
     }
     let (at_ms, row) = (d.at_ms, d.conversation(id)?);
-    if row.delivery().reach.is_some() || outsiders(&row.attributes).next().is_some() {
+    if row.delivery().reach.is_some() || !row.features().external_participants.is_empty() {
         d.conversation_mut(id)?
             .update_delivery(|delivery| delivery.last_message_ms = at_ms);
     }
@@ -147,7 +146,7 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: 
         || row.is_offered_to(agent)
         || row.offers.last_agent == Some(agent)
         || row.role_of(agent).is_some()
-        || row.attributes.contains_key(&mentioned(agent));
+        || row.features().mentioned.contains(&agent);
     if !(serves || had || who.settings.supervisor) {
         return Err(validate::not_yours());
     }
@@ -208,46 +207,9 @@ pub(crate) fn attributes(
     id: ConversationId,
     changes: &BTreeMap<String, Option<Value>>,
 ) -> Result<Receipt, Rejection> {
-    let row = d.conversation(id)?;
-    // What it was about is often written down when it is over.
-    let is_wrapped_up = matches!(row.stage, Stage::WrapUp { .. });
-    if !row.open() && !is_wrapped_up {
-        return Err(validate::wrong_state(row, "open"));
-    }
-    let before = row.attributes.clone();
+    validate::editable(d.conversation(id)?)?;
     learn(d, id, changes)?;
-    let after = d.conversation(id)?.attributes.clone();
-    if !Arc::ptr_eq(&before, &after) {
-        come_and_go(d, id, (&before, &after))?;
-    }
     Ok(d.receipt_for(id))
-}
-
-/// Who takes part by a channel is told to all who read.
-fn come_and_go(
-    d: &mut Draft<'_>,
-    id: ConversationId,
-    (before, after): (&BTreeMap<String, Value>, &BTreeMap<String, Value>),
-) -> Result<(), Rejection> {
-    let number = outsiders(after).count();
-    validate::at_most("number of outsiders", number, limits::EXTERNAL_PARTICIPANTS_MAX)?;
-    let mut come_or_go = |outsider: &Outsider<'_>, joined| {
-        let name = outsider.name.to_owned();
-        d.entry(id, EntryKind::ExternalParticipant { name, joined })
-    };
-    for gone in outsiders(before).filter(|one| !outsiders(after).any(|other| other.is(one))) {
-        come_or_go(&gone, false)?;
-    }
-    let mut told = BTreeMap::new();
-    for outsider in outsiders(after) {
-        let since = match outsiders(before).find(|known| known.is(&outsider)) {
-            Some(known) => known.since,
-            None => come_or_go(&outsider, true)?,
-        };
-        let name = format!("{OUTSIDER_ATTRIBUTES}{}", outsider.name);
-        told.insert(name, Some(Outsider { since, ..outsider }.value()));
-    }
-    learn(d, id, &told)
 }
 
 /// Changes attributes, whatever the conversation's state.

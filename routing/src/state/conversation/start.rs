@@ -1,6 +1,6 @@
 //! Starting a conversation, placing it in a queue, and handling customers who disconnect and return.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use thin_vec::ThinVec;
@@ -17,6 +17,7 @@ use crate::rejection::Rejection;
 use crate::settings::Classification;
 use crate::state::config::business_hours;
 use crate::state::draft::Draft;
+use crate::state::platform::features;
 use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::{Alarm, Conversation, Needs, Stage};
 use crate::state::rows::sparse_box::Seldom;
@@ -29,6 +30,7 @@ pub(crate) struct Newcomer<'a> {
     pub channel: &'a Channel,
     pub customer: &'a CustomerId,
     pub attributes: &'a BTreeMap<String, Value>,
+    pub tags: &'a BTreeSet<String>,
     pub classification: &'a Classification,
     pub schedule: Option<&'a Schedule>,
     pub callback: Option<&'a str>,
@@ -45,6 +47,7 @@ pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Re
     validate::channel(who.channel)?;
     validate::customer(who.customer)?;
     validate::attributes(who.attributes)?;
+    features::check_tags(who.tags)?;
     who.schedule.map(|given| snooze::valid(d, given)).transpose()?;
     who.callback.map(snooze::valid_contact).transpose()?;
     validate::classification(d, who.classification)
@@ -97,6 +100,9 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
         row.update_delivery(|delivery| (delivery.reach, delivery.last_message_ms) = (Some(to.clone()), d.at_ms));
     }
     d.put_conversation(row);
+    if !who.tags.is_empty() {
+        features::update(d, id, |state| state.tags.clone_from(who.tags))?;
+    }
     let here = who.schedule.and_then(|given| snooze::here_already(d, given));
     if let (Some(given), None) = (who.schedule, here) {
         return start_later(d, &who, given, message);

@@ -106,6 +106,7 @@ fn start(id: u128, customer: &str, attributes: [(&str, i64); 1], priority: u8) -
         channel: Channel("chat".to_owned()),
         customer: CustomerId(customer.to_owned()),
         attributes: attributes.into(),
+        tags: Default::default(),
         classification: Classification {
             priority,
             ..Classification::default()

@@ -1,5 +1,6 @@
 //! Applies a bot's turn. See [`crate::turn`].
 
+use super::features;
 use crate::command::Author;
 use crate::event::{Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId};
@@ -17,6 +18,12 @@ pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection>
         return Err(Rejection::StaleVersion { expected, current });
     }
     message::learn(d, id, &turn.attributes)?;
+    features::update(d, id, |state| {
+        state.tags.extend(turn.tags.iter().cloned());
+        if let Some((_, _, moves)) = &turn.owner {
+            state.bot = moves.state.clone().filter(|_| moves.then == Then::Wait);
+        }
+    })?;
     if let Some(priority) = turn.priority {
         validate::priority(priority)?;
         let row = d.conversation_mut(id)?;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::inbound::keep_last;
-use crate::channels::outsiders;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::files::{Blob, FileHead, Upload};
@@ -147,11 +146,12 @@ pub(crate) fn finish(
 /// As whom they send it now: the conversation may have another agent than when they began.
 fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Author, Rejection> {
     let row = d.conversation(conversation)?;
-    let outsider = |customer: &CustomerId| outsiders(&row.attributes).find(|outsider| outsider.customer == *customer);
+    let participants = &row.features().external_participants;
+    let external = |customer: &CustomerId| participants.iter().find(|one| one.customer == *customer);
     Ok(match by {
-        Principal::Customer(customer) if *customer != *row.customer => match outsider(customer) {
-            Some(outsider) => Author::External {
-                name: outsider.name.to_owned(),
+        Principal::Customer(customer) if *customer != *row.customer => match external(customer) {
+            Some(participant) => Author::External {
+                name: participant.name.clone(),
             },
             None => Author::Customer,
         },

@@ -4,7 +4,7 @@
 //! and a provider's redelivery changes nothing.
 
 use super::outbox;
-use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent, outsiders};
+use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent};
 use crate::command::{Author, Body, Reader, Value};
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, CustomerId, Seq};
@@ -41,7 +41,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>)
         let row = d.conversation(*id);
         row.is_ok_and(|row| row.delivery().received.contains(&came.provider))
     };
-    let beside: Vec<ConversationId> = d.base().conversations_of_outsider(came.from).collect();
+    let beside: Vec<ConversationId> = d.base().conversations_of_external(came.from).collect();
     if let Some(id) = (theirs.iter().chain(&beside).copied().chain(thread)).find(has_it) {
         return Ok(Receipt {
             repeated: true,
@@ -171,8 +171,8 @@ fn told_last(
 /// As whom somebody writes who takes part in this conversation, and is not its customer.
 fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &Reach) -> Option<Author> {
     let row = d.conversation(id).ok()?;
-    let outsider = outsiders(&row.attributes).find(|outsider| outsider.reach == *from)?;
-    let name = outsider.name.to_owned();
+    let participants = &row.features().external_participants;
+    let name = participants.iter().find(|one| one.reach == *from)?.name.clone();
     Some(Author::External { name })
 }
 
@@ -275,9 +275,9 @@ fn find(d: &Draft<'_>, sent: &Sent) -> Option<(ConversationId, Seq)> {
 
 impl crate::state::Tenant {
     /// Those in which somebody takes part by a channel, and is not its customer.
-    pub(crate) fn conversations_of_outsider(&self, reach: &Reach) -> impl Iterator<Item = ConversationId> {
+    pub(crate) fn conversations_of_external(&self, reach: &Reach) -> impl Iterator<Item = ConversationId> {
         let range = (reach.clone(), ConversationId(0))..=(reach.clone(), ConversationId(u128::MAX));
-        self.index.outsiders.range(range).map(|(_, id)| *id)
+        self.index.external_participants.range(range).map(|(_, id)| *id)
     }
 
     /// Where the customer of a conversation was last heard from; `None`: they are connected, or it has left the state.

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::command::{Body, Value, mentioned};
+use super::features;
+use crate::command::Body;
 use crate::event::{AgentItemKind, Receipt};
 use crate::ids::{AgentId, ConversationId, Seq};
 use crate::limits;
@@ -31,17 +32,14 @@ pub(crate) fn mention(
     validate::at_most("number of colleagues mentioned", whom.len(), limits::MENTIONED_MAX)?;
     let receipt = message::note(d, id, by, body)?;
     let seq = receipt.seq.unwrap_or_default();
-    let mut attributes = (*d.conversation(id)?.attributes).clone();
     for (at, agent) in whom.iter().enumerate() {
         if whom[..at].contains(agent) {
             continue;
         }
         d.agent(*agent)?;
-        attributes.insert(mentioned(*agent), Value::Number(i64::try_from(seq).unwrap_or(i64::MAX)));
         add(d, *agent, (id, seq), by)?;
     }
-    validate::attributes(&attributes)?;
-    d.conversation_mut(id)?.attributes = Arc::new(attributes);
+    features::update(d, id, |state| state.mentioned.extend(whom))?;
     Ok(receipt)
 }
 
@@ -57,9 +55,8 @@ pub(crate) fn notify(d: &mut Draft<'_>, id: ConversationId, seq: Seq, agent: Age
     if unseen.any(|mention| mention.conversation == id && mention.by == agent) {
         return Ok(());
     }
-    let position = Value::Number(i64::try_from(seq).unwrap_or(i64::MAX));
-    // A conversation without room for another attribute must still record the failure.
-    _ = message::learn(d, id, &[(mentioned(agent), Some(position))].into());
+    // The failure must be recorded even if the conversation is at its limit of mentioned agents.
+    _ = features::update(d, id, |state| _ = state.mentioned.insert(agent));
     add(d, agent, (id, seq), agent)
 }
 

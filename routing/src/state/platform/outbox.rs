@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::inbound::keep_last;
 use super::mentions;
-use crate::channels::{ACCOUNT_KIND, AUTOMATIC, Reach, Route, outsiders};
+use crate::channels::{ACCOUNT_KIND, AUTOMATIC, Reach, Route};
 use crate::command::{Author, Principal, Value};
 use crate::documents::DocumentId;
 use crate::event::{EntryKind, Event, Receipt};
@@ -79,9 +79,9 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     let answers_program = (row.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
     let is_full = delivery.outbox.unsent.len() >= limits::UNSENT_MAX;
     let reach = delivery.reach.clone();
-    let unreachable: Vec<String> = outsiders(&row.attributes)
-        .filter(|outsider| !is_automatic && !is_auto_reply && !account_exists(d, &outsider.reach))
-        .map(|outsider| format!("{}: {}", outsider.name, no_such_account(&outsider.reach)))
+    let unreachable: Vec<String> = (row.features().external_participants.iter())
+        .filter(|participant| !is_automatic && !is_auto_reply && !account_exists(d, &participant.reach))
+        .map(|participant| format!("{}: {}", participant.name, no_such_account(&participant.reach)))
         .collect();
     for why in unreachable {
         report(d, id, seq, &why)?;

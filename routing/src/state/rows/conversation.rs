@@ -16,6 +16,7 @@ use super::index::Interned;
 use super::sparse_box::Seldom;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::event::{ConversationView, Entry, EntryKind, Phase};
+use crate::features::Features;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use crate::state::report::Leg;
 use crate::view::Demand;
@@ -86,6 +87,8 @@ pub(crate) struct Rare {
     pub rating: Option<u8>,
     /// Is served even if the customer is absent: it was scheduled, waited outside business hours, or has an unanswered message.
     pub promised: bool,
+    /// Tags, mentions, external participants and other feature state.
+    pub features: Features,
 }
 
 impl Stage {
@@ -404,6 +407,7 @@ impl Conversation {
             since_ms: self.since_ms,
             customer_present: self.customer_present(),
             attributes: self.attributes.clone(),
+            features: self.features().clone(),
             read: self.notes.read.to_vec(),
             explanation: self.notes.explanation.clone(),
             disposition: self.notes.disposition.as_deref().cloned(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::agent::Agent;
 use super::conversation::{Conversation, Needs};
 use super::queue::Queue;
-use crate::channels::{Reach, outsiders};
+use crate::channels::Reach;
 use crate::command::Value;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
@@ -131,8 +131,8 @@ impl InQueue {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
-    /// Who takes part by a channel, and is not its customer.
-    pub outsiders: BTreeSet<(Reach, ConversationId)>,
+    /// The conversations of each external participant, by address.
+    pub external_participants: BTreeSet<(Reach, ConversationId)>,
     /// Whoever has to do with it: offered, owner, participant, invited, waited for until they return.
     pub owners: BTreeSet<(AgentId, ConversationId)>,
     /// Paused, and go on by themselves once their owner has room; of each owner the oldest first.
@@ -187,18 +187,14 @@ impl Index {
             is_another =
                 !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
         }
-        let others_take_part = |c: &Conversation| outsiders(&c.attributes).next().is_some();
-        let said_anew = !matches!((before, after), (Some(a), Some(b)) if Arc::ptr_eq(&a.attributes, &b.attributes));
-        if said_anew && (before.is_some_and(others_take_part) || after.is_some_and(others_take_part)) {
-            let of = |c: &Conversation| {
-                let id = c.id;
-                outsiders(&c.attributes)
-                    .map(|outsider| (outsider.reach, id))
-                    .collect::<Vec<_>>()
-            };
-            let gone = before.map(of).unwrap_or_default();
-            gone.iter().for_each(|place| _ = self.outsiders.remove(place));
-            self.outsiders.extend(after.map(of).unwrap_or_default());
+        let [had, has] =
+            [before, after].map(|row| row.map_or(&[][..], |row| &row.features().external_participants[..]));
+        if let Some(id) = before.or(after).map(|row| row.id).filter(|_| had != has) {
+            for participant in had {
+                self.external_participants.remove(&(participant.reach.clone(), id));
+            }
+            let added = has.iter().map(|participant| (participant.reach.clone(), id));
+            self.external_participants.extend(added);
         }
         let is_transferred = |row: &&Conversation| !row.transferred_by().is_empty();
         match (before.filter(is_transferred), after.filter(is_transferred)) {

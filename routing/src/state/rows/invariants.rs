@@ -29,6 +29,8 @@ impl Tenant {
                 check_relaxed(row)?;
                 bounded("exclusions", row.offers.excluded.len(), limits::DECLINES_MAX)?;
                 bounded("readers", row.notes.read.len(), limits::READERS_MAX)?;
+                let within_limits = crate::state::platform::features::check(row.features());
+                holds('L', within_limits.is_ok(), || format!("{id}: {within_limits:?}"))?;
                 bounded("attributes", row.attributes.len(), limits::ATTRIBUTES_MAX)
             })
     }

@@ -45,6 +45,7 @@ fn state() -> State {
             channel: Channel("chat".to_owned()),
             customer: CustomerId(format!("customer {n}")),
             attributes: BTreeMap::new(),
+            tags: Default::default(),
             classification: classification.clone(),
             message: Some(Body {
                 media_type: "text/plain".to_owned(),

@@ -94,6 +94,7 @@ pub async fn try_out(
     };
     let situation = Situation {
         attributes: &identity.attributes(attributes_in(wanted.attributes))?,
+        tags: &Default::default(),
         channel: &wanted.channel,
         customer: &customer,
     };

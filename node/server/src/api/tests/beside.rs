@@ -51,7 +51,6 @@ async fn a_driver_takes_part_by_a_channel() {
     let shown = rig.get(&path, &agent("aiko")).await.ok();
     let at = json!([{"name": "driver", "account": "pigeon", "address": "+819012345678"}]);
     assert_eq!(shown["external_participants"], at, "{shown}");
-    assert_eq!(shown["attributes"].get("staff.outsider.driver"), None);
     let shown = rig.get(&path, &customer("ann")).await.ok();
     assert_eq!(
         shown.get("external_participants"),

@@ -34,7 +34,6 @@ async fn staff_puts_on_conversations_what_there_is() {
     let path = format!("/v1/conversations/{id}");
     let seen = rig.get(&path, &agent("aiko")).await.ok();
     assert_eq!((&seen["tags"], &seen["agent"]), (&json!(["press"]), &json!(AIKO)));
-    assert_eq!(seen["attributes"].get("staff.tag.press"), None, "it is told once");
     let seen = rig.get(&path, &customer("ann")).await.ok();
     assert_eq!(seen.get("tags"), None, "for staff only");
 }

@@ -38,6 +38,7 @@ PUT read                  read                +         +      -          +     
 PATCH attributes          .                   +         +      -          -      +
 PATCH tags                .                   -         +      -          -      +
 POST external-participants  .                 -         +      -          -      +
+PUT push-subscription     .                   +         -      -          -      -
 POST close                close               +         +      -          -      +
 POST reopen               reopen              +         +      -          -      +
 POST pause                pause               -         +      -          -      -

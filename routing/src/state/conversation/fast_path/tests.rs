@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use crate::channels::{OUTSIDER_ATTRIBUTES, Outsider, Reach};
+use crate::channels::Reach;
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, TransferTarget};
 use crate::event::{Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
@@ -83,6 +83,7 @@ fn begun() -> State {
         channel: channel(),
         customer: customer(),
         attributes: BTreeMap::new(),
+        tags: Default::default(),
         classification: classification(),
         message: None,
         schedule: None,
@@ -140,23 +141,11 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
         6 => Command::Fire {
             timer: row.timers().next()?.timer,
         },
-        7 => {
-            let courier = Outsider {
-                name: "courier",
-                reach: reach("taro"),
-                customer: CustomerId("taro".into()),
-                since: 0,
-            };
-            let attributes = [(
-                format!("{OUTSIDER_ATTRIBUTES}courier"),
-                (bits < 64).then(|| courier.value()),
-            )]
-            .into();
-            Command::SetAttributes {
-                conversation,
-                attributes,
-            }
-        }
+        7 => Command::SetExternalParticipant {
+            conversation,
+            name: "courier".to_owned(),
+            contact: (bits < 64).then(|| (reach("taro"), CustomerId("taro".into()))),
+        },
         8 => Command::Receive {
             from: reach("hana"),
             provider: bits.into(),

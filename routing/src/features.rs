@@ -1,0 +1,145 @@
+//! The state that features keep with a conversation: tags, mentions, external participants, a bot's progress and a push subscription.
+//!
+//! It is separate from the conversation's attributes, which clients write. Each part has its own commands and its own limit, so
+//! attributes can neither forge it nor crowd it out.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::channels::Reach;
+use crate::ids::{AgentId, CustomerId, Seq};
+
+/// The feature state of one conversation. Customers see none of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FeatureState {
+    /// Tag names. At most [`crate::limits::TAGS_MAX`].
+    pub tags: BTreeSet<String>,
+    /// Agents who may read the conversation because a note mentioned them or their reply failed. At most
+    /// [`crate::limits::MENTIONED_AGENTS_MAX`].
+    pub mentioned: BTreeSet<AgentId>,
+    /// Sorted by name. At most [`crate::limits::EXTERNAL_PARTICIPANTS_MAX`].
+    pub external_participants: Vec<ExternalParticipant>,
+    /// The progress of the bot that answered last. No client sees it.
+    pub bot: Option<BotState>,
+    /// The customer's Web Push subscription. No client sees it.
+    pub push_subscription: Option<PushSubscription>,
+}
+
+impl FeatureState {
+    /// Returns the approximate number of bytes of text in this state, for sizing pages of results.
+    pub fn text_bytes(&self) -> usize {
+        let external = self.external_participants.iter();
+        let external = external.map(|one| one.name.len() + one.reach.address.len() + one.customer.0.len());
+        let push = self.push_subscription.iter().map(|push| push.endpoint.len());
+        self.tags.iter().map(String::len).chain(external).chain(push).sum()
+    }
+}
+
+/// A shared, immutable [`FeatureState`]. The empty state needs no allocation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Features(Option<Arc<FeatureState>>);
+
+static EMPTY: FeatureState = FeatureState {
+    tags: BTreeSet::new(),
+    mentioned: BTreeSet::new(),
+    external_participants: Vec::new(),
+    bot: None,
+    push_subscription: None,
+};
+
+impl Features {
+    pub(crate) const NONE: Self = Self(None);
+}
+
+impl Deref for Features {
+    type Target = FeatureState;
+
+    fn deref(&self) -> &FeatureState {
+        self.0.as_deref().unwrap_or(&EMPTY)
+    }
+}
+
+impl From<FeatureState> for Features {
+    fn from(state: FeatureState) -> Self {
+        // The empty state has one representation, so that equal histories give equal bytes.
+        Self((state != EMPTY).then(|| Arc::new(state)))
+    }
+}
+
+/// A third party, such as a courier or a seller, who takes part in a conversation through a channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExternalParticipant {
+    /// The participant's name, unique within the conversation.
+    pub name: String,
+    /// The account and address that messages are sent to.
+    pub reach: Reach,
+    /// The contact that writes from this address.
+    pub customer: CustomerId,
+    /// The entry that announced the participant. Only later messages are sent to them.
+    pub since: Seq,
+}
+
+/// A browser's Web Push subscription (RFC 8030 and RFC 8291).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PushSubscription {
+    /// The channel account whose public key the browser subscribed with.
+    #[schema(min_length = 1, max_length = 64, example = "push")]
+    pub account: String,
+    /// The URL at the browser's push service.
+    #[schema(min_length = 1, max_length = 2048)]
+    pub endpoint: String,
+    /// The browser's public key, in base64url.
+    #[schema(min_length = 1, max_length = 128)]
+    pub p256dh: String,
+    /// The browser's authentication secret, in base64url.
+    #[schema(min_length = 1, max_length = 128)]
+    pub auth: String,
+}
+
+/// What a bot remembers between its turns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BotState {
+    /// The bot's agent.
+    pub bot: AgentId,
+    /// The last entry that the bot has answered.
+    pub read: Seq,
+    /// The code of the language in which the bot answers.
+    pub language: String,
+    /// The flow that is running. A webhook bot has none.
+    pub flow: Option<RunningFlow>,
+}
+
+/// A flow that waits for the customer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunningFlow {
+    /// The flow's name.
+    pub name: String,
+    /// The version that the conversation started with. Later edits of the flow do not affect it.
+    pub version: u64,
+    /// The position in that version.
+    pub state: FlowState,
+}
+
+/// The position at which a flow waits.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct FlowState {
+    /// The index of the step, from 0.
+    #[schema(maximum = 200)]
+    pub step: usize,
+    /// The number of invalid answers to this step.
+    #[schema(maximum = 3)]
+    pub tries: u8,
+    /// The name of the article that was sent last.
+    pub article: Option<String>,
+    /// The question that the article was meant to answer.
+    pub question: String,
+    /// A digest of the validated answers. They are the customer's own attributes, which the customer's page can change.
+    pub answers: String,
+}

@@ -1,0 +1,137 @@
+//! Commands that change a conversation's [`FeatureState`].
+
+use std::collections::BTreeSet;
+
+use crate::channels::Reach;
+use crate::event::{EntryKind, Receipt};
+use crate::features::{BotState, ExternalParticipant, FeatureState, Features, PushSubscription};
+use crate::ids::{ConversationId, CustomerId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::Conversation;
+use crate::state::validate;
+
+static NO_FEATURES: Features = Features::NONE;
+
+impl Conversation {
+    pub(crate) fn features(&self) -> &Features {
+        self.rare.as_ref().map_or(&NO_FEATURES, |rare| &rare.features)
+    }
+}
+
+/// Applies `change` in any phase of the conversation. Nothing changes if the result exceeds a limit.
+pub(crate) fn update(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    change: impl FnOnce(&mut FeatureState),
+) -> Result<(), Rejection> {
+    let before: &FeatureState = d.conversation(id)?.features();
+    let mut state = before.clone();
+    change(&mut state);
+    if state != *before {
+        check(&state)?;
+        let row = d.conversation_mut(id)?;
+        row.rare_mut().features = state.into();
+        row.tidy();
+    }
+    Ok(())
+}
+
+pub(crate) fn change_tags(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    add: &BTreeSet<String>,
+    remove: &BTreeSet<String>,
+) -> Result<Receipt, Rejection> {
+    validate::editable(d.conversation(id)?)?;
+    update(d, id, |state| {
+        state.tags.retain(|tag| !remove.contains(tag));
+        state.tags.extend(add.iter().cloned());
+    })?;
+    Ok(d.receipt_for(id))
+}
+
+/// Adds, replaces or removes an external participant, and announces the change in the transcript.
+pub(crate) fn set_external_participant(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    name: &str,
+    contact: Option<&(Reach, CustomerId)>,
+) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    validate::editable(row)?;
+    let mut all = row.features().external_participants.clone();
+    let current = all.iter().find(|one| one.name == name);
+    if current.map(|one| (&one.reach, &one.customer)) == contact.map(|(reach, customer)| (reach, customer)) {
+        return Ok(d.receipt_for(id));
+    }
+    let announcement = |joined| EntryKind::ExternalParticipant {
+        name: name.to_owned(),
+        joined,
+    };
+    if current.is_some() {
+        all.retain(|one| one.name != name);
+        d.entry(id, announcement(false))?;
+    }
+    if let Some((reach, customer)) = contact.cloned() {
+        all.push(ExternalParticipant {
+            name: name.to_owned(),
+            reach,
+            customer,
+            since: d.entry(id, announcement(true))?,
+        });
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+    }
+    update(d, id, |state| state.external_participants = all)?;
+    Ok(d.receipt_for(id))
+}
+
+pub(crate) fn set_push_subscription(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    subscription: Option<&PushSubscription>,
+) -> Result<Receipt, Rejection> {
+    // Removal is always allowed, because a push service may end the subscription after the conversation has closed.
+    if subscription.is_some() {
+        validate::editable(d.conversation(id)?)?;
+    }
+    update(d, id, |state| state.push_subscription = subscription.cloned())?;
+    Ok(d.receipt_for(id))
+}
+
+/// Checks the limits of every part.
+pub(crate) fn check(state: &FeatureState) -> Result<(), Rejection> {
+    check_tags(&state.tags)?;
+    let (mentioned, external) = (state.mentioned.len(), state.external_participants.len());
+    validate::at_most("number of mentioned agents", mentioned, limits::MENTIONED_AGENTS_MAX)?;
+    let most = limits::EXTERNAL_PARTICIPANTS_MAX;
+    validate::at_most("number of external participants", external, most)?;
+    for participant in &state.external_participants {
+        validate::name("name of the external participant", &participant.name)?;
+        validate::name("account", &participant.reach.account)?;
+        validate::at_most("address", participant.reach.address.len(), limits::ADDRESS_MAX_BYTES)?;
+        validate::customer(&participant.customer)?;
+    }
+    if let Some(push) = &state.push_subscription {
+        validate::name("account", &push.account)?;
+        validate::at_most("push endpoint", push.endpoint.len(), limits::PUSH_ENDPOINT_MAX_BYTES)?;
+        let longest_key = push.p256dh.len().max(push.auth.len());
+        validate::at_most("push key", longest_key, limits::PUSH_KEY_MAX_BYTES)?;
+    }
+    state.bot.iter().try_for_each(check_bot)
+}
+
+pub(crate) fn check_tags(tags: &BTreeSet<String>) -> Result<(), Rejection> {
+    validate::at_most("number of tags", tags.len(), limits::TAGS_MAX)?;
+    tags.iter().try_for_each(|tag| validate::name("tag", tag))
+}
+
+fn check_bot(bot: &BotState) -> Result<(), Rejection> {
+    validate::text("language", &bot.language)?;
+    let Some(flow) = &bot.flow else { return Ok(()) };
+    validate::text("flow", &flow.name)?;
+    validate::text("article", flow.state.article.as_deref().unwrap_or_default())?;
+    validate::text("digest of the answers", &flow.state.answers)?;
+    validate::at_most("question", flow.state.question.len(), limits::REMARK_MAX_BYTES)
+}

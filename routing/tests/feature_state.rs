@@ -1,0 +1,309 @@
+//! Tags, mentions, external participants, bot state and push subscriptions are independent of a conversation's attributes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use routing::channels::Reach;
+use routing::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Principal, Value};
+use routing::event::ConversationView;
+use routing::features::{BotState, FeatureState, FlowState, PushSubscription, RunningFlow};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId};
+use routing::limits;
+use routing::rejection::Rejection;
+use routing::settings::{AgentSettings, ChannelCapacity, Classification, Membership, QueueSettings};
+use routing::state::State;
+use routing::turn::{Moves, Then, Turn};
+
+const TENANT: TenantId = TenantId(1);
+const CHAT: ConversationId = ConversationId(1);
+const QUEUE: QueueId = QueueId(1);
+const OWNER: AgentId = AgentId(1);
+
+struct Fixture {
+    state: State,
+    index: u64,
+}
+
+impl Fixture {
+    /// Returns a state with one conversation that has these attributes and is assigned to [`OWNER`].
+    fn new(attributes: BTreeMap<String, Value>) -> Self {
+        let mut fixture = Self {
+            state: State::new(),
+            index: 0,
+        };
+        let (conversation, agent) = (CHAT, OWNER);
+        fixture.run(Command::PutTenant {
+            name: "acme".to_owned(),
+        });
+        fixture.run(Command::BeginKeys { seed: [7; 16] });
+        fixture.run(Command::PutQueue {
+            queue: QUEUE,
+            settings: QueueSettings::named("support"),
+        });
+        fixture.add_agent(agent);
+        fixture.run(Command::SignIn {
+            agent,
+            presence: PresenceChange::Available,
+        });
+        fixture.run(Command::StartConversation {
+            conversation,
+            channel: Channel("chat".to_owned()),
+            customer: CustomerId("ann".to_owned()),
+            attributes,
+            tags: BTreeSet::new(),
+            classification: Classification {
+                queues: vec![QUEUE],
+                ..Classification::default()
+            },
+            message: None,
+            schedule: None,
+            callback: None,
+        });
+        fixture.run(Command::Offer {
+            conversation,
+            agent,
+            explanation: Default::default(),
+        });
+        let epoch = fixture.view().epoch;
+        fixture.run(Command::AcceptOffer {
+            conversation,
+            agent,
+            epoch,
+        });
+        fixture
+    }
+
+    fn add_agent(&mut self, agent: AgentId) {
+        let mut settings = AgentSettings {
+            name: agent.to_string(),
+            queues: Membership::plain([QUEUE]),
+            ..AgentSettings::default()
+        };
+        let one = ChannelCapacity {
+            concurrent_max: 1,
+            cost: 1,
+            exclusive: false,
+            interruptible: false,
+        };
+        settings.capacity.total = 1;
+        settings.capacity.channels = [(Channel("chat".to_owned()), one)].into();
+        self.run(Command::PutAgent { agent, settings });
+    }
+
+    fn apply(&mut self, command: Command) -> Result<(), Rejection> {
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant: TENANT,
+            key: None,
+            command,
+        };
+        self.index += 1;
+        self.state
+            .apply(self.index, self.index, &envelope, &mut Vec::new())
+            .map(drop)
+    }
+
+    fn run(&mut self, command: Command) {
+        self.apply(command).unwrap();
+    }
+
+    /// Asserts that the command is rejected as too large, names `what`, and changes nothing.
+    fn exceeds(&mut self, command: Command, what: &str) {
+        let before = self.state.rows_hash();
+        let rejection = self.apply(command).unwrap_err();
+        assert_eq!(rejection.code(), "too_large");
+        assert!(rejection.to_string().starts_with(what), "{rejection}");
+        assert_eq!(self.state.rows_hash(), before);
+    }
+
+    fn view(&self) -> ConversationView {
+        self.state.tenant(TENANT).unwrap().conversation(CHAT).unwrap()
+    }
+
+    fn turn(&self, step: usize, then: Then) -> Command {
+        let moves = Moves {
+            then,
+            state: Some(bot_state(step)),
+            ..Moves::default()
+        };
+        Command::Turn(Box::new(Turn {
+            conversation: CHAT,
+            after: None,
+            attributes: BTreeMap::new(),
+            tags: BTreeSet::new(),
+            priority: None,
+            owner: Some((OWNER, self.view().epoch, moves)),
+        }))
+    }
+
+    fn use_every_feature(&mut self) {
+        self.run(tag("tag-press"));
+        self.run(mention(OWNER));
+        self.run(add_external("driver"));
+        self.run(subscribe("https://push.example/1"));
+        self.run(self.turn(1, Then::Wait));
+    }
+
+    /// Returns whether a snapshot would contain `text`.
+    fn stores(&self, text: &str) -> bool {
+        let mut bytes = Vec::new();
+        self.state.capture().write(&mut bytes).unwrap();
+        bytes.windows(text.len()).any(|window| window == text.as_bytes())
+    }
+}
+
+fn bot_state(step: usize) -> BotState {
+    BotState {
+        bot: OWNER,
+        read: 0,
+        language: "en".to_owned(),
+        flow: Some(RunningFlow {
+            name: "flow-welcome".to_owned(),
+            version: 1,
+            state: FlowState {
+                step,
+                ..FlowState::default()
+            },
+        }),
+    }
+}
+
+fn tag(name: &str) -> Command {
+    Command::ChangeTags {
+        conversation: CHAT,
+        add: [name.to_owned()].into(),
+        remove: BTreeSet::new(),
+    }
+}
+
+fn mention(whom: AgentId) -> Command {
+    Command::Mention {
+        conversation: CHAT,
+        agent: OWNER,
+        body: Body {
+            media_type: "text/plain".to_owned(),
+            text: "please look".to_owned(),
+        },
+        whom: vec![whom],
+    }
+}
+
+fn add_external(name: &str) -> Command {
+    let reach = Reach {
+        account: "email".into(),
+        address: format!("{name}@example.org").into(),
+    };
+    Command::SetExternalParticipant {
+        conversation: CHAT,
+        name: name.to_owned(),
+        contact: Some((reach, CustomerId(name.to_owned()))),
+    }
+}
+
+fn subscribe(endpoint: &str) -> Command {
+    Command::SetPushSubscription {
+        conversation: CHAT,
+        subscription: Some(PushSubscription {
+            account: "push".to_owned(),
+            endpoint: endpoint.to_owned(),
+            p256dh: "public-key".to_owned(),
+            auth: "auth-secret".to_owned(),
+        }),
+    }
+}
+
+#[test]
+fn every_feature_works_when_the_attributes_are_full() {
+    let full = (0..limits::ATTRIBUTES_MAX).map(|n| (format!("a{n}"), Value::Bool(true)));
+    let mut fixture = Fixture::new(full.collect());
+    fixture.use_every_feature();
+    fixture.run(fixture.turn(2, Then::Wait));
+
+    let features = fixture.view().features;
+    assert!(features.tags.contains("tag-press") && features.mentioned.contains(&OWNER));
+    assert_eq!(features.external_participants[0].name, "driver");
+    assert_eq!(features.push_subscription.as_ref().unwrap().auth, "auth-secret");
+    assert_eq!(features.bot, Some(bot_state(2)));
+
+    fixture.run(fixture.turn(3, Then::Close { resolved: true }));
+    assert_eq!(
+        fixture.view().features.bot,
+        None,
+        "a bot that has finished keeps no state"
+    );
+}
+
+#[test]
+fn attributes_do_not_create_feature_state() {
+    let mentioned = format!("staff.mentioned.{OWNER}");
+    let names = [
+        "staff.tag.press",
+        mentioned.as_str(),
+        "staff.outsider.driver",
+        "staff.bot_place",
+        "push",
+    ];
+    let forged = names.map(|name| (name.to_owned(), Value::Text("1\nemail\nken\nken".to_owned())));
+    let mut fixture = Fixture::new(forged.into());
+    assert_eq!(*fixture.view().features, FeatureState::default());
+    let message = Command::PostMessage {
+        conversation: CHAT,
+        author: Author::External {
+            name: "driver".to_owned(),
+        },
+        body: Body {
+            media_type: "text/plain".to_owned(),
+            text: "at the door".to_owned(),
+        },
+    };
+    assert_eq!(fixture.apply(message).unwrap_err().code(), "not_permitted");
+}
+
+#[test]
+fn each_feature_has_its_own_limit() {
+    let mut fixture = Fixture::new(BTreeMap::new());
+    fixture.exceeds(tag(&"x".repeat(limits::NAME_MAX_BYTES + 1)), "tag");
+    for n in 0..limits::TAGS_MAX {
+        fixture.run(tag(&format!("t{n}")));
+    }
+    fixture.exceeds(tag("another"), "number of tags");
+
+    for n in 0..limits::EXTERNAL_PARTICIPANTS_MAX {
+        fixture.run(add_external(&format!("p{n}")));
+    }
+    fixture.exceeds(add_external("another"), "number of external participants");
+
+    for agent in (2..).map(AgentId).take(limits::MENTIONED_AGENTS_MAX) {
+        fixture.add_agent(agent);
+        fixture.run(mention(agent));
+    }
+    fixture.exceeds(mention(OWNER), "number of mentioned agents");
+
+    fixture.exceeds(
+        subscribe(&"x".repeat(limits::PUSH_ENDPOINT_MAX_BYTES + 1)),
+        "push endpoint",
+    );
+}
+
+#[test]
+fn erasure_removes_feature_state() {
+    let mut fixture = Fixture::new(BTreeMap::new());
+    fixture.use_every_feature();
+    let texts = ["tag-press", "driver@example.org", "auth-secret", "flow-welcome"];
+    assert!(texts.iter().all(|text| fixture.stores(text)));
+
+    fixture.run(Command::Close {
+        conversation: CHAT,
+        by: Author::Customer,
+        disposition: None,
+        resolved: None,
+    });
+    assert_eq!(fixture.apply(tag("late")).unwrap_err().code(), "wrong_state");
+    fixture.run(Command::Forget {
+        conversations: vec![CHAT],
+        customers: Vec::new(),
+        by: Principal::Admin("root".to_owned()),
+    });
+    for text in texts {
+        assert!(!fixture.stores(text), "{text}");
+    }
+}

@@ -122,7 +122,7 @@ class Cluster:
         rules = (ROOT / "ops/prometheus/alerts.yml").read_text()
         rules = re.sub(r"\n +for: .*", "", re.sub(r"\[\d+[mh]\]", "[20s]", rules))
         rules = re.sub(r"offset \d+[mh]", "offset 20s", rules)
-        for much, less in (("lag_entries > 10000", "lag_entries > 100"), ("wait_seconds > 60", "wait_seconds > 3"), ("behind_seconds > 3600", "behind_seconds > 3")):
+        for much, less in (("lag_entries > 10000", "lag_entries > 100"), ("wait_seconds > 60", "wait_seconds > 3"), ("lag_seconds > 3600", "lag_seconds > 3")):
             assert much in rules, much
             rules = rules.replace(much, less)
         (self.folder / "alerts.yml").write_text(rules)
@@ -408,7 +408,7 @@ def worker_failing(cluster):
     fail(cluster, "workers::feed_retention", "off", nodes=(2,))
 
 
-def calls_not_served(cluster):
+def requests_failing(cluster):
     customer = cluster.token("customer", "cleo")
     for node in cluster.nodes[:1] + cluster.nodes[2:]:
         node.kill()
@@ -486,33 +486,33 @@ def webhook_behind(cluster):
 
 WALKS = {
     # First, while the log is complete. Later the node could not rebuild its rows, and would refuse to start.
-    "KaiwaFilesDamaged": files_damaged,
+    "KaiwaDataCorruption": files_damaged,
     "KaiwaNodeDown": node_down,
     "KaiwaShardWithoutLeader": majority_lost,
     "KaiwaNodeNotReady": majority_lost,
-    "KaiwaLeadersChangeOften": leaders_change,
-    "KaiwaClockOff": clock_off,
-    "KaiwaCertificateEnds": certificate_ends,
-    "KaiwaDiskFullSoon": disk_full_soon,
+    "KaiwaFrequentLeaderChanges": leaders_change,
+    "KaiwaClockSkew": clock_off,
+    "KaiwaCertificateExpiring": certificate_ends,
+    "KaiwaDiskFillingUp": disk_full_soon,
     "KaiwaReplicaClosed": replica_closed,
     "KaiwaQueueWithoutAgents": nobody_there,
-    "KaiwaTokensRefused": tokens_refused,
-    "KaiwaRequestsFail": requests_fail,
-    "KaiwaFilesRunOut": files_run_out,
-    "KaiwaReplicasDiffer": replicas_differ,
-    "KaiwaReplicaLags": replica_lags,
-    "KaiwaCommitsSlow": commits_slow,
-    "KaiwaCommitsMissObjective": commits_slow,
-    "KaiwaStorageFails": storage_fails,
+    "KaiwaAuthFailuresHigh": tokens_refused,
+    "KaiwaErrorBudgetBurn": requests_fail,
+    "KaiwaFileDescriptorsLow": files_run_out,
+    "KaiwaReplicasDiverged": replicas_differ,
+    "KaiwaReplicationLagHigh": replica_lags,
+    "KaiwaCommitLatencyHigh": commits_slow,
+    "KaiwaLatencyBudgetBurn": commits_slow,
+    "KaiwaStorageErrors": storage_fails,
     "KaiwaQueueStuck": queue_stuck,
     "KaiwaInvariantViolated": invariant_violated,
-    "KaiwaActorsRestart": actors_restart,
+    "KaiwaActorsRestarting": actors_restart,
     "KaiwaWorkerFailing": worker_failing,
-    "KaiwaBuildsDiffer": build_differs,
-    "KaiwaCallsNotServed": calls_not_served,
-    "KaiwaClientsCutOff": clients_cut_off,
-    "KaiwaDecisionsSlow": decisions_slow,
-    "KaiwaWebhookBehind": webhook_behind,
+    "KaiwaVersionMismatch": build_differs,
+    "KaiwaRequestsFailing": requests_failing,
+    "KaiwaSlowConsumers": clients_cut_off,
+    "KaiwaRoutingLatencyHigh": decisions_slow,
+    "KaiwaWebhookLagHigh": webhook_behind,
 }
 
 

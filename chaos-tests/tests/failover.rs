@@ -82,7 +82,7 @@ async fn everything_described_is_told(world: &World) -> Result<()> {
     let missing: Vec<&str> = names
         .into_iter()
         // A gauge of which there is nothing to tell is left out: it takes a while until waits can be estimated, and nobody has a webhook here.
-        .filter(|name| !["kaiwa_estimate_coverage_ratio", "kaiwa_webhook_behind_seconds"].contains(name))
+        .filter(|name| !["kaiwa_estimate_coverage_ratio", "kaiwa_webhook_lag_seconds"].contains(name))
         .filter(|name| !scrapes.iter().any(|scrape| scrape.has(name)))
         .collect();
     anyhow::ensure!(missing.is_empty(), "described and never told: {missing:?}");

@@ -187,7 +187,7 @@ impl Replica {
             return ChangeResponse::Failed(format!("node {to} does not answer"));
         }
         match self
-            .transfer_leadership(to, TransferReason::Asked, Instant::now() + STEP / 2)
+            .transfer_leadership(to, TransferReason::Requested, Instant::now() + STEP / 2)
             .await
         {
             true => ChangeResponse::NotLeader(self.leader()),

@@ -38,7 +38,7 @@ use crate::version::Versions;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TransferReason {
     /// An operator, a membership change or an actor that fails asked for it.
-    Asked,
+    Requested,
     /// The node drains.
     Drain,
     /// Its disk is nearly full.
@@ -50,20 +50,20 @@ pub(crate) enum TransferReason {
     /// Its state is not that of the majority.
     Diverged,
     /// Others lead less.
-    Spread,
+    Rebalance,
 }
 
 impl TransferReason {
     /// As metrics call it.
     fn label(self) -> &'static str {
         match self {
-            Self::Asked => "asked",
+            Self::Requested => "requested",
             Self::Drain => "drain",
-            Self::NoSpace => "no_room",
+            Self::NoSpace => "low_disk",
             Self::SlowDisk => "slow_disk",
-            Self::Clock => "clock",
+            Self::Clock => "clock_skew",
             Self::Diverged => "diverged",
-            Self::Spread => "spread",
+            Self::Rebalance => "rebalance",
         }
     }
 }
@@ -427,7 +427,7 @@ impl Replica {
             let _ = tokio::time::timeout_at(again, leadership.wait_for(|now| now.leader != Some(self.node))).await;
         }
         metrics::counter!(
-            "kaiwa_raft_hand_overs_total",
+            "kaiwa_raft_leadership_transfers_total",
             "shard" => self.shard.to_string(),
             "reason" => why.label()
         )

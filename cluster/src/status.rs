@@ -85,15 +85,15 @@ pub enum Closed {
 
 impl Closed {
     /// All that [`Self::reason`] gives.
-    pub(crate) const REASONS: [&str; 4] = ["no_room", "unreadable", "refill", "fault"];
+    pub(crate) const REASONS: [&str; 4] = ["disk_full", "unreadable", "resync", "internal_error"];
 
     /// As metrics have it.
     pub(crate) fn reason(&self) -> &'static str {
         match self {
-            Self::NoSpace => "no_room",
+            Self::NoSpace => "disk_full",
             Self::Unreadable(_) => "unreadable",
-            Self::Resync => "refill",
-            Self::Fault => "fault",
+            Self::Resync => "resync",
+            Self::Fault => "internal_error",
         }
     }
 }

@@ -95,7 +95,7 @@ async fn silent_connections_take_neither_the_log_nor_the_place_of_others() {
         .expect("the admin listener has places of its own");
     assert_eq!(told.sum("process_max_fds", ""), 400.0, "the soft limit was raised");
     // Those for whom there was not even a descriptor were turned away at once; on a slow machine some have been silent for too long first.
-    let cut = told.sum("kaiwa_connections_cut_total", "");
+    let cut = told.sum("kaiwa_connections_dropped_total", "");
     let refused = told.sum("kaiwa_rate_limited_total", "limit=\"descriptors\"");
     assert!(cut + refused >= 600.0, "{cut} cut, {refused} refused");
     assert_eq!(cluster.running(), [1]);

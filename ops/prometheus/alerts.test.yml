@@ -16,7 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: { shard: "1", severity: page }
             exp_annotations:
-              summary: Shard 1 is served by nobody
+              summary: Shard 1 has no leader
               runbook: docs/runbooks.md#kaiwashardwithoutleader
       - { eval_time: 6m, alertname: KaiwaShardWithoutLeader }
 
@@ -26,22 +26,22 @@ tests:
       - { series: 'kaiwa_storage_errors_total{instance="a", op="append", kind="other"}', values: '_x8 1x40' }
       - { series: 'kaiwa_actor_restarts_total{instance="a", actor_type="agent", reason="panic"}', values: '_x8 6x40' }
     alert_rule_test:
-      - { eval_time: 1m30s, alertname: KaiwaStorageFails }
+      - { eval_time: 1m30s, alertname: KaiwaStorageErrors }
       - eval_time: 3m
-        alertname: KaiwaStorageFails
+        alertname: KaiwaStorageErrors
         exp_alerts:
           - exp_labels: { instance: a, op: append, kind: other, severity: page }
             exp_annotations:
-              summary: The disk of a fails
-              runbook: docs/runbooks.md#kaiwastoragefails
+              summary: Storage errors on a
+              runbook: docs/runbooks.md#kaiwastorageerrors
       - eval_time: 3m
-        alertname: KaiwaActorsRestart
+        alertname: KaiwaActorsRestarting
         exp_alerts:
           - exp_labels: { instance: a, actor_type: agent, severity: ticket }
             exp_annotations:
-              summary: agent fails again and again on a
-              runbook: docs/runbooks.md#kaiwaactorsrestart
-      - { eval_time: 9m, alertname: KaiwaStorageFails }
+              summary: agent actors keep restarting on a
+              runbook: docs/runbooks.md#kaiwaactorsrestarting
+      - { eval_time: 9m, alertname: KaiwaStorageErrors }
 
   - name: a worker keeps failing, quickly or slowly, and a single restart is no alert
     interval: 1m
@@ -80,7 +80,7 @@ tests:
         exp_alerts:
           - exp_labels: { tenant: shop, queue: sales, severity: page }
             exp_annotations:
-              summary: Customers of sales wait although agents are free
+              summary: Customers are waiting in sales although agents are available
               runbook: docs/runbooks.md#kaiwaqueuestuck
 
   - name: a certificate ends in ten days, another in a year
@@ -90,12 +90,12 @@ tests:
       - { series: 'kaiwa_tls_cert_not_after_timestamp_seconds{instance="b"}', values: '31536000x90' }
     alert_rule_test:
       - eval_time: 80m
-        alertname: KaiwaCertificateEnds
+        alertname: KaiwaCertificateExpiring
         exp_alerts:
           - exp_labels: { instance: a, severity: ticket }
             exp_annotations:
-              summary: The certificate of a ends in 9d 22h 40m 0s
-              runbook: docs/runbooks.md#kaiwacertificateends
+              summary: The certificate of a expires in 9d 22h 40m 0s
+              runbook: docs/runbooks.md#kaiwacertificateexpiring
 
   - name: slow decisions count when they are many and still happen
     interval: 1m
@@ -104,13 +104,13 @@ tests:
       - { series: 'kaiwa_assign_duration_seconds_count', values: '0+100x90' }
     alert_rule_test:
       - eval_time: 65m
-        alertname: KaiwaDecisionsSlow
+        alertname: KaiwaRoutingLatencyHigh
         exp_alerts:
           - exp_labels: { severity: ticket }
             exp_annotations:
-              summary: More than one in a hundred decisions takes longer than 10 ms
-              runbook: docs/runbooks.md#kaiwadecisionsslow
-      - { eval_time: 85m, alertname: KaiwaDecisionsSlow }
+              summary: More than 1% of routing decisions take longer than 10 ms
+              runbook: docs/runbooks.md#kaiwaroutinglatencyhigh
+      - { eval_time: 85m, alertname: KaiwaRoutingLatencyHigh }
 
   - name: requests that fail for an hour cost too much of the month, and for two minutes they do not
     interval: 1m
@@ -121,10 +121,10 @@ tests:
       - { series: 'kaiwa_raft_commit_duration_seconds_count', values: '0+100x90' }
     alert_rule_test:
       - eval_time: 58m
-        alertname: KaiwaRequestsFail
+        alertname: KaiwaErrorBudgetBurn
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: Requests fail so often that the objective of the month will be missed
-              runbook: docs/runbooks.md#kaiwarequestsfail
-      - { eval_time: 89m, alertname: KaiwaCommitsMissObjective }
+              summary: Failed requests are exhausting the monthly error budget
+              runbook: docs/runbooks.md#kaiwaerrorbudgetburn
+      - { eval_time: 89m, alertname: KaiwaLatencyBudgetBurn }

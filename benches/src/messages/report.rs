@@ -37,7 +37,7 @@ const STAGES: [(&str, &str, &str); 11] = [
     (
         "rows: sled flush + sync",
         "kaiwa_storage_fsync_duration_seconds",
-        "kind=\"rows\"",
+        "kind=\"kv\"",
     ),
     (
         "snapshot: built and on disk",

@@ -146,14 +146,14 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     Ok(Arc::new(ReopenedRows::new(data.join("rows"), rows)))
 }
 
-/// Bytes that a node's data take on the disk, by kind: `log`, `snapshots`, `rows`. What cannot be read counts as nothing.
+/// Bytes that a node's data take on the disk, by kind: `log`, `snapshots`, `kv`. What cannot be read counts as nothing.
 pub(crate) fn bytes_by_kind(data: &Path) -> [(&'static str, u64); 3] {
     let shards: Vec<PathBuf> = entries(&data.join("shards")).map(|shard| shard.path()).collect();
     let of_all = |kind: &str| shards.iter().map(|shard| bytes_in(&shard.join(kind))).sum();
     [
         ("log", of_all("log")),
         ("snapshots", of_all("snapshots")),
-        ("rows", bytes_in(&data.join("rows"))),
+        ("kv", bytes_in(&data.join("rows"))),
     ]
 }
 

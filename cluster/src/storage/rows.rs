@@ -162,7 +162,7 @@ impl Shared {
     fn fail(&self, op: &'static str, error: &io::Error) -> io::Error {
         instruments::failed(op, error);
         if error.kind() == io::ErrorKind::InvalidData {
-            instruments::corruption("rows");
+            instruments::corruption("kv");
         }
         tracing::error!(op, %error, "the row store takes nothing more until it is opened again");
         let first = self.fail_stop.fail(error);
@@ -262,9 +262,9 @@ impl Shared {
     fn sync_now(&self) -> io::Result<()> {
         let applied = self.queue.lock().applied_written.clone();
         let started = Instant::now();
-        self.with_sled("rows_flush", |db| db.flush())?;
-        self.file.sync_data().map_err(|error| self.fail("rows_sync", &error))?;
-        instruments::record_fsync("rows", started.elapsed());
+        self.with_sled("kv_flush", |db| db.flush())?;
+        self.file.sync_data().map_err(|error| self.fail("kv_sync", &error))?;
+        instruments::record_fsync("kv", started.elapsed());
         *self.durable.write() = applied;
         Ok(())
     }
@@ -274,11 +274,11 @@ impl Shared {
         let until = [key, &[0]].concat();
         let mut found = self.scan_pending(key, &until, 1)?;
         if found.rows.is_empty() && !rows_codec::is_in_run(key) {
-            let found = self.with_sled("rows_get", |db| db.get(key))?;
+            let found = self.with_sled("kv_get", |db| db.get(key))?;
             return Ok(found.map(|stored| Bytes::copy_from_slice(&stored)));
         }
         if found.rows.is_empty() {
-            self.add_written("rows_get", &mut found)?;
+            self.add_written("kv_get", &mut found)?;
         }
         Ok(found.rows.into_values().next())
     }
@@ -326,7 +326,7 @@ impl Shared {
     }
 
     fn damaged(&self, error: io::Error) -> io::Error {
-        self.fail("rows_read", &error)
+        self.fail("kv_read", &error)
     }
 }
 
@@ -388,7 +388,7 @@ impl RowStore for SledRows {
             rows_codec::row_key(shard, table, until),
         );
         let mut found = self.shared.scan_pending(&from, &until, limit)?;
-        self.shared.add_written("rows_scan", &mut found)?;
+        self.shared.add_written("kv_scan", &mut found)?;
         let mut rows = Vec::new();
         for (key, stored) in found.rows {
             let (_, value) = rows_codec::read_row(&stored).map_err(|error| self.shared.damaged(error))?;
@@ -426,7 +426,7 @@ impl RowStore for SledRows {
         let mut page = ExportPage::new(after, up_to);
         let mut looked_at = 0;
         let mut damage = None;
-        let next = self.shared.with_sled("rows_export", |db| {
+        let next = self.shared.with_sled("kv_export", |db| {
             for row in db.range((Bound::Included(start), end)) {
                 let (key, stored) = row?;
                 if page.len() >= max_bytes || looked_at == limits::ROWS_EXPORT_SCAN_MAX {
@@ -470,7 +470,7 @@ impl RowStore for SledRows {
         let shared = &self.shared;
         shared.wait_until_written()?;
         // First the index: rows without it are no harm, it without rows would be.
-        shared.with_sled("rows_clear", |db| db.remove(rows_codec::applied_key(shard)))?;
+        shared.with_sled("kv_clear", |db| db.remove(rows_codec::applied_key(shard)))?;
         {
             let mut queue = shared.queue.lock();
             queue.applied_queued.remove(&shard);
@@ -478,7 +478,7 @@ impl RowStore for SledRows {
         }
         shared.sync()?;
         loop {
-            let removed = shared.with_sled("rows_clear", |db| {
+            let removed = shared.with_sled("kv_clear", |db| {
                 let mut batch = sled::Batch::default();
                 let mut count = 0;
                 for key in db
@@ -503,7 +503,7 @@ impl RowStore for SledRows {
             rows_codec::row_key(shard, table, until),
         );
         loop {
-            let forgotten = self.shared.with_sled("rows_forget", |db| {
+            let forgotten = self.shared.with_sled("kv_erase", |db| {
                 let (mut batch, mut count) = (sled::Batch::default(), 0);
                 // A run ends where the next begins. The last is let be: more may come to it.
                 let mut runs = db.range(from.clone()..until.clone()).keys();
@@ -525,7 +525,7 @@ impl RowStore for SledRows {
     }
 
     fn bytes(&self) -> u64 {
-        self.shared.with_sled("rows_size", |db| db.size_on_disk()).unwrap_or(0)
+        self.shared.with_sled("kv_size", |db| db.size_on_disk()).unwrap_or(0)
     }
 
     fn check(&self) -> io::Result<()> {

@@ -381,5 +381,5 @@ impl<'a> Serving<'a> {
 }
 
 fn refused(reason: &'static str) {
-    counter!("kaiwa_link_refused_total", "reason" => reason).increment(1);
+    counter!("kaiwa_link_rejected_total", "reason" => reason).increment(1);
 }

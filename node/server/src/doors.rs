@@ -275,8 +275,8 @@ impl Door {
             return Ok(Either::Left(tcp));
         };
         let accepted = tokio::select! {
-            accepted = timeout(self.deadlines.head, https.accept(tcp)) => accepted.map_err(|_| "head")?,
-            () = visit.until_cut() => return Err("crowded"),
+            accepted = timeout(self.deadlines.head, https.accept(tcp)) => accepted.map_err(|_| "header_timeout")?,
+            () = visit.until_cut() => return Err("evicted"),
             () = self.stop.cancelled() => return Err("stopped"),
         };
         match accepted {
@@ -312,7 +312,7 @@ impl Door {
         let visit = Arc::clone(place.visit());
         let stream = match self.greet(tcp, &visit).await {
             Ok(connection) => TokioIo::new(Stream::new(connection, place)),
-            Err(why) => return metrics::connection_cut(self.name, why),
+            Err(why) => return metrics::connection_dropped(self.name, why),
         };
         let (guest, door) = (Arc::clone(&visit), Arc::clone(&self));
         let service = service_fn(move |request: Request<Incoming>| {
@@ -337,7 +337,7 @@ impl Door {
         });
         let connection = self.http.serve_connection(stream, service).with_upgrades();
         if let Some(why) = self.watch(connection, &visit).await {
-            metrics::connection_cut(self.name, why);
+            metrics::connection_dropped(self.name, why);
             tracing::debug!(%from, listener = self.name, why, "a connection is cut");
         }
     }
@@ -362,10 +362,10 @@ impl Door {
                 connection.as_mut().graceful_shutdown();
             }
             if connection.as_mut().poll(context).is_ready() {
-                return Poll::Ready(visit.is_cut().then_some("crowded"));
+                return Poll::Ready(visit.is_cut().then_some("evicted"));
             }
             if visit.is_cut() {
-                return Poll::Ready(Some("crowded"));
+                return Poll::Ready(Some("evicted"));
             }
             // The timer may ring too early, never too late: what happens on the way costs it nothing.
             while let Some((due, why)) = visit.due(&self.deadlines) {

@@ -145,7 +145,7 @@ impl Engine {
         command: Command,
     ) -> impl Future<Output = Result<Receipt, EngineError>> {
         self.have_applied(tenant, key, Box::new(command))
-            .inspect_err(metrics::not_served)
+            .inspect_err(metrics::request_failed)
     }
 
     async fn have_applied(
@@ -311,7 +311,7 @@ impl Engine {
         };
         let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
         let result = attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await;
-        result.inspect_err(metrics::not_served)
+        result.inspect_err(metrics::request_failed)
     }
 
     /// Two short questions that any replica answers, the second after the first. With a replica here they share one read barrier.

@@ -26,8 +26,6 @@ use told::{ENDS_AFTER, Recorders, Told};
 
 use crate::channels::out::SendResult;
 use crate::error::EngineError;
-use crate::files::scanner::Verdict;
-use crate::webhooks::Outcome;
 use policy::time_zones::current;
 
 /// How often samples are folded: until then the recorder keeps every one, whether somebody scrapes or not.
@@ -199,7 +197,8 @@ pub fn service_level_ratio(tenant: &str, queue: &str, formula: &'static str, rat
 
 /// Mean wait of the answered. NaN: nothing to tell, and no series.
 pub fn answer_speed_seconds(tenant: &str, queue: &str, seconds: f64) {
-    gauge!("kaiwa_answer_speed_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(seconds);
+    gauge!("kaiwa_average_speed_of_answer_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
+        .set(seconds);
 }
 
 /// Abandoned of offered. NaN: nothing to tell, and no series.
@@ -244,10 +243,10 @@ pub fn tenant_commands(tenant: &str, commands: u64) {
 }
 
 /// A command or a question that this node could not have served, though nothing was wrong with it.
-pub fn not_served(error: &EngineError) {
+pub fn request_failed(error: &EngineError) {
     use EngineError::{DiskFull, Internal, NoLeader, OutcomeUnknown, Overloaded};
     if let NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_) = error {
-        counter!("kaiwa_calls_not_served_total", "reason" => error.code()).increment(1);
+        counter!("kaiwa_requests_failed_total", "reason" => error.code()).increment(1);
     }
 }
 
@@ -258,56 +257,45 @@ pub fn bot_turn(outcome: &'static str) {
 
 /// What came of asking a language model.
 pub fn model_call(outcome: &'static str) {
-    counter!("kaiwa_model_calls_total", "outcome" => outcome).increment(1);
+    counter!("kaiwa_llm_requests_total", "outcome" => outcome).increment(1);
 }
 
-/// What came of sending an event to a webhook.
-pub fn webhook_attempt(outcome: &Outcome) {
-    let outcome = match outcome {
-        Outcome::Delivered => "delivered",
-        Outcome::Refused(_) => "refused",
-        Outcome::Silent(..) => "no_answer",
-        Outcome::Gone => "gone",
-    };
+/// Counts a webhook delivery attempt: `delivered`, `rejected`, `unavailable` or `gone`.
+pub fn webhook_attempt(outcome: &'static str) {
     counter!("kaiwa_webhook_attempts_total", "outcome" => outcome).increment(1);
 }
 
 /// For how long the oldest event has waited that a webhook of the tenant has not delivered.
-pub fn webhook_behind_seconds(tenant: &str, behind: Duration) {
-    gauge!("kaiwa_webhook_behind_seconds", "tenant" => tenant.to_owned()).set(behind.as_secs_f64());
+pub fn webhook_lag_seconds(tenant: &str, behind: Duration) {
+    gauge!("kaiwa_webhook_lag_seconds", "tenant" => tenant.to_owned()).set(behind.as_secs_f64());
 }
 
 /// What a customer said by way of a channel was taken, or has to come again.
 pub fn channel_received(taken: bool) {
-    let outcome = if taken { "taken" } else { "refused" };
+    let outcome = if taken { "accepted" } else { "rejected" };
     counter!("kaiwa_channel_received_total", "outcome" => outcome).increment(1);
 }
 
 /// What came of sending a message by a channel.
 pub fn channel_sent(took: &SendResult) {
     let outcome = match took {
-        SendResult::Accepted(_) => "taken",
-        SendResult::Rejected(_) | SendResult::AddressGone(_) => "refused",
-        SendResult::Retry(..) => "later",
+        SendResult::Accepted(_) => "accepted",
+        SendResult::Rejected(_) | SendResult::AddressGone(_) => "rejected",
+        SendResult::Retry(..) => "retried",
         SendResult::Unknown(_) => "unknown",
     };
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }
 
-/// What came of scanning a file.
-pub fn file_scanned(verdict: &Verdict) {
-    let outcome = match verdict {
-        Verdict::Clean => "clean",
-        Verdict::Infected(_) => "infected",
-        Verdict::Away(_) => "away",
-    };
+/// Counts a virus scan: `clean`, `infected` or `unavailable`.
+pub fn file_scanned(outcome: &'static str) {
     counter!("kaiwa_files_scanned_total", "outcome" => outcome).increment(1);
 }
 
 /// The store of files was asked for something.
-pub fn file_store_call(call: &'static str, went_well: bool) {
+pub fn file_store_call(op: &'static str, went_well: bool) {
     let outcome = if went_well { "ok" } else { "failed" };
-    counter!("kaiwa_file_store_calls_total", "call" => call, "outcome" => outcome).increment(1);
+    counter!("kaiwa_file_store_requests_total", "op" => op, "outcome" => outcome).increment(1);
 }
 
 /// A conversation came to a queue.
@@ -445,8 +433,8 @@ pub fn accepted_connections(listener: &'static str, more: f64) {
 }
 
 /// A listener ended a connection that kept it waiting.
-pub fn connection_cut(listener: &'static str, reason: &'static str) {
-    counter!("kaiwa_connections_cut_total", "listener" => listener, "reason" => reason).increment(1);
+pub fn connection_dropped(listener: &'static str, reason: &'static str) {
+    counter!("kaiwa_connections_dropped_total", "listener" => listener, "reason" => reason).increment(1);
 }
 
 /// A client's frame: `in`, `out`.
@@ -544,7 +532,7 @@ pub fn ready(ready: bool) {
 
 /// The process before this one ended because its storage had failed.
 pub fn storage_had_failed() {
-    counter!("kaiwa_storage_errors_total", "op" => "before_this_start", "kind" => "other error").increment(1);
+    counter!("kaiwa_storage_errors_total", "op" => "previous_run", "kind" => "other error").increment(1);
 }
 
 /// This node drains.
@@ -552,7 +540,7 @@ pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
 }
 
-/// The configuration was read again: `ok`, `refused`.
+/// The configuration was read again: `ok`, `rejected`.
 pub fn config_reload(result: &'static str) {
     counter!("kaiwa_config_reloads_total", "result" => result).increment(1);
 }

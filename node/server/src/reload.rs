@@ -42,7 +42,7 @@ impl Reloader {
         let mut running = self.running.lock();
         let done = self.read(&mut running, only_look);
         if !only_look {
-            metrics::config_reload(["refused", "ok"][usize::from(done.is_ok())]);
+            metrics::config_reload(["rejected", "ok"][usize::from(done.is_ok())]);
         }
         done
     }

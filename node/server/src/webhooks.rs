@@ -88,6 +88,18 @@ pub enum Outcome {
     Gone,
 }
 
+impl Outcome {
+    /// Returns the `outcome` label of `kaiwa_webhook_attempts_total`.
+    fn label(&self) -> &'static str {
+        match self {
+            Self::Delivered => "delivered",
+            Self::Refused(_) => "rejected",
+            Self::Silent(..) => "unavailable",
+            Self::Gone => "gone",
+        }
+    }
+}
+
 /// A webhook as it is set: another version of its document, of a secret, or of an account, is another one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Wanted {
@@ -212,7 +224,7 @@ fn tell(leader: &LeaderContext, running: &HashMap<Wanted, Running>) {
     }
     for (tenant, oldest_ms) in oldest {
         let behind = Duration::from_millis(now_ms().saturating_sub(oldest_ms));
-        metrics::webhook_behind_seconds(&leader.tenant_name(tenant), behind);
+        metrics::webhook_lag_seconds(&leader.tenant_name(tenant), behind);
     }
 }
 
@@ -448,7 +460,7 @@ impl Delivering {
             tokio::select! {
                 Some((number, outcome)) = sending.next() => {
                     if let Target::Webhook(..) = target {
-                        metrics::webhook_attempt(&outcome);
+                        metrics::webhook_attempt(outcome.label());
                     }
                     let attempts = |deliveries: &Deliveries| deliveries.kept().down.as_ref().map_or(0, |down| down.attempts);
                     let before = attempts(&deliveries);

@@ -49,7 +49,9 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
         {
             tracing::info!(%shard, %to, "leadership goes to a node that leads less");
             let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
-            replica.transfer_leadership(to, TransferReason::Spread, deadline).await;
+            replica
+                .transfer_leadership(to, TransferReason::Rebalance, deadline)
+                .await;
         }
     }
 }

@@ -55,7 +55,7 @@ impl SledRows {
             Err(error) if is_damage(&error) => error,
             Err(error) => return Err(failed(error)),
         };
-        instruments::corruption("rows");
+        instruments::corruption("kv");
         let quarantine = quarantine(&path).map_err(failed)?;
         tracing::error!(folder = %folder.display(), %error, "the rows are damaged; they are set aside, to be refilled");
         let rows = Self::create(&path, lock).map_err(failed)?;

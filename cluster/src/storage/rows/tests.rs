@@ -382,7 +382,7 @@ fn after_a_failure_every_call_gives_the_first_error() {
     let rows = open(folder.path());
     rows.write(SHARD, 1, vec![row(0, b"a", Some("1"))]).unwrap();
     rows.barrier(SHARD, 1).unwrap();
-    rows.shared.fail("rows_sync", &io::Error::other("the disk is gone"));
+    rows.shared.fail("kv_sync", &io::Error::other("the disk is gone"));
     let results = [
         rows.write(SHARD, 2, Vec::new()),
         rows.get(SHARD, 0, b"a").map(drop),

@@ -21,7 +21,7 @@ pub(super) fn run(shared: &Arc<Shared>) {
         for (shard, index) in &write_batch.applied {
             batch.insert(&rows_codec::applied_key(*shard), &index.to_be_bytes());
         }
-        if shared.with_sled("rows_write", |db| apply(db, batch, rows)).is_err() {
+        if shared.with_sled("kv_write", |db| apply(db, batch, rows)).is_err() {
             return;
         }
         finish(shared, &write_batch);

@@ -119,7 +119,7 @@ pub fn report_queue(tenant: &str, queue: &str, figures: &QueueFigures, now_ms: u
         ("available", agents.available),
         ("away", agents.away),
         ("draining", agents.draining),
-        ("suspect", agents.suspect),
+        ("disconnected", agents.suspect),
         ("offline", agents.offline),
     ] {
         metrics::queue_agents(tenant, queue, state, u64::from(count));
@@ -187,7 +187,7 @@ fn outcome_label(outcome: CloseOutcome) -> &'static str {
         CloseOutcome::Abandoned => "abandoned",
         CloseOutcome::ShortAbandoned => "short_abandoned",
         CloseOutcome::Offline => "offline",
-        CloseOutcome::Cancelled => "cancelled",
+        CloseOutcome::Cancelled => "canceled",
         CloseOutcome::SilentAbandoned => "silent_abandoned",
     }
 }

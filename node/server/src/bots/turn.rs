@@ -333,7 +333,7 @@ async fn propose(
     let mut outcome = match talk.moves.then {
         _ if failed.is_some() => "failed",
         Then::Wait => "answered",
-        Then::HandOver { .. } => "handed_over",
+        Then::HandOver { .. } => "handoff",
         Then::Close { .. } => "closed",
     };
     talk.moves.rating = talk.moves.rating.filter(|_| view.rating.is_none());

@@ -124,11 +124,11 @@ impl Visit {
         let at = |since, most| self.began + Duration::from_millis(since) + most;
         let unread_since = self.unread_since.load(Relaxed);
         if unread_since != NOTHING_WAITS {
-            return Some((at(unread_since, deadlines.write), "unread"));
+            return Some((at(unread_since, deadlines.write), "write_timeout"));
         }
         let since = self.since.load(Relaxed);
         match self.doing.load(Relaxed) {
-            HEAD => Some((at(since, deadlines.head), "head")),
+            HEAD => Some((at(since, deadlines.head), "header_timeout")),
             IDLE => Some((at(since, deadlines.idle), "idle")),
             _ => None,
         }

@@ -49,7 +49,11 @@ impl Scanner {
             Ok(Err(error)) => Verdict::Away(error.to_string()),
             Err(_) => Verdict::Away(format!("no answer within {} s", SCAN_MAX.as_secs())),
         };
-        metrics::file_scanned(&verdict);
+        metrics::file_scanned(match verdict {
+            Verdict::Clean => "clean",
+            Verdict::Infected(_) => "infected",
+            Verdict::Away(_) => "unavailable",
+        });
         verdict
     }
 

@@ -46,7 +46,7 @@ fn report_everything() {
     connection_opened("agent", "websocket");
     connection_closed("agent", "websocket", "client");
     accepted_connections("api", 1.0);
-    connection_cut("api", "head");
+    connection_dropped("api", "header_timeout");
     message("in", "agent");
     message_delivery(ms);
     messages_redelivered(3);
@@ -60,12 +60,12 @@ fn report_everything() {
     ready(true);
     draining(false);
     config_reload("ok");
-    not_served(&EngineError::NoLeader);
+    request_failed(&EngineError::NoLeader);
     bot_turn("answered");
     model_call("answered");
-    webhook_attempt(&Outcome::Delivered);
-    webhook_behind_seconds("t", Duration::from_secs(5));
-    file_scanned(&Verdict::Clean);
+    webhook_attempt("delivered");
+    webhook_lag_seconds("t", Duration::from_secs(5));
+    file_scanned("clean");
     file_store_call("put", true);
     channel_received(true);
     channel_sent(&SendResult::Accepted(None));

@@ -1,7 +1,7 @@
-//! A cluster of child processes on loopback: for the demo, the failover tests and the load harness.
+//! Starts and controls the node processes.
 //!
-//! Each node is a real `kaiwa serve` with a configuration file, certificates, ports and a folder of its own. Dropping the
-//! [`LocalCluster`] ends the processes; should this process itself be killed, they see their standard input close and stop.
+//! Each node is a real `kaiwa serve` with its own configuration file, certificate, ports and data directory. Dropping the
+//! [`LocalCluster`] kills the nodes. If this process is killed instead, the nodes stop because their standard input closes.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -24,32 +24,32 @@ use protocol::status::StatusBody;
 
 use crate::scrape::Scrape;
 
-/// A node that gives its metrics gives them at once.
-const METRICS_PATIENCE: Duration = Duration::from_secs(2);
+/// A healthy node answers a scrape immediately.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How to make a local cluster.
+/// Options for [`LocalCluster::start`].
 #[derive(Clone, Debug)]
 pub struct LocalOptions {
     /// The `kaiwa` binary.
     pub binary: PathBuf,
-    /// Folder for everything.
+    /// The directory for configuration, certificates, logs and data.
     pub dir: PathBuf,
-    /// Nodes, numbered from 1.
+    /// The number of nodes. Their ids start at 1.
     pub nodes: u64,
-    /// First of the ports (node n: base + n, base + 100 + n, base + 200 + n); `None`: free ones.
+    /// Node n listens on base + n, base + 100 + n and base + 200 + n. `None` picks free ports.
     pub port_base: Option<u16>,
     /// Shards beside the directory.
     pub shards: u32,
     /// `log.filter`.
     pub log: String,
-    /// Further lines of configuration, for every node.
+    /// TOML that is appended to every node's configuration.
     pub more: String,
-    /// Nodes that do not run just here: elsewhere in the network, or on another disk.
+    /// Overrides by node id, for example a network namespace or another disk.
     pub places: BTreeMap<u64, NodeSetup>,
 }
 
 impl LocalOptions {
-    /// So many nodes on free ports, with one shard.
+    /// Returns options for `nodes` nodes on free ports, with one shard.
     pub fn new(binary: impl Into<PathBuf>, dir: impl Into<PathBuf>, nodes: u64) -> Self {
         Self {
             binary: binary.into(),
@@ -67,14 +67,13 @@ impl LocalOptions {
 /// Where a node runs, and how it is started.
 #[derive(Clone, Debug)]
 pub struct NodeSetup {
-    /// Where it listens, and is reached.
+    /// The address that the node listens on.
     pub address: IpAddr,
-    /// Its data folder; unless given, one in the cluster's folder.
+    /// The data directory. Defaults to a subdirectory of the cluster's directory.
     pub data: Option<PathBuf>,
-    /// What comes before the binary on its command line: `ip netns exec n1`. It must end by executing what follows, so that the
-    /// process is the node's.
+    /// A command prefix such as `ip netns exec n1` or `valgrind`. It must `exec` its arguments, so that signals reach the node.
     pub launcher: Vec<OsString>,
-    /// Further environment.
+    /// Additional environment variables.
     pub environment: BTreeMap<String, OsString>,
 }
 
@@ -113,7 +112,7 @@ struct LocalNode {
     child: Option<Child>,
 }
 
-/// The processes and the way to them.
+/// A cluster of child processes, with a client for their admin APIs.
 pub struct LocalCluster {
     options: LocalOptions,
     admin_key: String,
@@ -122,7 +121,11 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Writes what is missing (certificates, configuration), starts every node, and makes the cluster if it is new.
+    /// Creates missing certificates, starts every node, initializes a new cluster and waits until it is ready.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file cannot be written, or a node exits or is not ready in time. The error then quotes the node's log.
     pub async fn start(options: LocalOptions) -> Result<Self> {
         private::create_folder(&options.dir).with_context(|| format!("{} cannot be made", options.dir.display()))?;
         let admin_key = load_or_create_secret(&options.dir.join("admin.key"))?;
@@ -179,7 +182,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Gives a node another certificate, in the place of the one that it has.
+    /// Replaces a node's certificate and key.
     pub fn renew_certificate(&self, id: u64) -> Result<()> {
         let address = self.node(id)?.place.address.to_string();
         for kind in ["pem", "key"] {
@@ -189,7 +192,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// From its next start on the other nodes reach a node at another port, of which nobody is told; its new address.
+    /// Changes a stopped node's cluster port without informing its peers, and returns the new address.
     pub fn move_node(&mut self, id: u64) -> Result<SocketAddr> {
         let LocalNode { mut ports, place, .. } = self
             .nodes
@@ -205,12 +208,12 @@ impl LocalCluster {
         self.cluster_address(id)
     }
 
-    /// Says where a node is to run that is prepared later.
+    /// Sets the overrides that a later [`LocalCluster::prepare`] uses.
     pub fn set_place(&mut self, id: u64, place: NodeSetup) {
         self.options.places.insert(id, place);
     }
 
-    /// What a node is started with; a change counts from its next start. Address and data folder stay as they were prepared.
+    /// Returns a node's setup. Changes apply at its next start, except for the address and the data directory.
     pub fn place_mut(&mut self, id: u64) -> Result<&mut NodeSetup> {
         Ok(&mut self.node_mut(id)?.place)
     }
@@ -281,7 +284,7 @@ filter = "{log}"
         Ok(())
     }
 
-    /// SIGKILL, and waits until the process is gone.
+    /// Sends SIGKILL and waits until the process has exited.
     pub fn kill(&mut self, id: u64) -> Result<()> {
         if let Some(mut child) = self.node_mut(id)?.child.take() {
             child.kill()?;
@@ -290,7 +293,7 @@ filter = "{log}"
         Ok(())
     }
 
-    /// SIGKILL to several at once.
+    /// Sends SIGKILL to all nodes at once and waits until they have exited.
     pub fn kill_all(&mut self) -> Result<()> {
         for node in self.nodes.values_mut() {
             if let Some(child) = &mut node.child {
@@ -391,7 +394,11 @@ filter = "{log}"
         Ok((node.place.address, node.ports.cluster).into())
     }
 
-    /// One call of a node's admin API; the JSON body of a success, or what the problem says.
+    /// Calls a node's admin API and returns the JSON body, or `Null` if there is none.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unreachable or the status is not 2xx.
     pub async fn admin(&self, id: u64, method: reqwest::Method, path: &str, body: Option<&Value>) -> Result<Value> {
         let url = format!("{}{path}", self.admin_url(id)?);
         let mut request = self.http.request(method.clone(), &url).bearer_auth(&self.admin_key);
@@ -415,10 +422,10 @@ filter = "{log}"
         serde_json::from_value(status).context("the status is not as expected")
     }
 
-    /// What a node's `/metrics` says now.
+    /// Scrapes a node's `/metrics`.
     pub async fn metrics(&self, id: u64) -> Result<Scrape> {
         let url = format!("{}/metrics", self.admin_url(id)?);
-        let response = self.http.get(url).timeout(METRICS_PATIENCE).send().await?;
+        let response = self.http.get(url).timeout(METRICS_TIMEOUT).send().await?;
         Ok(Scrape::parse(&response.error_for_status()?.text().await?))
     }
 
@@ -426,7 +433,7 @@ filter = "{log}"
     pub fn load_tenant(&self, file: &Path, tenant: TenantId) -> Result<()> {
         let mut load = self.command(1)?;
         load.args(["tenant", "load"]).arg(file);
-        said(load.args(["--tenant", &tenant.to_string()]).output()?).context("the tenant was not loaded")?;
+        stdout_of(load.args(["--tenant", &tenant.to_string()]).output()?).context("the tenant was not loaded")?;
         Ok(())
     }
 
@@ -440,15 +447,19 @@ filter = "{log}"
         Ok(command)
     }
 
-    /// Runs `kaiwa` with these arguments, as an operator of this node would; what it said.
+    /// Runs the `kaiwa` CLI against a node and returns its standard output.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the standard error output if the exit code is not 0.
     pub async fn kaiwa(&self, id: u64, arguments: &[&str]) -> Result<String> {
         let mut command = self.command(id)?;
         command.args(arguments);
         let output = tokio::task::spawn_blocking(move || command.output()).await??;
-        said(output).with_context(|| format!("kaiwa {}", arguments.join(" ")))
+        stdout_of(output).with_context(|| format!("kaiwa {}", arguments.join(" ")))
     }
 
-    /// Makes the cluster of the first nodes, unless it is there.
+    /// Initializes the cluster unless it already exists.
     async fn init(&mut self) -> Result<()> {
         if self.status(1).await?.cluster.is_some() {
             return Ok(());
@@ -556,7 +567,7 @@ impl Drop for LocalCluster {
     }
 }
 
-/// A secret that is made once and kept in a file.
+/// Reads a secret from `file`, or generates it and creates the file.
 pub fn load_or_create_secret(file: &Path) -> io::Result<String> {
     match fs::read_to_string(file) {
         Ok(secret) => Ok(secret.trim().to_owned()),
@@ -569,8 +580,8 @@ pub fn load_or_create_secret(file: &Path) -> io::Result<String> {
     }
 }
 
-/// What a program said; an error if it failed.
-fn said(output: Output) -> Result<String> {
+/// Returns a command's standard output, or its standard error as the error.
+fn stdout_of(output: Output) -> Result<String> {
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         false => bail!("{}", String::from_utf8_lossy(&output.stderr)),

@@ -32,7 +32,7 @@ try {
   `);
   const api = (await cluster.state()).seen.nodes[0].api;
   const env = { ...process.env, KAIWA_ADMIN_KEY: cluster.admin.key };
-  const words = ["practice", "Mia", "--api", api, "--admin", cluster.admin.url, "--customers", customers, "--at-once", "1"];
+  const words = ["practice", "Mia", "--api", api, "--admin", cluster.admin.url, "--customers", customers, "--concurrency", "1"];
   practice = spawn(options.kaiwa, words, { env, stdio: ["ignore", "pipe", "inherit"] });
   practice.stdout.on("data", (data) => (said += data));
   const { found: [link] } = await until("the link to the desk", 30000, () => /http\S+\/desk\S+/.exec(said));

@@ -250,7 +250,7 @@ await play("supervisor", async (scene) => {
     await sue.sees("All queues", "#compared");
   });
   const [trace, other] = ["trace.json", "other.toml"].map((name) => join(folder, name));
-  scene.kaiwa("replay", "export", "--tenant", "Mugs", "--from", from, "--until", to, "--out", trace);
+  scene.kaiwa("replay", "export", "--tenant", "Mugs", "--from", from, "--to", to, "--out", trace);
   writeFileSync(other, scene.kaiwa("policy", "show", "--tenant", "Mugs").replace("attributes.topic == 'price'", rule));
   const [, a, b] = JSON.parse(scene.kaiwa("replay", "run", trace, "--policy", other, "--json")).map(({ all }) => all);
   const [level, longest] = [await line("Service level"), await line("Longest wait")];

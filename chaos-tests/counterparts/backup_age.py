@@ -29,7 +29,7 @@ def check(kaiwa, folder):
     encrypted, plain, key = folder / "encrypted", folder / "plain", secrets.token_hex(32)
     with Node(kaiwa, folder).running() as node:
         node.with_the_demo()
-        node.run("backup", "take", encrypted, "--backup-key", key)
+        node.run("backup", "create", encrypted, "--backup-key", key)
     files = sorted(encrypted.glob("shard-*/*.backup"))
     assert files, "the backup has no files"
     for file in files:

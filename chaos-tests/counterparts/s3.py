@@ -53,9 +53,9 @@ def check(kaiwa, folder):
         boto3.client("s3").create_bucket(Bucket="backups")
         with Node(kaiwa, folder).running() as node:
             tenant = node.with_the_demo()
-            print(node.run("backup", "take", PLACE), end="")
+            print(node.run("backup", "create", PLACE), end="")
             node.ask("PUT", f"/v1/admin/tenants/{tenant}", {"name": "After the first backup"})
-            print(node.run("backup", "take", PLACE), end="")
+            print(node.run("backup", "create", PLACE), end="")
             print(node.run("backup", "verify", PLACE), end="")
             before = node.ask("GET", "/v1/admin/tenants"), node.ask("GET", f"/v1/admin/tenants/{tenant}/agents")
         other = Node(kaiwa, folder, 2)

@@ -369,7 +369,7 @@ def queue_stuck(cluster):
     status, answer = cluster.call("POST", f"/v1/conversations/{conversation}/offer/decline", agent, {"epoch": epoch})
     assert status == 200, answer
     yield
-    why = cluster.nodes[0].run("why", conversation, "--tenant", cluster.tenant)
+    why = cluster.nodes[0].run("explain", conversation, "--tenant", cluster.tenant)
     assert "you" in why and "declined" in why, why
     cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
     cluster.call("POST", "/v1/me/sign-out", agent, {})

@@ -401,7 +401,7 @@ impl Testbed {
     /// Takes a backup; what the command said.
     pub async fn back_up(&mut self) -> Result<String> {
         let folder = self.backup();
-        let take = async |cluster: &LocalCluster, id| cluster.kaiwa(id, &["backup", "take", &folder]).await;
+        let take = async |cluster: &LocalCluster, id| cluster.kaiwa(id, &["backup", "create", &folder]).await;
         self.by_anybody(&[], take).await
     }
 

@@ -6,6 +6,7 @@ mod audit;
 mod backup;
 mod campaign;
 mod cluster;
+mod explain;
 mod feed;
 mod mcp;
 mod policy;
@@ -16,7 +17,6 @@ mod start;
 mod status;
 mod tenant;
 mod token;
-mod why;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -92,7 +92,7 @@ enum Command {
     #[command(subcommand)]
     Token(token::TokenCommand),
     /// Says why a conversation went to whom it went, or why it still waits
-    Why(why::WhyArgs),
+    Explain(explain::ExplainArgs),
     /// Prints what a shell needs to complete commands: `kaiwa completions bash`
     Completions {
         /// Which shell
@@ -100,7 +100,7 @@ enum Command {
     },
     /// Writes a manual page for each command, for packages
     #[command(hide = true)]
-    Manual {
+    ManPages {
         /// The folder
         dir: PathBuf,
     },
@@ -118,8 +118,8 @@ struct DemoArgs {
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().port_base)]
     port_base: u16,
     /// Runs for so long, then stops and accounts for everything (`30s`, `5m`)
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
-    for_: Option<Duration>,
+    #[arg(long = "duration", value_name = "DURATION", value_parser = duration)]
+    run_time: Option<Duration>,
     /// Nodes
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().nodes)]
     nodes: u64,
@@ -244,14 +244,14 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Report(args) => report::run(&args),
         Command::Token(command) => token::run(command),
         Command::Practice(args) => practice::run(args),
-        Command::Why(args) => block_on(why::run(&args))?,
+        Command::Explain(args) => block_on(explain::run(&args))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "kaiwa", &mut script);
             say(&String::from_utf8_lossy(&script));
             Ok(())
         }
-        Command::Manual { dir } => {
+        Command::ManPages { dir } => {
             let written = clap_mangen::generate_to(Cli::command(), &dir);
             written.map_err(|error| CliError::Usage(format!("{}: {error}", dir.display())))
         }
@@ -263,7 +263,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
         fresh,
         data,
         port_base,
-        for_,
+        run_time,
         nodes,
         customers_per_minute,
     } = args;
@@ -271,7 +271,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
         fresh,
         data,
         port_base,
-        for_,
+        run_time,
         nodes,
         customers_per_minute,
     };

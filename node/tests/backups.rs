@@ -59,7 +59,7 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
     let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "load", &other]);
     assert!(done, "{said}");
     for (text, expected) in [("after it", "entries 0 to"), ("after the second", "entries")] {
-        let (done, said) = kaiwa(&nodes, SECRET, &["backup", "take", &backup]);
+        let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &backup]);
         assert!(done && said.contains(expected), "{said}");
         say(&nodes, &format!("{path}/messages"), text).await;
     }
@@ -77,7 +77,7 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
     assert_eq!(texts(&nodes, &path, &ann).await, ["before the first", "after it"]);
     say(&nodes, &format!("{path}/messages"), "in the new cluster").await;
 
-    let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "disk"]);
+    let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "disk-usage"]);
     let largest = said.lines().next().unwrap_or_default();
     assert!(
         done && largest.ends_with(" kept") && !largest.contains(" 0 entries"),

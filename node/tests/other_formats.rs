@@ -84,7 +84,7 @@ fn a_backup_of_another_format_is_refused_and_left_untouched() {
     write(&root.path().join("old/shard-0/00000000000000000009.backup"), OLD_BACKUP);
     for arguments in [
         "backup verify old",
-        "backup take old --key 0123456789abcdef",
+        "backup create old --key 0123456789abcdef",
         "restore old --config node.toml --node 1=127.0.0.1:7000",
     ] {
         assert_refused(root.path(), arguments, 1);

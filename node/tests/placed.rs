@@ -72,12 +72,16 @@ async fn a_node_serves_tenants_that_others_hold() {
     assert_eq!(told["entries"][0]["content"]["body"]["text"], "a ***", "{told}");
 
     let backup = nodes.folder().join("backup").display().to_string();
-    let alone = nodes.cluster.kaiwa(1, &["backup", "take", &backup]).await.unwrap_err();
+    let alone = nodes
+        .cluster
+        .kaiwa(1, &["backup", "create", &backup])
+        .await
+        .unwrap_err();
     assert!(format!("{alone:#}").contains("held by other nodes"), "{alone:#}");
     let all: Vec<String> = (1..=4).map(|id| nodes.cluster.admin_url(id).unwrap()).collect();
     let said = nodes
         .cluster
-        .kaiwa(1, &["backup", "take", &backup, "--admin", &all.join(",")])
+        .kaiwa(1, &["backup", "create", &backup, "--admin", &all.join(",")])
         .await
         .unwrap();
     assert!(said.contains("shard 1: entries 0 to"), "{said}");

@@ -64,7 +64,7 @@ pub struct DemoOptions {
     /// The page; node n listens on base + n (cluster), base + 100 + n (api) and base + 200 + n (admin).
     pub port_base: u16,
     /// Runs for so long, then stops and accounts for everything; `None`: until Ctrl-C.
-    pub for_: Option<Duration>,
+    pub run_time: Option<Duration>,
     /// Nodes.
     pub nodes: u64,
     /// Simulated customers that come, on average. 0: none.
@@ -77,7 +77,7 @@ impl Default for DemoOptions {
             fresh: false,
             data: PathBuf::from("data/demo"),
             port_base: 7_400,
-            for_: None,
+            run_time: None,
             nodes: 3,
             customers_per_minute: 20,
         }
@@ -218,7 +218,7 @@ impl RunningDemo {
         let mut customers = tokio::spawn(customers::run(Arc::clone(&fixture), options.customers_per_minute));
         tokio::select! {
             () = interrupted.cancelled() => {}
-            () = sleep(options.for_.unwrap_or_default()), if options.for_.is_some() => {}
+            () = sleep(options.run_time.unwrap_or_default()), if options.run_time.is_some() => {}
             Some(ended) = watching.join_next() => ended?.context("the page")?,
         }
 
@@ -249,7 +249,7 @@ impl RunningDemo {
         verdict(
             fixture.tracker.totals(),
             &fixture.tracker.faults(),
-            options.for_.is_some(),
+            options.run_time.is_some(),
         )
     }
 

@@ -31,10 +31,10 @@ const SECRET_MIN_BYTES: usize = 32;
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
     /// Takes one while the cluster works: everything the first time, and what has come since from then on
-    Take {
+    Create {
         /// A folder, made if missing, or `s3://bucket/prefix`. One for each cluster
-        #[arg(value_name = "PLACE")]
-        place: String,
+        #[arg(value_name = "LOCATION")]
+        location: String,
         /// Everything again
         #[arg(long)]
         full: bool,
@@ -55,8 +55,8 @@ pub(super) enum BackupCommand {
     /// Reads all of it, and says what is there
     Verify {
         /// The folder, or `s3://bucket/prefix`
-        #[arg(value_name = "PLACE")]
-        place: String,
+        #[arg(value_name = "LOCATION")]
+        location: String,
         #[command(flatten)]
         key: SecretArg,
     },
@@ -102,8 +102,8 @@ impl SecretArg {
 #[derive(Debug, Args)]
 pub(super) struct RestoreArgs {
     /// The backup: a folder, or `s3://bucket/prefix`
-    #[arg(value_name = "PLACE")]
-    place: String,
+    #[arg(value_name = "LOCATION")]
+    location: String,
     /// Configuration of the node whose data folder is made, which must be empty
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
@@ -119,8 +119,8 @@ pub(super) struct RestoreArgs {
 
 pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
     match command {
-        BackupCommand::Take {
-            place,
+        BackupCommand::Create {
+            location,
             full,
             key,
             admin,
@@ -131,15 +131,15 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
                 Admin::new(&AdminArgs { admin, key })
             });
             let admins = admins.collect::<Result<Vec<_>, _>>()?;
-            block_on(take(&place, full, &key, &admins))?
+            block_on(create(&location, full, &key, &admins))?
         }
-        BackupCommand::Verify { place, key } => block_on(verify_all(&place, &key))?,
+        BackupCommand::Verify { location, key } => block_on(verify_all(&location, &key))?,
     }
 }
 
-async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
-    let (store, secret) = (Store::at(place)?, key.get()?);
-    for (shard, files) in some_files(&store, place).await? {
+async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
+    let (store, secret) = (Store::at(location)?, key.get()?);
+    for (shard, files) in some_files(&store, location).await? {
         let mut last = None;
         for file in &files {
             let about = check(store.open(file).await?, secret).with_context(|| file.to_string())?;
@@ -163,10 +163,10 @@ async fn verify_all(place: &str, key: &SecretArg) -> Result<(), CliError> {
 }
 
 /// Those of all shards.
-async fn some_files(store: &Store, place: &str) -> Result<BTreeMap<ShardId, Vec<Kept>>, CliError> {
+async fn some_files(store: &Store, location: &str) -> Result<BTreeMap<ShardId, Vec<Kept>>, CliError> {
     let files = store.files().await?;
     match files.is_empty() {
-        true => Err(CliError::Failed(anyhow!("{place}: there is no backup"))),
+        true => Err(CliError::Failed(anyhow!("{location}: there is no backup"))),
         false => Ok(files),
     }
 }
@@ -235,8 +235,8 @@ async fn refuse_other_format(
     }
 }
 
-async fn take(place: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
-    let (store, secret) = (Store::at(place)?, key.get()?);
+async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
+    let (store, secret) = (Store::at(location)?, key.get()?);
     let files = store.files().await?;
     refuse_other_format(&store, &files, secret).await?;
     let (holders, cluster) = holders(admins).await?;
@@ -289,10 +289,10 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
     let secret = args.key.get()?;
     let part = match &args.tenant {
-        Some(tenant) => Some(block_on(alone(&args.place, secret, tenant))??),
+        Some(tenant) => Some(block_on(alone(&args.location, secret, tenant))??),
         None => None,
     };
-    let streams = block_on(streams(&args.place, secret))??;
+    let streams = block_on(streams(&args.location, secret))??;
     let made = restore_node(&config.to_cluster_config(), &nodes, streams, part);
     let cluster = made.map_err(|error: RestoreError| CliError::Failed(error.into()))?;
     let folder = config.node.data_dir.display();
@@ -302,11 +302,11 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
 }
 
 /// The tenant of this name or id, as the backup's directory has it.
-async fn alone(place: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
-    let store = Store::at(place)?;
-    let files = some_files(&store, place).await?;
+async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
+    let store = Store::at(location)?;
+    let files = some_files(&store, location).await?;
     let newest = files.get(&DIRECTORY).and_then(|files| files.last());
-    let newest = newest.with_context(|| format!("{place}: the directory, shard 0, is not in the backup"))?;
+    let newest = newest.with_context(|| format!("{location}: the directory, shard 0, is not in the backup"))?;
     let state = state_of(
         open(store.open(newest).await?, secret)?,
         FORMAT,
@@ -331,10 +331,10 @@ async fn alone(place: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dy
 }
 
 /// The files of each shard, back to the last full one, which has all that is before it. All are read once before anything is written.
-async fn streams(place: &str, secret: Option<&str>) -> Result<Streams, CliError> {
-    let store = Store::at(place)?;
+async fn streams(location: &str, secret: Option<&str>) -> Result<Streams, CliError> {
+    let store = Store::at(location)?;
     let mut streams: Streams = BTreeMap::new();
-    for (shard, files) in some_files(&store, place).await? {
+    for (shard, files) in some_files(&store, location).await? {
         let mut needed = Vec::new();
         for file in files.iter().rev() {
             let mut opened = store.open(file).await?;

@@ -72,7 +72,7 @@ pub(super) enum ClusterCommand {
         config: PathBuf,
         /// Does it; without this it is only said what the node has
         #[arg(long)]
-        accept_loss: bool,
+        accept_data_loss: bool,
     },
     /// Makes an authority (if there is none) and certificates for nodes
     Certs(CertsArgs),
@@ -117,7 +117,10 @@ pub(super) struct CertsArgs {
 pub(super) fn run(command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Certs(args) => certs(&args),
-        ClusterCommand::Recover { config, accept_loss } => recover(&config, accept_loss),
+        ClusterCommand::Recover {
+            config,
+            accept_data_loss,
+        } => recover(&config, accept_data_loss),
         ClusterCommand::Status(args) => block_on(status::run(&args))?,
         other => block_on(change(other))?,
     }
@@ -180,7 +183,10 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
         }
         ClusterCommand::Status(args) => status::run(&args).await,
         ClusterCommand::Certs(args) => certs(&args),
-        ClusterCommand::Recover { config, accept_loss } => recover(&config, accept_loss),
+        ClusterCommand::Recover {
+            config,
+            accept_data_loss,
+        } => recover(&config, accept_data_loss),
     }
 }
 
@@ -224,7 +230,7 @@ fn reached_at(address: &str) -> Result<PeerAddress, CliError> {
         .map_err(|error: NoAddress| CliError::Usage(error.to_string()))
 }
 
-fn recover(file: &Path, accept_loss: bool) -> Result<(), CliError> {
+fn recover(file: &Path, accept_data_loss: bool) -> Result<(), CliError> {
     let failed = |error: RecoveryError| CliError::Failed(error.into());
     let config = NodeConfig::load(file)?;
     let node = config.node.id;
@@ -241,12 +247,12 @@ fn recover(file: &Path, accept_loss: bool) -> Result<(), CliError> {
             "shard {shard}: entries up to {last_index}, of which {committed_index} are known to be at a majority"
         ));
     }
-    if !accept_loss {
+    if !accept_data_loss {
         say(
             "\nNothing was changed. Of the servers that are left, take the one with the highest numbers; what only the lost ones had will be gone.",
         );
         say(&format!(
-            "With --accept-loss node {node} goes on alone, as a new cluster."
+            "With --accept-data-loss node {node} goes on alone, as a new cluster."
         ));
         return Ok(());
     }

@@ -79,7 +79,7 @@ pub(super) struct ApplyArgs {
     file: PathBuf,
     /// Refused when another version is in force
     #[arg(long, value_name = "VERSION")]
-    expected: Option<u64>,
+    expected_version: Option<u64>,
     /// What the change is for
     #[arg(long, default_value = "")]
     note: String,
@@ -283,7 +283,10 @@ async fn apply(args: &ApplyArgs) -> Result<(), CliError> {
         ("force", args.force.to_string()),
         ("dry_run", args.dry_run.to_string()),
     ];
-    saving.extend(args.expected.map(|expected| ("expected_version", expected.to_string())));
+    saving.extend(
+        args.expected_version
+            .map(|expected| ("expected_version", expected.to_string())),
+    );
     save(&of, &body, &saving).await
 }
 

@@ -26,10 +26,10 @@ pub(super) struct PracticeArgs {
     customers: Option<PathBuf>,
     /// A tenant whose canned answers, tags and ways to end there are: a file as `kaiwa tenant export` writes it
     #[arg(long, value_name = "FILE")]
-    like: Option<PathBuf>,
+    template: Option<PathBuf>,
     /// Customers at the same time
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=20))]
-    at_once: u16,
+    concurrency: u16,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -45,9 +45,9 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
     })?;
     let wanted = PracticeOptions {
         agent: args.agent,
-        at_once: args.at_once,
+        at_once: args.concurrency,
         customers,
-        like: args.like.as_deref().map(tenant::parse).transpose()?,
+        like: args.template.as_deref().map(tenant::parse).transpose()?,
     };
     let key = args.admin.key.key.unwrap_or_default();
     block_on(async {

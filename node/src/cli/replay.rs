@@ -42,7 +42,7 @@ pub(super) struct ExportArgs {
     from: String,
     /// End: the same; `0s` is now
     #[arg(long, value_name = "WHEN", default_value = "0s")]
-    until: String,
+    to: String,
     /// File to write
     #[arg(long, short, value_name = "FILE", default_value = "trace.json")]
     out: PathBuf,
@@ -94,10 +94,10 @@ pub(super) fn moment(text: &str, now_ms: Millis) -> Result<Millis, CliError> {
 
 async fn export(args: &ExportArgs) -> Result<(), CliError> {
     let now_ms = wall_clock::now_ms();
-    let (from_ms, until_ms) = (moment(&args.from, now_ms)?, moment(&args.until, now_ms)?);
+    let (from_ms, until_ms) = (moment(&args.from, now_ms)?, moment(&args.to, now_ms)?);
     if from_ms >= until_ms {
         return Err(CliError::Usage(
-            "the period is empty: --from is not before --until".to_owned(),
+            "the period is empty: --from is not before --to".to_owned(),
         ));
     }
     let admin = Admin::new(&args.admin)?;

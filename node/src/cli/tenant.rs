@@ -52,7 +52,7 @@ pub(super) enum TenantCommand {
         admin: AdminArgs,
     },
     /// Shows what each tenant needs on the disk of a node, the largest first. Reads all that is kept
-    Disk {
+    DiskUsage {
         #[command(flatten)]
         admin: AdminArgs,
     },
@@ -92,7 +92,7 @@ pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
         TenantCommand::Load(args) => block_on(load(&args))?,
         TenantCommand::Show { tenant, admin } => block_on(show(tenant.as_deref(), &admin))?,
         TenantCommand::Export { tenant, admin } => block_on(export(&tenant, &admin))?,
-        TenantCommand::Disk { admin } => block_on(disk(&admin))?,
+        TenantCommand::DiskUsage { admin } => block_on(disk(&admin))?,
     }
 }
 

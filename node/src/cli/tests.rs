@@ -12,13 +12,13 @@ fn the_commands_are_well_formed() {
 
 #[test]
 fn durations_and_roles_are_read() {
-    let parsed = Cli::try_parse_from(["kaiwa", "demo", "--for", "1m30s", "--port-base", "9100"]).unwrap();
+    let parsed = Cli::try_parse_from(["kaiwa", "demo", "--duration", "1m30s", "--port-base", "9100"]).unwrap();
     let Command::Demo(args) = parsed.command else {
         panic!("{parsed:?}")
     };
-    assert_eq!((args.for_, args.port_base), (Some(Duration::from_secs(90)), 9100));
+    assert_eq!((args.run_time, args.port_base), (Some(Duration::from_secs(90)), 9100));
     for wrong in [
-        vec!["kaiwa", "demo", "--for", "soon"],
+        vec!["kaiwa", "demo", "--duration", "soon"],
         vec!["kaiwa", "serve"],
         vec![
             "kaiwa", "token", "issue", "--tenant", "acme", "--role", "agent", "--sub", "a", "--kid", "k",
@@ -127,22 +127,22 @@ fn a_check_names_what_is_wrong() {
 }
 
 #[test]
-fn why_prints_sentences_or_what_there_is() {
-    let read = |json| serde_json::from_value::<why::Answer>(json).unwrap();
+fn explain_prints_sentences_or_what_there_is() {
+    let read = |json| serde_json::from_value::<explain::Answer>(json).unwrap();
     let old = serde_json::json!({
         "summary": "of 3 agents none could take it", "position": 2, "removed": [{"predicate": "skill:billing", "agents": 3}],
     });
     let lines = "of 3 agents none could take it\nits position is 2\n  skill:billing: removes 3";
-    assert_eq!(why::render(&read(old), false), lines);
+    assert_eq!(explain::render(&read(old), false), lines);
     let new = serde_json::json!({"summary": "s", "sentences": ["It waits.", "Nobody has billing."], "removed": []});
-    assert_eq!(why::render(&read(new), false), "It waits.\nNobody has billing.");
+    assert_eq!(explain::render(&read(new), false), "It waits.\nNobody has billing.");
     let parsed = Cli::try_parse_from([
         "kaiwa",
-        "why",
+        "explain",
         "conv_0000000000000000000000000000002a",
         "--agent",
         "aiko",
     ]);
-    assert!(matches!(parsed.unwrap().command, Command::Why(_)));
-    assert!(Cli::try_parse_from(["kaiwa", "why", "42"]).is_err());
+    assert!(matches!(parsed.unwrap().command, Command::Explain(_)));
+    assert!(Cli::try_parse_from(["kaiwa", "explain", "42"]).is_err());
 }

@@ -42,8 +42,8 @@ pub(super) struct IssueArgs {
     #[arg(long, value_name = "FILE")]
     private_key: Option<PathBuf>,
     /// How long it is valid
-    #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = duration)]
-    for_: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
+    ttl: Duration,
     /// For whom, `aud`
     #[arg(long, default_value = "kaiwa")]
     audience: String,
@@ -88,7 +88,7 @@ pub(super) fn run(TokenCommand::Issue(args): TokenCommand) -> Result<(), CliErro
         origin: args.origin,
         attributes: args.attributes.into_iter().collect(),
         not_before_s: now,
-        expires_at_s: now + args.for_.as_secs(),
+        expires_at_s: now + args.ttl.as_secs(),
     };
     say(&issue_token(&args.kid, &key, &grant).map_err(|error| CliError::Usage(error.to_string()))?);
     Ok(())

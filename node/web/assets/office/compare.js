@@ -47,7 +47,7 @@ function changes(agents) {
 async function show(view) {
   const { root, command } = view;
   const { chooser, asked } = period(view, { days: 7 });
-  command(`kaiwa replay export --tenant ${session.tenant} --from ${stamp(asked.from_ms)} --until ${stamp(asked.until_ms)}\nkaiwa policy show --tenant ${session.tenant} > other.toml    # and change it\nkaiwa replay run trace.json --policy other.toml`);
+  command(`kaiwa replay export --tenant ${session.tenant} --from ${stamp(asked.from_ms)} --to ${stamp(asked.until_ms)}\nkaiwa policy show --tenant ${session.tenant} > other.toml    # and change it\nkaiwa replay run trace.json --policy other.toml`);
   const [{ versions }, { agents }] = await Promise.all([get("/policy/versions"), names(), draft.load()]);
   const options = [["now", t("The policy in force")], ["draft", t("With my changes")],
     ...versions.slice(1).map(({ version, at_ms, note }) => [version, [t("Version {}", version), when(at_ms), note].filter(Boolean).join(" · ")])];

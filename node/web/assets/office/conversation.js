@@ -46,7 +46,7 @@ export async function openConversation(id, known = []) {
       waits ? act(t("Serve them next"), "override", { change: "expedite" }) : "",
       isAdmin ? "" : button(t("Read it"), read),
       !isAdmin && it.phase === "assigned" ? signedIn(monitor, () => session.token) : ""),
-    transcript, element("code", "quiet", `kaiwa why ${id}`));
+    transcript, element("code", "quiet", `kaiwa explain ${id}`));
 }
 
 function said({ at_ms, content: { kind, author, agent, queue, body } }, { queues, agents }) {

@@ -348,7 +348,7 @@ impl From<BackupError> for Problem {
     }
 }
 
-/// A backup of a shard, with everything that was acknowledged before: for `kaiwa backup take`. The cluster goes on meanwhile.
+/// A backup of a shard, with everything that was acknowledged before: for `kaiwa backup create`. The cluster goes on meanwhile.
 #[utoipa::path(
     get, path = "/v1/admin/cluster/shards/{shard}/backup", tag = "cluster",
     params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupWanted),

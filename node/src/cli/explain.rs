@@ -1,4 +1,4 @@
-//! `kaiwa why`: why a conversation went to whom it went, or why it still waits.
+//! `kaiwa explain`: why a conversation went to whom it went, or why it still waits.
 
 use clap::Args;
 use reqwest::Method;
@@ -9,7 +9,7 @@ use super::admin::{Admin, AdminArgs, read};
 use super::{CliError, say, say_json, tenant};
 
 #[derive(Debug, Args)]
-pub(super) struct WhyArgs {
+pub(super) struct ExplainArgs {
     /// Its id, `conv_…`
     #[arg(value_name = "CONVERSATION")]
     conversation: ConversationId,
@@ -43,7 +43,7 @@ struct Removed {
     agents: u32,
 }
 
-pub(super) async fn run(args: &WhyArgs) -> Result<(), CliError> {
+pub(super) async fn run(args: &ExplainArgs) -> Result<(), CliError> {
     let admin = Admin::new(&args.admin)?;
     let tenant = find(&admin, args).await?;
     let mut path = format!("/v1/admin/tenants/{tenant}/conversations/{}/why", args.conversation);
@@ -60,7 +60,7 @@ pub(super) async fn run(args: &WhyArgs) -> Result<(), CliError> {
 }
 
 /// The tenant that has the conversation.
-async fn find(admin: &Admin, args: &WhyArgs) -> Result<TenantId, CliError> {
+async fn find(admin: &Admin, args: &ExplainArgs) -> Result<TenantId, CliError> {
     if let Some(wanted) = &args.tenant {
         return Ok(tenant::named(admin, wanted).await?.id);
     }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use client::{Client, ClientEvents};
+use client::{Client, ClientEvent, ClientEvents};
+use protocol::frames::ServerFrame;
 use protocol::token::Role;
 use reqwest::Method;
 use routing::ids::ConversationId;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use super::real_nodes::{Nodes, PATIENCE, token};
 
@@ -226,4 +228,179 @@ async fn clients_of_the_leader_hold_up_neither_its_log_nor_its_offers() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     world.fail(leader, "gateway::upgrade", "off").await;
+}
+
+/// Waits for the next frame of which `pick` makes something.
+async fn next_frame<T>(events: &mut ClientEvents, what: &str, pick: impl Fn(ServerFrame) -> Option<T>) -> T {
+    let found = async {
+        loop {
+            match events.recv().await.expect("the client runs") {
+                ClientEvent::Frame(frame) => {
+                    if let Some(picked) = pick(frame) {
+                        return picked;
+                    }
+                }
+                ClientEvent::Connected { .. } => {}
+                other => panic!("waiting for {what}: {other:?}"),
+            }
+        }
+    };
+    timeout(PATIENCE, found).await.expect(what)
+}
+
+/// Connects an agent and signs them in after their desk has arrived, so that every offer comes as a notification.
+async fn sign_in(world: &mut World, name: &str) -> (Client, ClientEvents) {
+    let (agent, mut events) = world.client(Role::Agent, name);
+    next_frame(&mut events, "the desk", |frame| {
+        matches!(frame, ServerFrame::Desk { .. }).then_some(())
+    })
+    .await;
+    agent.sign_in().await.unwrap();
+    (agent, events)
+}
+
+async fn next_offer(events: &mut ClientEvents) -> ConversationId {
+    next_frame(events, "an offer", |frame| match frame {
+        ServerFrame::Offered { conversation, .. } => Some(conversation),
+        _ => None,
+    })
+    .await
+}
+
+/// A customer's conversation, with the sequence numbers of the messages acknowledged and of the entries received.
+struct Chat {
+    customer: Client,
+    events: ClientEvents,
+    conversation: ConversationId,
+    acknowledged: Vec<u64>,
+    received: Vec<u64>,
+}
+
+impl Chat {
+    async fn start(world: &mut World, subject: &str) -> Self {
+        let (customer, events) = world.client(Role::Customer, subject);
+        let started = customer.start(BTreeMap::new(), None).await.unwrap();
+        Self {
+            customer,
+            events,
+            conversation: started.conversation.unwrap(),
+            acknowledged: Vec::new(),
+            received: Vec::new(),
+        }
+    }
+
+    /// Sends messages until `is_done`, at most ten per second to stay below the rate limit.
+    async fn write_until(&mut self, what: &str, is_done: impl AsyncFn() -> bool) {
+        let (until, mut pace) = (
+            Instant::now() + PATIENCE,
+            tokio::time::interval(Duration::from_millis(100)),
+        );
+        loop {
+            pace.tick().await;
+            let ack = self.customer.message(self.conversation, what).await.unwrap();
+            self.acknowledged.push(ack.seq.unwrap());
+            if is_done().await {
+                return;
+            }
+            assert!(Instant::now() < until, "timed out waiting for {what}");
+        }
+    }
+
+    /// Asserts that each acknowledged message was delivered exactly once and in order, over one connection.
+    async fn assert_all_delivered(&mut self) {
+        while self.received.last() < self.acknowledged.last() {
+            let seq = next_frame(&mut self.events, "an entry", |frame| match frame {
+                ServerFrame::Entry(entry) => Some(entry.seq),
+                _ => None,
+            });
+            self.received.push(seq.await);
+        }
+        let mut messages = self.received.clone();
+        messages.retain(|seq| self.acknowledged.contains(seq));
+        assert_eq!(messages, self.acknowledged);
+    }
+}
+
+/// The names of the workers that run on node 1.
+async fn running_workers(world: &World) -> Vec<String> {
+    let url = format!("{}/metrics", world.nodes.cluster.admin_url(1).unwrap());
+    let text = world.nodes.http.get(url).send().await.unwrap().text().await.unwrap();
+    let running = text.lines().filter_map(|line| {
+        let (name, count) = line
+            .strip_prefix("kaiwa_workers_running{worker=\"")?
+            .split_once("\"} ")?;
+        (count != "0").then(|| name.to_owned())
+    });
+    running.collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failing_workers_fail_readiness_until_they_recover_and_lose_no_message() {
+    let mut world = World::start(1).await;
+    let (_ada, mut ada_events) = sign_in(&mut world, "ada").await;
+    let mut chat = Chat::start(&mut world, "steady").await;
+    assert_eq!(next_offer(&mut ada_events).await, chat.conversation);
+
+    // Taken from the node, so that a new worker is covered without a change here.
+    let workers = running_workers(&world).await;
+    for expected in ["announce", "imap", "retention", "shard_events", "subscriptions"] {
+        assert!(workers.iter().any(|name| name == expected), "{expected}: {workers:?}");
+    }
+    let not_ready = async || {
+        let ready = world.nodes.cluster.admin(1, Method::GET, "/readyz", None).await;
+        ready.err().map(|error| error.to_string())
+    };
+    chat.write_until("readiness", async || not_ready().await.is_none())
+        .await;
+
+    for name in &workers {
+        world.fail(1, &format!("workers::{name}"), "panic").await;
+    }
+    chat.write_until("every worker to show in /readyz", async || {
+        let reasons = not_ready().await.unwrap_or_default();
+        workers
+            .iter()
+            .all(|name| reasons.contains(&format!("worker {name} keeps failing")))
+    })
+    .await;
+    let scrape = world.nodes.cluster.metrics(1).await.unwrap();
+    for name in &workers {
+        let label = format!("worker=\"{name}\"");
+        assert!(scrape.sum("kaiwa_workers_failing", &label) >= 1.0, "{name}");
+        assert!(scrape.sum("kaiwa_worker_restarts_total", &label) >= 3.0, "{name}");
+        world.fail(1, &format!("workers::{name}"), "off").await;
+    }
+    chat.write_until("recovery", async || not_ready().await.is_none()).await;
+    chat.assert_all_delivered().await;
+
+    let later = Chat::start(&mut world, "later").await;
+    // The first offer may have timed out and been repeated by now.
+    while next_offer(&mut ada_events).await != later.conversation {}
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_agent_actor_loses_no_offer_and_disturbs_nothing_else() {
+    let mut world = World::start(1).await;
+    let (_ada, mut ada_events) = sign_in(&mut world, "ada").await;
+    let mut chat = Chat::start(&mut world, "steady").await;
+    assert_eq!(next_offer(&mut ada_events).await, chat.conversation);
+
+    world.fail(1, "actors::agent", "panic").await;
+    let mut waiting = Vec::new();
+    for subject in ["first", "second", "third"] {
+        let customer = Chat::start(&mut world, subject).await;
+        world.wait(customer.conversation, subject, offered).await;
+        waiting.push(customer);
+    }
+    chat.write_until("four restarts", async || world.restarts(1, "agent").await >= 4)
+        .await;
+    chat.assert_all_delivered().await;
+
+    world.fail(1, "actors::agent", "off").await;
+    for customer in &waiting {
+        assert_eq!(next_offer(&mut ada_events).await, customer.conversation);
+    }
+    for actor_type in ["supervisor", "queue_manager", "conversation"] {
+        assert_eq!(world.restarts(1, actor_type).await, 0, "{actor_type}");
+    }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   apply ──► feed ──► ShardSupervisor ─┬─► QueueManager, one per tenant ──► decisions into the log
 //!                      (one per shard)  ├─► Conversation, while somebody listens ──► pushes to listening nodes
-//!                                       └─► Agent, while signed in ──► pushes; presence lease
+//!                                       └─► Agent, while signed in ──► notifications; presence lease
 //! ```
 //!
 //! The supervisor of a shard lives as long as the node. Its children live while this node leads the shard: it starts

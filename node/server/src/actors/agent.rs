@@ -1,4 +1,5 @@
-//! A signed-in agent: connections and presence lease. Items of their stream go to them past it, from the supervisor.
+//! The actor of a signed-in or connected agent. It owns the agent's connections and presence lease, and sends the agent's notifications
+//! (offers, assignments, invitations, mentions) to those connections in order. Conversation messages do not pass through it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,11 +8,13 @@ use std::time::Duration;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::Command;
+use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use routing::view::Presence;
 
 use super::mailbox::{Mailbox, Posted};
 use super::supervisor::{LeaderContext, SupervisorMessage};
+use crate::calls::{WirePushKind, WirePushRef};
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "agent";
@@ -26,6 +29,8 @@ const REIGN_GRACE: Duration = Duration::from_secs(6);
 pub enum AgentMessage {
     /// How many of the agent's connections a node has.
     Connections(NodeId, u32),
+    /// An item of the agent's stream, to be pushed to their connections.
+    Notify(Arc<AgentItem>),
     /// A grace is over.
     GraceOver(u64),
 }
@@ -139,6 +144,13 @@ impl Actor for Agent {
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             AgentMessage::Connections(node, count) => self.connections(node, count, &myself, state),
+            AgentMessage::Notify(item) => {
+                let push = WirePushRef {
+                    tenant: self.tenant,
+                    what: WirePushKind::AgentItem(&*item),
+                };
+                self.leader.fan_out.gather().push(state.nodes.keys().copied(), &push);
+            }
             AgentMessage::GraceOver(number) => {
                 if number == state.graces && state.nodes.is_empty() {
                     self.grace_over(state);

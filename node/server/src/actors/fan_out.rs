@@ -102,7 +102,6 @@ impl FanOut {
 impl Gathering<'_> {
     /// For each of the nodes.
     pub fn push(&mut self, nodes: impl Iterator<Item = NodeId>, push: &WirePushRef<'_>) {
-        fail::fail_point!("actors::fan_out");
         self.encoded.clear();
         for node in nodes {
             if node == self.fan_out.shards.node() {

@@ -1,5 +1,6 @@
 //! One per shard on every node: starts the shard's actors when leadership comes, stops them when it goes.
 
+mod agents;
 mod leader_context;
 mod restarts;
 mod shard_actors;
@@ -11,7 +12,7 @@ use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::status::Leadership;
 use cluster::transport::NodeId;
-use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
+use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
@@ -59,6 +60,8 @@ pub enum SupervisorMessage {
     ConversationIdle(TenantId, ConversationId),
     /// An agent has no connection.
     AgentIdle(TenantId, AgentId),
+    /// The backoff of this failed agent actor is over.
+    RestartAgent(TenantId, AgentId, ActorId),
     /// A question to a tenant's queue manager.
     Ask(TenantId, QueueManagerMessage),
     /// Look for silent nodes.
@@ -269,6 +272,9 @@ impl ShardSupervisor {
             }
         }
         for event in &batch.events {
+            if let Event::Agent(item) = &event.event {
+                actors.notify_agent(event.tenant, item);
+            }
             actors.measures.count(event, || actors.leader.tenant_name(event.tenant));
         }
         if !unknown.is_empty() {
@@ -507,6 +513,9 @@ impl Actor for ShardSupervisor {
                 {
                     actors.remove_actor(tenant, Followed::Agent(id));
                 }
+            }
+            SupervisorMessage::RestartAgent(tenant, agent, failed) => {
+                self.restart_agent(tenant, agent, failed, state).await
             }
             SupervisorMessage::Ask(tenant, question) => {
                 if let Some(manager) = state.actors.as_ref().and_then(|c| c.queue_managers.get(&tenant)) {

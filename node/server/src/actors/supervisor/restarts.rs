@@ -81,6 +81,9 @@ impl ShardSupervisor {
         };
         tracing::error!(shard = %self.shard, actor_type, %error, "an actor failed");
         crate::metrics::actor_restart(actor_type, "failed");
+        if let Some(Child::Followed(tenant, Followed::Agent(agent))) = child {
+            return state.agent_failed(tenant, agent, cell.get_id());
+        }
         if !state.restarts.may_restart() {
             tracing::error!(shard = %self.shard, "actors fail again and again: another node shall lead");
             self.hand_over();

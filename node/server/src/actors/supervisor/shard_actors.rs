@@ -12,10 +12,11 @@ use routing::event::{Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
 
 use super::LeaderContext;
+use super::agents::AgentHistory;
 use crate::actors::agent::AgentMessage;
 use crate::actors::conversation::ConversationMessage;
 use crate::actors::fan_out::Gathering;
-use crate::actors::mailbox::Mailbox;
+use crate::actors::mailbox::{Mailbox, NotPosted};
 use crate::actors::measure::Measures;
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::calls::{Followed, Listeners, WirePushKind, WirePushRef};
@@ -43,6 +44,7 @@ pub(super) struct ShardActors {
     /// Of conversations with an actor: see [`Conversation`].
     pub(super) customers_seen: HashMap<(TenantId, ConversationId), Arc<AtomicBool>>,
     pub(super) agents: HashMap<(TenantId, AgentId), Mailbox<AgentMessage>>,
+    pub(super) agent_histories: HashMap<(TenantId, AgentId), AgentHistory>,
     pub(super) children: HashMap<ActorId, Child>,
     pub(super) nodes: BTreeMap<NodeId, ListeningNode>,
     /// Which of the nodes listen to what.
@@ -72,6 +74,7 @@ impl ShardActors {
             conversations: HashMap::default(),
             customers_seen: HashMap::default(),
             agents: HashMap::default(),
+            agent_histories: HashMap::default(),
             children: HashMap::default(),
             nodes: BTreeMap::new(),
             listening: HashMap::default(),
@@ -97,7 +100,10 @@ impl ShardActors {
     pub(super) fn forget_actor(&mut self, tenant: TenantId, followed: Followed) {
         let cell = match followed {
             Followed::Conversation(id) => self.conversations.remove(&(tenant, id)).map(|m| m.actor().get_cell()),
-            Followed::Agent(id) => self.agents.remove(&(tenant, id)).map(|m| m.actor().get_cell()),
+            Followed::Agent(id) => {
+                self.agent_histories.remove(&(tenant, id));
+                self.agents.remove(&(tenant, id)).map(|m| m.actor().get_cell())
+            }
         };
         if let Some(cell) = cell {
             self.children.remove(&cell.get_id());
@@ -117,7 +123,8 @@ impl ShardActors {
                 .get(&(tenant, id))
                 .map(|m| m.post(AgentMessage::Connections(node, listeners.staff))),
         };
-        if matches!(told, Some(Err(_)))
+        // An actor that has ended is told again when it is restarted.
+        if told == Some(Err(NotPosted::Full))
             && let Some(listening) = self.nodes.get_mut(&node)
         {
             listening.stale = true;
@@ -151,6 +158,7 @@ impl ShardActors {
 
     /// Gives what the log recorded to the nodes that listen to it.
     pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut Gathering<'_>) {
+        fail::fail_point!("actors::fan_out");
         let what = match event {
             Event::Entry(entry) => {
                 crate::traces::committed(*tenant, entry);
@@ -162,7 +170,6 @@ impl ShardActors {
                 reader,
                 seq,
             } => WirePushKind::Read(*conversation, *reader, *seq),
-            Event::Agent(item) => WirePushKind::AgentItem(item),
             _ => return,
         };
         if let Some(nodes) = self.listening.get(&(*tenant, what.followed())) {

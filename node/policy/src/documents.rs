@@ -40,8 +40,8 @@ pub use bot::Bot;
 pub use campaign::{Campaign, CampaignMessage};
 pub use canned_response::CannedResponse;
 pub use channel::{
-    ChannelAccount, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, PushService, ReceiptMapping,
-    RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
+    ChannelAccount, ChannelDriver, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, PushService,
+    ReceiptMapping, RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
 };
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;

@@ -1,25 +1,27 @@
-//! Channels: customers who are not connected, and write by an account with a messaging service, a gateway or a mail server. What they say comes to
-//! any node ([`receive`]); what they are answered goes out from the one that leads their tenant's shard ([`out`]), as webhooks do.
+//! Asynchronous channels, such as email, SMS and messaging apps.
 //!
-//! A channel of the usual shape, signed calls over HTTP both ways, is a document ([`service`]); an unusual one is a file here.
+//! Each kind of channel implements the traits in [`channel`] and is listed in the [`registry`]. Any node commits inbound messages
+//! ([`receive`]). The leader of the tenant's shard sends outbound messages ([`out`]).
 
+pub mod channel;
 pub(crate) mod imap;
 pub(crate) mod letterbox;
 pub(crate) mod lmtp;
 pub mod mail;
+pub mod message;
 pub mod out;
 pub mod push;
+pub mod registry;
 pub(crate) mod request;
 pub mod service;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use policy::documents::{ChannelAccount, Secret};
+use policy::documents::{Campaign, ChannelAccount, Document, Secret};
 use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
-use protocol::attribute::{Attribute, Attributes};
+use protocol::attribute::Attribute;
 use protocol::frames::Text;
 use routing::channels::{Fate, Reach, SUBJECT, Sent, provider_id};
 use routing::command::Command;
@@ -29,61 +31,40 @@ use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
 use routing::settings::Classification;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use self::service::HttpChannel;
+use self::message::InboundMessage;
+use self::registry::ActiveChannel;
 use crate::api::ApiState;
 use crate::api::caller::RequestKey;
-use crate::api::campaigns;
 use crate::api::files;
 use crate::api::problem::Problem;
 use crate::cache::ResourceCache;
 use crate::limits::ENTRIES_PAGE_MAX;
 use crate::query::{Answer, Query, is_full};
-use crate::requests::{self, Continues, Start};
+use crate::requests::{self, Continues, Start, documents_of};
 
 /// Messages that are more than a text (`node/web/README.md`).
 pub const RICH: &str = "application/vnd.kaiwa.rich+json";
-
-/// Something that a customer said.
-#[derive(Clone, Debug, Default)]
-pub struct InboundMessage {
-    /// What the provider calls it.
-    pub id: String,
-    /// Who wrote.
-    pub from: String,
-    /// What.
-    pub text: String,
-    /// How they are called.
-    pub name: Option<String>,
-    /// The conversation that it answers, as far as it says so.
-    pub thread: Option<ConversationId>,
-    /// Goes on with what was closed a short time ago.
-    pub goes_on: bool,
-    /// What rules look at.
-    pub attributes: Attributes,
-    /// With their names.
-    pub files: Vec<(String, Bytes)>,
-}
 
 /// As much of a text as there is room for; whole characters.
 fn fit(text: &str, most: usize) -> &str {
     &text[..text.floor_char_boundary(most)]
 }
 
-/// Has the log take what a customer said: it is on disk at a majority when this is done. A repeat changes nothing.
+/// Commits an inbound message and returns its conversation. Messages are deduplicated by provider ID.
 ///
 /// # Errors
-/// It was not taken, or nobody knows: it has to come again.
+/// Returns an error if the message was rejected or the outcome is unknown. The provider should redeliver it.
 pub async fn receive(
     state: &ApiState,
     tenant: TenantId,
     (account, channel): (&str, &str),
-    came: InboundMessage,
+    message: InboundMessage,
 ) -> Result<ConversationId, Problem> {
     files::can_be_told(state, tenant).await?;
     let channel = Channel(channel.to_owned());
-    let address = came.from.clone();
+    let address = message.from.clone();
     let question = Query::CustomerAt {
         channel: channel.clone(),
         address: address.clone(),
@@ -100,20 +81,20 @@ pub async fn receive(
         who: Who::Customer(customer.clone()),
         signed: Arc::default(),
     };
-    let mut attributes = came.attributes;
-    let name = came.name.as_deref().unwrap_or(&address);
+    let mut attributes = message.attributes;
+    let name = message.name.as_deref().unwrap_or(&address);
     attributes.insert(
         "name".to_owned(),
         Attribute::Text(fit(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
     );
     let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
-    start.message = Some(Text::plain(fit(&came.text, BODY_MAX_BYTES)));
-    start.unless = came
+    start.message = Some(Text::plain(fit(&message.text, BODY_MAX_BYTES)));
+    start.unless = message
         .thread
         .map(Continues::Thread)
-        .or(came.goes_on.then_some(Continues::Last));
+        .or(message.continues_latest.then_some(Continues::Last));
     let classification = classify(state, &identity, &mut start).await?;
-    let text = match came.text.trim() {
+    let text = match message.text.trim() {
         "" => "–",
         text => fit(text, BODY_MAX_BYTES),
     };
@@ -122,13 +103,13 @@ pub async fn receive(
         address: address.as_str().into(),
     };
     // Before the message is taken: it comes again when this fails.
-    let stops = says_stop(&start.attributes, &came.text) && campaigns::want_no_more(state, &identity, account).await?;
-    let says_more = came.text.trim().lines().count() > 1;
+    let stops = says_stop(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
+    let says_more = message.text.trim().lines().count() > 1;
     let command = Command::Receive {
         from: from.clone(),
-        provider: provider_id(account, &came.id),
-        thread: came.thread,
-        goes_on: came.goes_on,
+        provider: provider_id(account, &message.id),
+        thread: message.thread,
+        goes_on: message.continues_latest,
         stops: stops && !says_more,
         conversation: start.conversation,
         channel: channel.clone(),
@@ -141,13 +122,13 @@ pub async fn receive(
     let key = Some(identity.key(instance, number));
     let receipt = requests::submit(&*state.backend, &identity, key, command).await?;
     let conversation = receipt.conversation.ok_or_else(Problem::internal)?;
-    let mut there = match receipt.repeated && !came.files.is_empty() {
+    let mut there = match receipt.repeated && !message.files.is_empty() {
         true => files_in(state, tenant, conversation).await?,
         false => Vec::new(),
     };
     // Customers see what is in their conversation, and others' addresses are not theirs to know.
-    let is_beside = !came.files.is_empty() && takes_part(state, tenant, conversation, &from).await?;
-    for (name, content) in came.files {
+    let is_beside = !message.files.is_empty() && takes_part(state, tenant, conversation, &from).await?;
+    for (name, content) in message.files {
         // Each stands for one: a message may have two of a size.
         let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
         if kept.map(|at| there.swap_remove(at)).is_some() || (is_beside && name == mail::ORIGINAL) {
@@ -243,6 +224,35 @@ fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str)
     }
 }
 
+/// Withdraws a customer's consent to the campaigns of `account`. Returns whether this stops all of them. If it does not, an agent
+/// must read the request.
+async fn opt_out(state: &ApiState, customer: &Identity, account: &str) -> Result<bool, Problem> {
+    let tenant = customer.tenant;
+    let Who::Customer(known) = &customer.who else {
+        return Ok(false);
+    };
+    let all = documents_of(&*state.backend, tenant, Campaign::KIND).await?;
+    let all = all.iter().filter_map(|document| document.body.as_deref());
+    let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
+    let (fields, others): (Vec<_>, Vec<_>) = all
+        .filter(|campaign| campaign.account == account)
+        .map(|campaign| campaign.consent)
+        .partition(Option::is_some);
+    if fields.is_empty() {
+        return Ok(false);
+    }
+    let fields = fields
+        .into_iter()
+        .flatten()
+        .map(|field| (field, Some(routing::command::Value::Bool(false))));
+    let command = Command::LearnOfCustomers {
+        news: vec![(known.clone(), Known::Fields(fields.collect()))],
+        by: customer.principal(),
+    };
+    state.act(customer, RequestKey::own(), command).await.map(drop)?;
+    Ok(others.is_empty())
+}
+
 /// Whether somebody takes part in a conversation whose customer is another.
 async fn takes_part(
     state: &ApiState,
@@ -282,8 +292,8 @@ async fn files_in(state: &ApiState, tenant: TenantId, conversation: Conversation
     }
 }
 
-/// An address of mail as it is read of one that comes, whatever capitals it was typed with. Others stay as they are.
-pub(crate) fn as_mail_has_it(address: String) -> String {
+/// Trims and lowercases an email address. Other addresses are returned unchanged.
+pub(crate) fn normalize_email(address: String) -> String {
     match address.contains('@') {
         true => address.trim().to_lowercase(),
         false => address,
@@ -324,13 +334,13 @@ pub fn parts(body: &Text) -> (String, Vec<String>) {
     )
 }
 
-/// What only some services can show of a message.
+/// Rich content that only some channels can show.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Extras {
     /// Latitude and longitude, with a comma between them.
     pub place: Option<String>,
-    /// By channel.
+    /// The providers' IDs of a sticker, by channel name.
     pub sticker: BTreeMap<String, String>,
 }
 
@@ -340,87 +350,63 @@ impl Extras {
         said.flatten().unwrap_or_default()
     }
 
-    /// The place, if it is one on this earth.
-    fn on_a_map(&self) -> Option<Value> {
+    /// Returns the latitude and longitude of `place` in degrees, if they are valid.
+    pub fn coordinates(&self) -> Option<(f64, f64)> {
         let (latitude, longitude) = self.place.as_ref()?.split_once(',')?;
         let degrees = |text: &str, most: f64| text.trim().parse::<f64>().ok().filter(|given| given.abs() <= most);
-        Some(json!({ "latitude": degrees(latitude, 90.0)?, "longitude": degrees(longitude, 180.0)? }))
-    }
-
-    /// A text with the place below it, for whoever can only read.
-    fn written_out(&self, text: &str) -> String {
-        self.place
-            .iter()
-            .fold(text.to_owned(), |text, place| text + "\n" + place)
+        Some((degrees(latitude, 90.0)?, degrees(longitude, 180.0)?))
     }
 }
 
-/// An account with what its secrets are.
+/// A channel account with the values of its secrets.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// Its name.
+    /// The name of the `channel` resource.
     pub name: String,
-    /// As it is set.
-    pub said: ChannelAccount,
-    /// By the names of their documents.
+    /// The content of the resource.
+    pub settings: ChannelAccount,
+    /// The values of the secrets, by resource name.
     pub secrets: BTreeMap<String, String>,
 }
 
 impl Account {
-    /// Made of documents, each as it is now.
+    /// Creates an account, and looks up each of its secrets with `find`.
     ///
     /// # Errors
-    /// Those of `find`.
+    /// Returns the first error of `find`.
     pub fn read<E>(
         name: &str,
-        said: ChannelAccount,
+        settings: ChannelAccount,
         mut find: impl FnMut(&str) -> Result<Option<Secret>, E>,
     ) -> Result<Self, E> {
         let mut secrets = BTreeMap::new();
-        for secret in said.secrets() {
+        for secret in settings.secrets() {
             if let Some(found) = find(secret)? {
                 secrets.insert(secret.to_owned(), found.value);
             }
         }
         Ok(Self {
             name: name.to_owned(),
-            said,
+            settings,
             secrets,
         })
     }
-}
 
-/// A cache of the services of HTTP channel accounts.
-pub type Channels = ResourceCache<HttpChannel>;
-
-impl Channels {
-    /// The service of an account.
+    /// Returns the value of the secret that `driver.secrets` lists under `key`.
     ///
     /// # Errors
-    /// There is none of this name that is called over HTTP.
-    pub async fn service(&self, state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<HttpChannel>, Problem> {
-        self.get_or_load((tenant, name.to_owned()), Self::load(state, tenant, name))
-            .await
-    }
-
-    async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<HttpChannel>, Problem> {
-        let unknown = || {
-            let detail = format!("there is no channel `{name}` of this tenant that is called over HTTP");
-            Problem::not_found("unknown_channel", detail)
-        };
-        if !state.backend.directory().tenants.contains_key(&tenant) {
-            return Err(unknown());
-        }
-        let said: ChannelAccount = state.document(tenant, name).await?.ok_or_else(unknown)?;
-        let mut secrets = secrets_of(state, tenant, said.secrets()).await?;
-        let account = Account::read(name, said, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
-        let service = HttpChannel::new(&account).map_err(|why| {
-            tracing::warn!(%tenant, channel = name, why, "a channel cannot be used as it is set");
-            unknown()
-        })?;
-        Ok(Arc::new(service))
+    /// Returns a message that names the missing secret.
+    pub fn secret(&self, key: &str) -> Result<&str, String> {
+        let resource = self.settings.driver.as_ref().and_then(|driver| driver.secrets.get(key));
+        let value = resource.and_then(|resource| self.secrets.get(resource));
+        value
+            .map(String::as_str)
+            .ok_or_else(|| format!("the secret `{key}` is missing"))
     }
 }
+
+/// A cache of the channels that have received webhook requests, by tenant and account name.
+pub type Channels = ResourceCache<ActiveChannel>;
 
 /// What these documents of the kind `secret` say, by their names.
 pub(crate) async fn secrets_of(

@@ -24,7 +24,6 @@ use counted::{Counted, CountedTotal};
 use table::{Kind, METRICS};
 use told::{ENDS_AFTER, Recorders, Told};
 
-use crate::channels::out::SendResult;
 use crate::error::EngineError;
 use policy::time_zones::current;
 
@@ -276,14 +275,8 @@ pub fn channel_received(taken: bool) {
     counter!("kaiwa_channel_received_total", "outcome" => outcome).increment(1);
 }
 
-/// What came of sending a message by a channel.
-pub fn channel_sent(took: &SendResult) {
-    let outcome = match took {
-        SendResult::Accepted(_) => "accepted",
-        SendResult::Rejected(_) | SendResult::AddressGone(_) => "rejected",
-        SendResult::Retry(..) => "retried",
-        SendResult::Unknown(_) => "unknown",
-    };
+/// Counts an attempt to send a message through a channel: `accepted`, `rejected`, `retried` or `unknown`.
+pub fn channel_sent(outcome: &'static str) {
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }
 

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use routing::documents::Needed;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 use text::phone::Country;
 use utoipa::ToSchema;
 
@@ -25,9 +26,28 @@ pub struct ChannelAccount {
     /// Notifications in browsers, for customers who have left the page of their chat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub push: Option<PushService>,
+    /// Any other channel implementation that is compiled into the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub driver: Option<ChannelDriver>,
     /// Nothing is sent as long as this is so. What comes is taken.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+}
+
+/// A channel implementation and its settings. The server refuses an unknown name, and options that the driver does not accept.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChannelDriver {
+    /// The name under which the driver is registered.
+    #[schema(min_length = 1, max_length = 64)]
+    pub name: String,
+    /// The driver's own settings. They are not hidden from administrators, so credentials belong in `secrets`.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    #[schema(value_type = Object)]
+    pub options: Map<String, Value>,
+    /// The names of `secret` resources, by the keys that the driver uses for them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, String>,
 }
 
 /// How a service calls, and is called. Texts marked as expressions are CEL.
@@ -416,7 +436,19 @@ impl ChannelAccount {
         let mail = self.email.iter();
         let mail = mail.flat_map(|mail| mail.password.iter().chain(mail.dkim.iter().map(|dkim| &dkim.secret)));
         let push = self.push.iter().map(|push| &push.key);
-        http.chain(mail).chain(push).map(String::as_str)
+        let driver = self.driver.iter().flat_map(|driver| driver.secrets.values());
+        http.chain(mail).chain(push).chain(driver).map(String::as_str)
+    }
+
+    /// Returns the name of the account's driver and its options. The tables `http`, `email` and `push` are the options of the
+    /// drivers with these names.
+    pub fn driver_options(&self) -> (&str, Value) {
+        match (&self.driver, &self.email, &self.push) {
+            (Some(driver), ..) => (driver.name.as_str(), Value::Object(driver.options.clone())),
+            (_, Some(email), _) => ("email", json!(email)),
+            (.., Some(push)) => ("push", json!(push)),
+            _ => ("http", json!(self.http)),
+        }
     }
 }
 
@@ -429,9 +461,14 @@ impl Document for ChannelAccount {
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
-        match (&self.http, &self.email, &self.push) {
-            (None, None, Some(_)) => None,
-            (Some(http), None, None) => {
+        match (&self.http, &self.email, &self.push, &self.driver) {
+            (None, None, Some(_), None) => None,
+            (None, None, None, Some(ChannelDriver { name, .. })) => {
+                // As free-form options, their settings would skip the checks below.
+                let has_table = matches!(name.as_str(), "http" | "email" | "push");
+                has_table.then(|| ("driver", format!("use the table `{name}` instead of `driver`")))
+            }
+            (Some(http), None, None, None) => {
                 if !http.secrets.contains_key(&http.signature.secret) {
                     let wrong = format!("`secrets` names no `{}`", http.signature.secret);
                     return Some(("http", wrong));
@@ -450,7 +487,7 @@ impl Document for ChannelAccount {
                     Some(("http", format!("{at}: {wrong}")))
                 })
             }
-            (None, Some(mail), None) => {
+            (None, Some(mail), None, None) => {
                 let is_address = mail
                     .address
                     .split_once('@')
@@ -475,7 +512,10 @@ impl Document for ChannelAccount {
                     )
                 })
             }
-            _ => Some(("channel", "it has one of `http`, `email` and `push`".to_owned())),
+            _ => Some((
+                "channel",
+                "set exactly one of `http`, `email`, `push` and `driver`".to_owned(),
+            )),
         }
     }
 }

@@ -19,7 +19,8 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply, files};
-use crate::channels::{as_mail_has_it, named};
+use crate::channels::channel::AddressKind;
+use crate::channels::{named, registry};
 use crate::query::{Answer, Query};
 use crate::requests::documents_of;
 use crate::systems::{self, Card};
@@ -66,10 +67,11 @@ pub async fn accounts(State(state): State<ApiState>, Staff(identity): Staff) -> 
     let channels = all.into_iter().filter_map(|document| {
         let goes = go.iter().find(|one| one.name == document.document.name)?;
         let said: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
-        said.push.is_none().then(|| ChannelName {
+        let capabilities = registry::capabilities(&said);
+        (!capabilities.is_notification_only()).then(|| ChannelName {
             name: document.document.name,
-            mail: said.email.is_some(),
-            text_messages: said.http.is_some_and(|http| http.send.sms),
+            mail: capabilities.address_kind == AddressKind::Email,
+            text_messages: capabilities.sms,
             channel: said.channel,
             state: goes.state,
             answer: goes.answer.clone(),
@@ -120,18 +122,12 @@ pub async fn set_external_participant(
         Some(ExternalAddress { account, address }) => {
             files::can_be_told(&state, tenant).await?;
             let said: Option<ChannelAccount> = state.document(tenant, &account).await?;
-            let said = said.filter(|said| said.push.is_none()).ok_or_else(|| {
+            let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
+            let said = said.ok_or_else(|| {
                 let detail = format!("there is no account `{account}` that writes to people");
                 Problem::not_found("unknown_channel", detail).at("/at/account")
             })?;
-            let address = match said.http {
-                Some(_) => state
-                    .channels
-                    .service(&state, tenant, &account)
-                    .await?
-                    .one_form(address),
-                None => as_mail_has_it(address),
-            };
+            let address = registry::config(&said)?.normalize_address(address);
             let channel = Channel(said.channel);
             let question = Query::CustomerAt {
                 channel: channel.clone(),

@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use policy::documents::{Campaign, ChannelAccount, Document, Secret};
-use protocol::access::{Identity, Who};
+use policy::documents::{Campaign, ChannelAccount};
+use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
 use routing::channels::{CAMPAIGN, Reach, SUBJECT};
 use routing::command::{Command, Value};
-use routing::customers::Known;
 use routing::ids::{Channel, TenantId};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -24,10 +23,10 @@ use super::input::{At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply, files};
-use crate::channels::{Account, as_mail_has_it, named, secrets_of, service::HttpChannel};
+use crate::channels::{named, registry};
 use crate::customers::Profile;
 use crate::query::{Answer, Query, Room};
-use crate::requests::{Start, documents_of};
+use crate::requests::Start;
 use crate::wall_clock::now_ms;
 
 /// How long an agent has a conversation, as long as nothing has been observed.
@@ -104,7 +103,10 @@ pub(crate) async fn write_to(
     let message = campaign
         .render(&to.values)
         .map_err(|error| Problem::invalid("invalid_value", "/values", error.to_string()))?;
-    let (channel, address) = reached(state, tenant, &campaign.account, to.address).await?;
+    let account: Option<ChannelAccount> = state.document(tenant, &campaign.account).await?;
+    let account = account.ok_or_else(Problem::internal)?;
+    let address = registry::config(&account)?.normalize_address(to.address);
+    let channel = Channel(account.channel);
     let question = Query::CustomerAt {
         channel: channel.clone(),
         address: address.clone(),
@@ -164,26 +166,6 @@ pub(crate) async fn write_to(
     })
 }
 
-/// The channel, and an address as it is known here.
-pub(super) async fn reached(
-    state: &ApiState,
-    tenant: TenantId,
-    account: &str,
-    address: String,
-) -> Result<(Channel, String), Problem> {
-    let said: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
-    let channel = Channel(said.channel.clone());
-    if said.http.is_none() {
-        return Ok((channel, as_mail_has_it(address)));
-    }
-    let mut secrets = secrets_of(state, tenant, said.secrets()).await?;
-    let account = Account::read(account, said, |secret| {
-        Ok::<Option<Secret>, Problem>(secrets.remove(secret))
-    })?;
-    let service = HttpChannel::new(&account).map_err(|why| Problem::unprocessable("channel_unusable", why))?;
-    Ok((channel, service.one_form(address)))
-}
-
 fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
     let Some(field) = &campaign.consent else { return true };
     known.is_some_and(|known| known.fields.get(field) == Some(&Value::Bool(true)))
@@ -206,35 +188,6 @@ fn pace_ms(campaign: &Campaign, room: &Room) -> Result<u64, Problem> {
     let answers = u64::from(campaign.answers_percent);
     let by_agents = handle_ms * answers / (100 * u64::from(room.free));
     Ok(by_agents.max(MINUTE_MS / u64::from(campaign.per_minute_max)))
-}
-
-/// A customer has written STOP to an account: they get no more of what it sends to those who agreed. Whether that is all it sends; otherwise somebody has to
-/// read what they wrote.
-pub(crate) async fn want_no_more(state: &ApiState, customer: &Identity, account: &str) -> Result<bool, Problem> {
-    let tenant = customer.tenant;
-    let Who::Customer(known) = &customer.who else {
-        return Ok(false);
-    };
-    let all = documents_of(&*state.backend, tenant, Campaign::KIND).await?;
-    let all = all.iter().filter_map(|document| document.body.as_deref());
-    let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
-    let (fields, others): (Vec<_>, Vec<_>) = all
-        .filter(|campaign| campaign.account == account)
-        .map(|campaign| campaign.consent)
-        .partition(Option::is_some);
-    if fields.is_empty() {
-        return Ok(false);
-    }
-    let fields = fields
-        .into_iter()
-        .flatten()
-        .map(|field| (field, Some(Value::Bool(false))));
-    let command = Command::LearnOfCustomers {
-        news: vec![(known.clone(), Known::Fields(fields.collect()))],
-        by: customer.principal(),
-    };
-    state.act(customer, RequestKey::own(), command).await.map(drop)?;
-    Ok(others.is_empty())
 }
 
 #[cfg(test)]

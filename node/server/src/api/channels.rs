@@ -1,4 +1,6 @@
-//! Where messaging services say what their customers write. See [`crate::channels`].
+//! The route at which providers deliver inbound messages and delivery receipts. See [`crate::channels`].
+
+use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::extract::{RawQuery, State};
@@ -6,6 +8,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
 use percent_encoding::percent_decode_str;
+use policy::documents::ChannelAccount;
 use protocol::attribute::Attribute;
 use routing::channels::{Fate, Sent, provider_id};
 use routing::ids::TenantId;
@@ -15,8 +18,9 @@ use utoipa_axum::routes;
 use super::ApiState;
 use super::input::At;
 use super::problem::Problem;
-use crate::channels::service::{DeliveryReceipt, HttpChannel, RemoteFile, WebhookRequest};
-use crate::channels::{is_hopeless, named, note_fate, receive};
+use crate::channels::channel::{DeliveryReceipt, DeliveryStatus, RemoteFile, WebhookError, WebhookRequest};
+use crate::channels::registry::ActiveChannel;
+use crate::channels::{Account, is_hopeless, named, note_fate, receive, secrets_of};
 use crate::metrics;
 use crate::query::{Answer, Query};
 use crate::wall_clock::now_ms;
@@ -62,6 +66,26 @@ pub async fn try_out(
     take(&state, at, query, &headers, &[]).await
 }
 
+fn unknown_channel(name: &str) -> Problem {
+    let detail = format!("this tenant has no channel account `{name}` that receives webhooks");
+    Problem::not_found("unknown_channel", detail)
+}
+
+async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<ActiveChannel>, Problem> {
+    if !state.backend.directory().tenants.contains_key(&tenant) {
+        return Err(unknown_channel(name));
+    }
+    let settings: Option<ChannelAccount> = state.document(tenant, name).await?;
+    let settings = settings.ok_or_else(|| unknown_channel(name))?;
+    let mut secrets = secrets_of(state, tenant, settings.secrets()).await?;
+    let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
+    // The caller is not authenticated yet, so only the log has the reason.
+    ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
+        tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are refused");
+        unknown_channel(name)
+    })
+}
+
 async fn take(
     state: &ApiState,
     At((tenant, name)): At<(TenantId, String)>,
@@ -69,43 +93,56 @@ async fn take(
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<Response, Problem> {
-    let service = state.channels.service(state, tenant, &name).await?;
+    let key = (tenant, name.clone());
+    let active = state.channels.get_or_load(key, load(state, tenant, &name)).await?;
     let query = parameters(&query.unwrap_or_default());
-    let call = WebhookRequest {
+    let request = WebhookRequest {
         query: &query,
         headers,
         body,
     };
-    let Some(said) = service.read(&call) else {
-        metrics::auth_failure("channel");
-        let detail = "this call is not signed by the channel's service";
-        tracing::info!(%tenant, channel = name, detail, "a call is refused");
-        return Err(Problem::new(StatusCode::UNAUTHORIZED, "bad_signature", detail));
+    let payload = match active.channel.parse_webhook(&request) {
+        Ok(payload) => payload,
+        Err(WebhookError::Unsupported) => return Err(unknown_channel(&name)),
+        Err(WebhookError::BadSignature) => {
+            metrics::auth_failure("channel");
+            let detail = "this call is not signed by the channel's service";
+            tracing::info!(%tenant, channel = name, detail, "a call is refused");
+            return Err(Problem::new(StatusCode::UNAUTHORIZED, "bad_signature", detail));
+        }
+        Err(WebhookError::Malformed(why)) => {
+            tracing::warn!(%tenant, channel = name, why, "a webhook request cannot be parsed");
+            metrics::channel_received(false);
+            return Err(Problem::bad_request("invalid_webhook", why));
+        }
     };
-    if let Some(hello) = said.hello {
-        return Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], hello).into_response());
+    if let Some(challenge) = payload.challenge {
+        return Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], challenge).into_response());
     }
-    let window_ms = service.window_hours.map(|hours| i64::from(hours) * 3_600_000);
-    for (mut came, files) in said.came {
+    let window_hours = active.config.capabilities().reply_window_hours;
+    let window_ms = window_hours.map(|hours| i64::from(hours) * 3_600_000);
+    for (mut message, files) in payload.messages {
+        message.from = active.config.normalize_address(message.from);
         if let Some(window_ms) = window_ms {
             let until_ms = i64::try_from(now_ms()).unwrap_or_default() + window_ms;
-            came.attributes
+            message
+                .attributes
                 .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
         }
         for RemoteFile { url, name: given } in files {
-            match service.fetch(&url).await {
+            match active.channel.download(&url).await {
                 Ok(content) => {
-                    let given = given.unwrap_or_else(|| called(&url, &came.id, &content));
-                    came.files.push((given, content));
+                    let given = given.unwrap_or_else(|| called(&url, &message.id, &content));
+                    message.files.push((given, content));
                 }
                 Err(why) => {
                     tracing::warn!(%tenant, channel = name, why, "a file that came with a message could not be had");
                     // The agent can ask for it again.
-                    came.text += &format!("\n(a file could not be fetched: {why})");
+                    message.text += &format!("\n(a file could not be fetched: {why})");
                 }
             }
         }
-        let taken = receive(state, tenant, (&name, &service.channel), came).await;
+        let taken = receive(state, tenant, (&name, &active.channel_name), message).await;
         metrics::channel_received(taken.is_ok());
         match taken {
             // It would be refused for ever, and hold up what came with it.
@@ -119,13 +156,13 @@ async fn take(
             Ok(_) => {}
         }
     }
-    if said.of_nobody > 0 {
-        let count = said.of_nobody;
-        tracing::warn!(%tenant, channel = name, count, "messages are lost: `receive.from` does not say who wrote them");
+    if payload.without_sender > 0 {
+        let count = payload.without_sender;
+        tracing::warn!(%tenant, channel = name, count, "messages are lost: the webhook request names no sender");
         (0..count).for_each(|_| metrics::channel_received(false));
     }
-    for receipt in said.receipts {
-        note(state, tenant, (&name, &service), receipt).await?;
+    for receipt in payload.receipts {
+        note(state, tenant, (&name, &active), receipt).await?;
     }
     // Without a word: a gateway for text messages would send it to the customer.
     Ok(StatusCode::OK.into_response())
@@ -162,18 +199,18 @@ fn called(url: &str, id: &str, content: &[u8]) -> String {
 async fn note(
     state: &ApiState,
     tenant: TenantId,
-    (name, service): (&str, &HttpChannel),
+    (name, active): (&str, &ActiveChannel),
     receipt: DeliveryReceipt,
 ) -> Result<(), Problem> {
-    let fate = match receipt.state.as_str() {
-        "delivered" => Fate::Delivered,
-        "read" => Fate::Read,
-        "failed" => Fate::Failed(receipt.why),
-        _ => return Ok(()),
+    let fate = match receipt.status {
+        DeliveryStatus::Delivered => Fate::Delivered,
+        DeliveryStatus::Read => Fate::Read,
+        DeliveryStatus::Failed(why) => Fate::Failed(why),
     };
+    let address = active.config.normalize_address(receipt.to);
     let question = Query::CustomerAt {
-        channel: routing::ids::Channel(service.channel.clone()),
-        address: receipt.to.clone(),
+        channel: routing::ids::Channel(active.channel_name.clone()),
+        address: address.clone(),
     };
     let Answer::Customers(owners) = state.ask(tenant, question).await? else {
         return Err(Problem::internal());
@@ -183,7 +220,7 @@ async fn note(
         .flat_map(|owner| [vec![owner.customer], owner.others].concat())
         .collect();
     // A campaign may have used this ID before the address was added to a profile.
-    let generated = named(&service.channel, &receipt.to);
+    let generated = named(&active.channel_name, &address);
     if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, Fate::Failed(_))) {
         customers.push(generated);
     }

@@ -13,7 +13,6 @@ use routing::command::{Command, Value};
 use routing::customers::Known;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use serde::{Deserialize, Serialize};
-use text::phone::{self, Country};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -24,7 +23,8 @@ use super::input::{Asked, At, Given};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
-use crate::channels::as_mail_has_it;
+use crate::channels::channel::ChannelConfig;
+use crate::channels::{normalize_email, registry};
 use crate::customers::Profile;
 use crate::query::{Answer, Query, is_full};
 use crate::requests::documents_of;
@@ -169,7 +169,7 @@ pub(super) async fn page(state: &ApiState, tenant: TenantId, wanted: CustomersAs
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let (found, next) = match wanted.address {
         Some(address) => {
-            let address = as_mail_has_it(address);
+            let address = normalize_email(address);
             let channel = Channel(wanted.channel.unwrap_or_else(|| "email".to_owned()));
             let found = asked(state, tenant, Query::CustomerAt { channel, address }).await?;
             (found, None)
@@ -198,8 +198,8 @@ pub(super) async fn profile(state: &ApiState, tenant: TenantId, customer: String
     found.into_iter().next().ok_or(unknown)
 }
 
-/// What may be told of customers, by the tenant's fields; and the countries of telephone numbers, by channel.
-pub(super) struct Fields(BTreeMap<String, CustomerField>, BTreeMap<String, Country>);
+/// What may be told of customers, by the tenant's fields; and the configuration of each channel account, with its channel name.
+pub(super) struct Fields(BTreeMap<String, CustomerField>, Vec<(String, Box<dyn ChannelConfig>)>);
 
 impl Fields {
     pub(super) async fn of(state: &ApiState, tenant: TenantId) -> Result<Self, Problem> {
@@ -211,19 +211,21 @@ impl Fields {
             Some((field.document.name, said))
         });
         let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
-        let countries = accounts.iter().filter_map(|account| {
+        let configs = accounts.iter().filter_map(|account| {
             let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
-            Some((said.channel, said.http?.country?.parse::<Country>().ok()?))
+            let config = registry::config(&said).ok()?;
+            Some((said.channel, config))
         });
-        Ok(Self(said.collect(), countries.collect()))
+        Ok(Self(said.collect(), configs.collect()))
     }
 
-    /// An address as messages come from it, however it is written.
-    fn one_form(&self, channel: &str, address: String) -> String {
-        match self.1.get(channel) {
-            Some(country) => phone::normalize_address(address, *country),
-            None => as_mail_has_it(address),
+    /// Normalizes an address with every account of `channel`, because it is not known through which one the customer will write.
+    fn normalize_address(&self, channel: &str, address: String) -> String {
+        if self.1.iter().all(|(name, _)| name != channel) {
+            return normalize_email(address);
         }
+        let configs = self.1.iter().rev().filter(|(name, _)| name == channel);
+        configs.fold(address, |address, (_, config)| config.normalize_address(address))
     }
 
     /// As facts; what is wrong is told with its place below `at`.
@@ -258,7 +260,7 @@ impl Fields {
         }
         for (addresses, theirs) in [(news.add_addresses, true), (news.remove_addresses, false)] {
             all.extend(addresses.into_iter().map(|address| Known::Address {
-                address: self.one_form(&address.channel, address.address),
+                address: self.normalize_address(&address.channel, address.address),
                 channel: Channel(address.channel),
                 theirs,
             }));

@@ -172,7 +172,7 @@ pub async fn mail(
     let command = Command::BeginOutbound {
         to: Reach {
             account: account.into(),
-            address: crate::channels::as_mail_has_it(address).into(),
+            address: crate::channels::normalize_email(address).into(),
         },
         conversation: start.conversation,
         channel: start.channel,

@@ -17,8 +17,9 @@ use utoipa::ToSchema;
 
 use super::caller::RequestKey;
 use super::problem::Problem;
-use super::{ApiState, campaigns, files};
-use crate::channels::{mail, named};
+use super::{ApiState, files};
+use crate::channels::channel::AddressKind;
+use crate::channels::{named, registry};
 use crate::customers::Profile;
 use crate::query::{Answer, Query};
 use crate::requests::{Start, documents_of};
@@ -72,18 +73,18 @@ impl Recipient {
             return Ok(None);
         }
         let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
+        let config = registry::config(&account)?;
+        let capabilities = config.capabilities();
         let profile = customers(state, tenant, Query::Customer(start.customer.clone()))
             .await?
             .pop();
         let address = match to.address {
             Some(address) => address,
-            None => known_address(start, &account, profile.as_ref())?,
+            None => known_address(start, capabilities.address_kind, profile.as_ref())?,
         };
-        let (channel, address) = campaigns::reached(state, tenant, &name, address.trim().to_owned()).await?;
-        // `reachable` would quote a list of addresses, or a display name, into one local part.
-        let is_single = address.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<']);
-        let is_wellformed = account.email.is_none() || (is_single && mail::reachable(&address).is_some());
-        if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !is_wellformed {
+        let address = config.normalize_address(address.trim().to_owned());
+        let channel = start.channel.clone();
+        if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !config.is_valid_address(&address) {
             let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
             return Err(Problem::invalid("invalid_address", "/to/address", detail));
         }
@@ -97,13 +98,13 @@ impl Recipient {
         let owners = customers(state, tenant, question).await?;
         // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
         let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
-        if is_foreign && account.email.is_none() {
+        if is_foreign && !capabilities.threaded {
             let detail =
                 "this address belongs to another customer: start the conversation for that customer, or merge the two";
             return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
         }
         let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
-        if let Some(subject) = subject.filter(|_| account.email.is_some()) {
+        if let Some(subject) = subject.filter(|_| capabilities.threaded) {
             start.attributes.insert(SUBJECT.to_owned(), subject);
         }
         let reach = Reach {
@@ -111,7 +112,7 @@ impl Recipient {
             address: address.into(),
         };
         // The address may be one that a visitor merely claimed. Saving it would show them its real owner's later email.
-        let is_new = owners.is_empty() && account.email.is_none();
+        let is_new = owners.is_empty() && !capabilities.threaded;
         Ok(Some(Self { reach, is_new }))
     }
 
@@ -153,8 +154,8 @@ async fn choose_account(
     let accounts = documents.into_iter().filter_map(|document| {
         let account: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
         let name = document.document.name;
-        let fits = account.channel == *channel && account.push.is_none() && wanted.is_none_or(|wanted| wanted == name);
-        fits.then_some((name, account))
+        let fits = account.channel == *channel && wanted.is_none_or(|wanted| wanted == name);
+        (fits && !registry::capabilities(&account).is_notification_only()).then_some((name, account))
     });
     let (paused, mut active): (Vec<_>, Vec<_>) = accounts.partition(|(_, account)| account.paused);
     if active.len() > 1 {
@@ -181,11 +182,11 @@ async fn choose_account(
 }
 
 /// Returns the address from the conversation's attributes, the customer's profile or the customer ID, in this order.
-fn known_address(start: &Start, account: &ChannelAccount, profile: Option<&Profile>) -> Result<String, Problem> {
-    let uses_numbers = (account.http.as_ref()).is_some_and(|http| http.country.is_some() || http.send.sms);
-    let field = match account.email {
-        Some(_) => Some(EMAIL),
-        None => uses_numbers.then_some(PHONE),
+fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) -> Result<String, Problem> {
+    let field = match kind {
+        AddressKind::Email => Some(EMAIL),
+        AddressKind::Phone => Some(PHONE),
+        AddressKind::Opaque | AddressKind::PushSubscription => None,
     };
     let text = |value: Option<&Value>| match value {
         Some(Value::Text(text)) if !text.trim().is_empty() => Some(text.clone()),
@@ -206,7 +207,7 @@ fn known_address(start: &Start, account: &ChannelAccount, profile: Option<&Profi
     let from_id = || {
         let id = start.customer.0.as_str();
         let generated = id.strip_prefix(named(&start.channel.0, "").0.as_str());
-        let address = generated.or((account.email.is_some() && id.contains('@')).then_some(id));
+        let address = generated.or((kind == AddressKind::Email && id.contains('@')).then_some(id));
         address.map(str::to_owned)
     };
     let address = addresses.pop_first().or_else(from_field).or_else(from_id);

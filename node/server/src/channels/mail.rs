@@ -1,7 +1,6 @@
-//! Mail: what is read of one that came, and how one is written.
+//! The `email` driver: parses inbound email, and sends replies by SMTP.
 
-use std::sync::Arc;
-
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -15,14 +14,14 @@ use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use mail_parser::{Addr, MessageParser, MimeHeaders};
+use policy::documents::EmailService;
 use protocol::attribute::{Attribute, Attributes};
 use routing::channels::{AUTOMATIC, SUBJECT};
-use routing::command::Value;
-use routing::ids::{ConversationId, Seq, TenantId};
+use routing::ids::{ConversationId, Seq};
 
-use super::out::{OutboundMessage, SendResult, written_out};
-use super::{Account, InboundMessage};
-use crate::actors::supervisor::LeaderContext;
+use super::Account;
+use super::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, FileDelivery, SendResult};
+use super::message::{InboundMessage, OutboundMessage};
 
 /// The file with all that a mail said, its headers too. It is for staff, and goes to nobody else.
 pub const ORIGINAL: &str = "mail.eml";
@@ -146,7 +145,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         text,
         name,
         thread: thread.or_else(|| ours(&refers, host).map(|(conversation, _)| conversation)),
-        goes_on: false,
+        continues_latest: false,
         attributes,
         files: files.chain([original]).collect(),
     })))
@@ -299,8 +298,30 @@ fn name_in(from: &str) -> Option<String> {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// Sends what agents answer.
-pub struct EmailChannel {
+impl ChannelConfig for EmailService {
+    fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
+        let channel = EmailChannel::new(self, account).map_err(|error| error.to_string())?;
+        Ok(Box::new(channel))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            address_kind: AddressKind::Email,
+            threaded: true,
+            email_continuity: self.email_continuity,
+            ..Capabilities::default()
+        }
+    }
+
+    fn is_valid_address(&self, address: &str) -> bool {
+        // `reachable` would quote a list of addresses, or a display name, into one local part.
+        let is_single = address.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<']);
+        is_single && reachable(address).is_some()
+    }
+}
+
+/// The SMTP client of one mailbox.
+struct EmailChannel {
     smtp: AsyncSmtpTransport<Tokio1Executor>,
     address: String,
     name: String,
@@ -308,30 +329,24 @@ pub struct EmailChannel {
 }
 
 impl EmailChannel {
-    /// # Errors
-    /// A server's address, or a key, is not one.
-    pub fn new(account: &Account) -> anyhow::Result<Self> {
-        let said = account
-            .said
-            .email
-            .as_ref()
-            .ok_or_else(|| anyhow::anyhow!("it is no mailbox"))?;
+    /// Fails if the SMTP URL or the DKIM key is malformed.
+    fn new(config: &EmailService, account: &Account) -> anyhow::Result<Self> {
         let secret = |name: &String| account.secrets.get(name).cloned().unwrap_or_default();
         // STARTTLS where the server has it, unless it is on this machine.
         let is_near = ["//127.", "//localhost", "//[::1]"]
             .iter()
-            .any(|near| said.smtp.contains(near));
-        let url = match said.smtp.starts_with("smtp://") && !is_near && !said.smtp.contains('?') {
+            .any(|near| config.smtp.contains(near));
+        let url = match config.smtp.starts_with("smtp://") && !is_near && !config.smtp.contains('?') {
             // Whoever is in between could say that there is no TLS, and read the password.
-            true if said.user.is_some() && said.password.is_some() => format!("{}?tls=required", said.smtp),
-            true => format!("{}?tls=opportunistic", said.smtp),
-            false => said.smtp.clone(),
+            true if config.user.is_some() && config.password.is_some() => format!("{}?tls=required", config.smtp),
+            true => format!("{}?tls=opportunistic", config.smtp),
+            false => config.smtp.clone(),
         };
         let mut smtp = AsyncSmtpTransport::<Tokio1Executor>::from_url(&url)?;
-        if let (Some(user), Some(password)) = (&said.user, &said.password) {
+        if let (Some(user), Some(password)) = (&config.user, &config.password) {
             smtp = smtp.credentials(Credentials::new(user.clone(), secret(password)));
         }
-        let dkim = said.dkim.as_ref().map(|dkim| {
+        let dkim = config.dkim.as_ref().map(|dkim| {
             let key = secret(&dkim.secret);
             let how = match key.contains("RSA PRIVATE KEY") {
                 true => DkimSigningAlgorithm::Rsa,
@@ -354,66 +369,28 @@ impl EmailChannel {
         });
         Ok(Self {
             smtp: smtp.build(),
-            address: said.address.to_lowercase(),
-            name: said.name.clone(),
+            address: config.address.to_lowercase(),
+            name: config.name.clone(),
             dkim: dkim.transpose()?,
         })
     }
 
-    /// Sends a message as a person's mail: their subject, in their thread.
-    pub(super) async fn send(
-        &self,
-        going: &OutboundMessage,
-        leader: &Arc<LeaderContext>,
-        tenant: TenantId,
-        file: Option<(String, Vec<u8>)>,
-    ) -> SendResult {
-        let word = |name: &str| {
-            let state = leader.state.read();
-            let view = state.tenant(tenant)?.conversation(going.conversation)?;
-            match view.attributes.get(name) {
-                Some(Value::Text(text)) => Some(text.clone()),
-                _ => None,
-            }
-        };
-        // Who is not the customer has never seen the mail that this answers.
-        let answers = word(MAIL_ID).filter(|_| going.outsider.is_none());
-        let written = self.write(going, (word(SUBJECT), answers), file);
-        let mail = match written {
-            Ok(mail) => mail,
-            Err(why) => return SendResult::Rejected(why),
-        };
-        // Whether the server is there is asked first: what goes wrong after that may have left.
-        match self.smtp.test_connection().await {
-            Ok(true) => {}
-            Ok(false) => return SendResult::Retry("the mail server does not answer".to_owned(), 0),
-            Err(error) => return SendResult::Retry(error.to_string(), 0),
-        }
-        match self.smtp.send(mail).await {
-            Ok(_) => SendResult::Accepted(None),
-            Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
-            Err(error) if error.is_transient() => SendResult::Retry(error.to_string(), 0),
-            Err(error) => SendResult::Unknown(error.to_string()),
-        }
-    }
-
     fn write(
         &self,
-        going: &OutboundMessage,
+        message: &OutboundMessage,
         (subject, answers): (Option<String>, Option<String>),
-        file: Option<(String, Vec<u8>)>,
     ) -> Result<Message, String> {
         let (local, host) = self.address.split_once('@').ok_or("the mailbox has no address")?;
         let named = |address: &str, name: &str| -> Result<Mailbox, String> {
             let address = reachable(address).ok_or_else(|| format!("`{address}` cannot be reached by mail"))?;
             Ok(Mailbox::new((!name.is_empty()).then(|| name.to_owned()), address))
         };
-        let tagged = format!("{local}+{:032x}@{host}", { going.conversation.0 });
+        let tagged = format!("{local}+{:032x}@{host}", { message.conversation.0 });
         let subject = subject
             .filter(|subject| !subject.is_empty())
             .unwrap_or_else(|| self.name.clone());
         let has_room = tagged.find('@').is_some_and(|at| at <= LOCAL_PART_MAX);
-        let to = named(&going.to.address, "")?;
+        let to = named(&message.to.address, "")?;
         // Said here and not left to be read out of the headers: an address in quotation marks would be lost there. What does not arrive comes back with the
         // conversation's tag.
         let back = if has_room { &tagged } else { &self.address };
@@ -422,23 +399,23 @@ impl EmailChannel {
             .envelope(envelope.map_err(|error| error.to_string())?)
             .from(named(&self.address, &self.name)?)
             .to(to)
-            .subject(if going.is_unasked {
+            .subject(if message.is_unsolicited {
                 subject
             } else {
                 format!("Re: {subject}")
             })
-            .message_id(Some(message_id(going.conversation, going.seq, host)));
+            .message_id(Some(message_id(message.conversation, message.seq, host)));
         let headers = [
             // RFC 3834: no program answers it.
-            (going.is_automatic, "Auto-Submitted", "auto-replied".to_owned()),
+            (message.is_automatic, "Auto-Submitted", "auto-replied".to_owned()),
             // RFC 2369: mail programs have a button for it.
             (
-                going.is_unasked,
+                message.is_unsolicited,
                 "List-Unsubscribe",
                 format!("<mailto:{back}?subject=STOP>"),
             ),
             // As a list's: who is away does not tell all the others.
-            (going.outsider.is_some(), "Precedence", "list".to_owned()),
+            (message.outsider.is_some(), "Precedence", "list".to_owned()),
         ];
         for (_, name, value) in headers.into_iter().filter(|(is_so, ..)| *is_so) {
             let name = HeaderName::new_from_ascii_str(name);
@@ -450,10 +427,10 @@ impl EmailChannel {
         if let Some(answers) = answers {
             mail = mail.in_reply_to(answers.clone()).references(answers);
         }
-        let text = written_out(&going.extras.written_out(&going.text), &going.choices) + "\n";
-        let mut mail = match file {
-            None => mail.singlepart(SinglePart::plain(text)),
-            Some((name, content)) => {
+        let mut mail = match &message.file {
+            None => mail.singlepart(SinglePart::plain(format!("{}\n", message.text))),
+            Some(file) => {
+                let (name, content) = (&file.name, file.content.to_vec());
                 let kind = infer::get(&content).map_or("application/octet-stream", |kind| kind.mime_type());
                 let kind = ContentType::parse(kind).map_err(|error| error.to_string())?;
                 let file = Attachment::new(name.clone()).body(content, kind);
@@ -472,8 +449,40 @@ impl EmailChannel {
     }
 }
 
+#[async_trait]
+impl Channel for EmailChannel {
+    fn content(&self) -> ContentSupport {
+        ContentSupport {
+            files: FileDelivery::Content,
+            ..ContentSupport::default()
+        }
+    }
+
+    async fn send(&self, message: &OutboundMessage) -> SendResult {
+        let subject = message.attributes.get(SUBJECT).cloned();
+        // An external participant has never seen the customer's email.
+        let in_reply_to = message.attributes.get(MAIL_ID).filter(|_| message.outsider.is_none());
+        let mail = match self.write(message, (subject, in_reply_to.cloned())) {
+            Ok(mail) => mail,
+            Err(why) => return SendResult::Rejected(why),
+        };
+        // Whether the server is there is asked first: what goes wrong after that may have left.
+        match self.smtp.test_connection().await {
+            Ok(true) => {}
+            Ok(false) => return SendResult::Retry("the mail server does not answer".to_owned(), 0),
+            Err(error) => return SendResult::Retry(error.to_string(), 0),
+        }
+        match self.smtp.send(mail).await {
+            Ok(_) => SendResult::Accepted(None),
+            Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
+            Err(error) if error.is_transient() => SendResult::Retry(error.to_string(), 0),
+            Err(error) => SendResult::Unknown(error.to_string()),
+        }
+    }
+}
+
 /// An address as mail servers take it. Some of those that Japanese telephone companies gave away have dots where none may stand: in quotation marks they may.
-pub(crate) fn reachable(address: &str) -> Option<Address> {
+fn reachable(address: &str) -> Option<Address> {
     let plain = address.parse::<Address>().ok();
     plain.or_else(|| {
         let (local, host) = address.rsplit_once('@')?;

@@ -1,10 +1,11 @@
-//! What customers are answered by way of channels. Each account reads the feed of its tenant like a webhook ([`crate::webhooks`]), and sends what is said
-//! to those who were last heard from there.
+//! Outbound delivery for one channel account: finds the recipients of a message, sends it through the account's driver, and records
+//! the result in the log.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use cluster::shards::Lane;
 use parking_lot::Mutex;
 use policy::documents::{ChannelAccount, Document, Secret, id_of};
@@ -12,17 +13,15 @@ use protocol::conversation::{EntryContent, Party, TranscriptEntry};
 use routing::channels::{AUTOMATIC, EMAIL, Fate, Reach, Route, Sent, provider_id};
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
-use routing::ids::{ConversationId, FileId, Seq, TenantId};
+use routing::ids::{Seq, TenantId};
 use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
 use serde::Deserialize;
-use serde_json::json;
-use text::sms;
 
-use super::mail::EmailChannel;
-use super::push::WebPushChannel;
+use super::channel::{Capabilities, FileDelivery, SendResult};
+use super::message::{MessagePart, OutboundFile, OutboundMessage};
+use super::registry::{self, ActiveChannel};
 use super::request::{at_most, client, short};
-use super::service::{Answered, HttpChannel, cut};
 use super::{Account, Extras, mail, parts};
 use crate::actors::supervisor::LeaderContext;
 use crate::api::files;
@@ -34,92 +33,23 @@ use crate::webhooks::{Event, Outcome};
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
 /// The pause between two such attempts.
 const NOTE_RETRY: Duration = Duration::from_millis(100);
-/// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
-const NO_CONTENT: &str = "the message has no content that this channel supports";
 /// How long customers can open a file that was sent to them, in seconds.
 const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
 
 /// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
 const OUTSIDER_TRIED_FOR: Duration = Duration::from_secs(600);
-/// Of what is said with a place; LINE takes no more.
-const CAPTION_CHARS: usize = 100;
 /// Who speaks to somebody by a channel when nobody knows the name.
 const NAMELESS: &str = "Customer";
 
-/// What came of sending a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SendResult {
-    /// The provider has it, and calls it this.
-    Accepted(Option<String>),
-    /// It will never take it: why.
-    Rejected(String),
-    /// Not now: why, and how long it asks to be left alone, in milliseconds.
-    Retry(String, u64),
-    /// It may have it.
-    Unknown(String),
-    /// There is nobody any more who would take it there: why.
-    AddressGone(String),
-}
-
-/// A message on its way.
-pub struct OutboundMessage {
-    /// Of which conversation.
-    pub conversation: ConversationId,
-    /// Its place there.
-    pub seq: Seq,
-    /// To whom.
-    pub to: Reach,
-    /// What.
-    pub text: String,
-    /// Answers to choose among.
-    pub choices: Vec<String>,
-    /// A place, a sticker.
-    pub extras: Extras,
-    /// A file instead.
-    pub file: Option<OutboundFile>,
-    /// Nobody has written it: a greeting, a bot.
-    pub is_automatic: bool,
-    /// The first of all: they have not written.
-    pub is_unasked: bool,
-    /// What they are called who take part beside the customer, if it goes to one of them.
-    pub outsider: Option<String>,
-}
-
-impl OutboundMessage {
-    /// Whether there is nothing to send, apart from a sticker.
-    fn is_blank(&self) -> bool {
-        self.text.trim().is_empty() && self.choices.is_empty() && self.file.is_none() && self.extras.place.is_none()
-    }
-}
-
-/// A file on its way.
-#[derive(Clone)]
-pub struct OutboundFile {
-    /// Which.
-    pub file: FileId,
-    /// As its sender calls it.
-    pub name: String,
-    /// What its bytes are.
-    pub media_type: String,
-}
-
-enum By {
-    Service(Box<HttpChannel>),
-    Mail(Box<EmailChannel>),
-    Push(Box<WebPushChannel>),
-    /// The account's settings or secrets are invalid. Every message fails with this reason.
-    Misconfigured(String),
-}
-
-/// An account that sends.
+/// The sending side of one channel account.
 pub struct Sender {
     leader: Arc<LeaderContext>,
     pages: Arc<Pages>,
     tenant: TenantId,
     name: String,
-    email_continuity: bool,
-    sends_notifications: bool,
-    by: By,
+    capabilities: Capabilities,
+    /// An error if the account's settings or secrets are invalid. Every message then fails with this reason.
+    active: Result<ActiveChannel, String>,
     /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
     tried: Mutex<HashMap<(u64, Reach), Tried>>,
 }
@@ -141,22 +71,12 @@ impl Sender {
         said: ChannelAccount,
     ) -> anyhow::Result<Self> {
         let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
-        let by = match &account.said {
-            ChannelAccount { email: Some(_), .. } => EmailChannel::new(&account)
-                .map(|mailer| By::Mail(Box::new(mailer)))
-                .map_err(|error| error.to_string()),
-            ChannelAccount { push: Some(_), .. } => {
-                WebPushChannel::new(&account).map(|pusher| By::Push(Box::new(pusher)))
-            }
-            _ => HttpChannel::new(&account).map(|service| By::Service(Box::new(service))),
-        };
-        let by = by.unwrap_or_else(|why| {
+        let active = ActiveChannel::build(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
-            By::Misconfigured(format!("the channel account `{name}` is misconfigured: {why}"))
+            format!("the channel account `{name}` is misconfigured: {why}")
         });
-        let goes_on = |said: &ChannelAccount| said.email.as_ref().is_some_and(|mail| mail.email_continuity);
-        let mut email_continuity = goes_on(&account.said);
-        if email_continuity {
+        let mut capabilities = registry::capabilities(&account.settings);
+        if capabilities.email_continuity {
             // Two would answer twice: the first by name does it.
             let before: Vec<String> = {
                 let state = leader.state.read();
@@ -168,7 +88,9 @@ impl Sender {
             };
             for other in before {
                 let other: Option<ChannelAccount> = pages.document(&other)?;
-                email_continuity &= !other.is_some_and(|other| goes_on(&other) && !other.paused);
+                let other = other.filter(|other| !other.paused);
+                capabilities.email_continuity &=
+                    !other.is_some_and(|other| registry::capabilities(&other).email_continuity);
             }
         }
         Ok(Self {
@@ -176,20 +98,15 @@ impl Sender {
             pages,
             tenant,
             name: name.to_owned(),
-            email_continuity,
-            sends_notifications: account.said.push.is_some(),
-            by,
+            capabilities,
+            active,
             tried: Mutex::default(),
         })
     }
 
     /// Whether a message is sent again when nobody knows whether it has left.
     pub fn repeats(&self) -> bool {
-        match &self.by {
-            By::Service(service) => service.repeats,
-            By::Mail(_) | By::Misconfigured(_) => false,
-            By::Push(_) => true,
-        }
+        self.active.is_ok() && self.capabilities.idempotent
     }
 
     /// The message of an event, for each of this account's people who are to have it: the customer first.
@@ -199,7 +116,7 @@ impl Sender {
 
     /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
     pub fn may_yet_want(&self, event: &Event) -> bool {
-        let follows_chats = self.email_continuity || self.sends_notifications;
+        let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
         follows_chats && !self.going_when(event, true).is_empty()
     }
 
@@ -231,7 +148,13 @@ impl Sender {
                 media_type,
                 ..
             } => {
-                let file = OutboundFile { file, name, media_type };
+                let file = OutboundFile {
+                    file,
+                    name,
+                    media_type,
+                    url: String::new(),
+                    content: Bytes::new(),
+                };
                 (author, String::new(), Vec::new(), Extras::default(), Some(file))
             }
             _ => return Vec::new(),
@@ -284,8 +207,11 @@ impl Sender {
                 extras: extras.clone(),
                 file: file.clone(),
                 is_automatic,
-                is_unasked: entry.seq == 1,
+                is_unsolicited: entry.seq == 1,
                 outsider,
+                attributes: BTreeMap::new(),
+                push_subscription: None,
+                part: MessagePart::WHOLE,
             })
             .collect()
     }
@@ -323,8 +249,8 @@ impl Sender {
                 .map(|_| (subscription.account.clone(), subscription.endpoint.clone()))
         });
         let (account, address) = match notified {
-            Some(notified) if self.sends_notifications => notified,
-            None if self.email_continuity => {
+            Some(notified) if self.capabilities.is_notification_only() => notified,
+            None if self.capabilities.email_continuity => {
                 let address = word(view, EMAIL).filter(|address| address.contains('@'))?;
                 (self.name.clone(), address)
             }
@@ -360,7 +286,7 @@ impl Sender {
                     Tried::Done
                 }
                 // It says nothing of the account: others have another browser, another number.
-                Err((why, _)) if going.outsider.is_some() || matches!(self.by, By::Push(_)) => {
+                Err((why, _)) if going.outsider.is_some() || self.capabilities.is_notification_only() => {
                     held = Some(why);
                     Tried::Since(since)
                 }
@@ -375,37 +301,24 @@ impl Sender {
         (number, Outcome::Delivered)
     }
 
-    /// `Err`: not now, why, and how long it asks to be left alone.
+    /// Sends a message to one recipient and records the result. An error asks for a retry, with the reason and the minimum delay in
+    /// milliseconds.
     async fn send_to(&self, going: &OutboundMessage) -> Result<(), (String, u64)> {
         let mut parts = Vec::new();
-        let took = match &self.by {
-            By::Service(service) => {
-                let file = going.file.as_ref().map(|file| self.address_of(file)).transpose()?;
-                by_service(service, going, file, &mut parts).await
-            }
-            By::Misconfigured(why) => SendResult::Rejected(why.clone()),
-            By::Mail(_) if going.is_blank() => SendResult::Rejected(NO_CONTENT.to_owned()),
-            By::Mail(mailer) => match self.attachment(going).await {
-                Ok(file) => mailer.send(going, &self.leader, self.tenant, file).await,
-                Err(why) => SendResult::Rejected(format!("the file could not be read: {why}")),
+        let result = match &self.active {
+            Ok(active) => match self.prepare(active, going).await {
+                Ok(prepared) => self.send_parts(active, &prepared, &mut parts).await,
+                Err(result) => result,
             },
-            By::Push(pusher) => {
-                let view = {
-                    let state = self.leader.state.read();
-                    let tenant = state.tenant(self.tenant);
-                    tenant.and_then(|tenant| tenant.conversation(going.conversation))
-                };
-                let page = view.as_ref().and_then(|view| word(view, "page"));
-                let subscription = view.and_then(|view| view.features.push_subscription.clone());
-                pusher.send(going, subscription.as_ref(), page.as_deref()).await
-            }
+            Err(why) => SendResult::Rejected(why.clone()),
         };
-        metrics::channel_sent(&took);
-        let fate = match took {
+        metrics::channel_sent(result.label());
+        let fate = match result {
             SendResult::Accepted(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
             SendResult::Rejected(why) => Fate::Failed(why),
             SendResult::Unknown(why) => Fate::Failed(format!("it may have been sent: {why}")),
             SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
+            SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => Fate::Failed(why),
             SendResult::AddressGone(why) => {
                 // The next answer finds another way to them.
                 let command = Command::SetPushSubscription {
@@ -426,31 +339,83 @@ impl Sender {
         Ok(())
     }
 
-    /// Name and bytes of the file that goes. One that a store has is fetched as services do it.
-    async fn attachment(&self, going: &OutboundMessage) -> Result<Option<(String, Vec<u8>)>, String> {
-        let Some(file) = &going.file else { return Ok(None) };
-        if let Ok(Some(content)) = self.pages.file(file.file) {
-            return Ok(Some((file.name.clone(), content)));
+    /// Returns the parts to send, converted to what the channel supports, or else the result of the attempt.
+    async fn prepare(
+        &self,
+        active: &ActiveChannel,
+        message: &OutboundMessage,
+    ) -> Result<Vec<OutboundMessage>, SendResult> {
+        let support = active.channel.content();
+        let mut message = message.clone();
+        self.add_conversation_state(&mut message);
+        if let Some(file) = &mut message.file {
+            match support.files {
+                FileDelivery::LinkInText | FileDelivery::Url => {
+                    file.url = self.file_url(file).map_err(|why| SendResult::Retry(why, 0))?;
+                }
+                FileDelivery::Content => {
+                    let content = self.file_content(file).await;
+                    let content = content.map_err(|why| format!("the file could not be read: {why}"));
+                    file.content = content.map_err(SendResult::Rejected)?.into();
+                }
+                FileDelivery::NameOnly => {}
+            }
         }
-        let told = self.address_of(file).map_err(|(why, _)| why)?;
-        let answer = client()?.get(told["url"].as_str().unwrap_or_default()).send().await;
-        let answer = answer.map_err(|error| short(&error))?;
-        if !answer.status().is_success() {
-            return Err(answer.status().to_string());
-        }
-        Ok(Some((
-            file.name.clone(),
-            at_most(answer, FILE_MAX_BYTES as usize).await?,
-        )))
+        message
+            .downgrade(&support, &active.channel_name)
+            .map_err(SendResult::Rejected)?;
+        message
+            .split(support.text_max_chars, self.capabilities.sms)
+            .map_err(SendResult::Rejected)
     }
 
-    /// Where a service can fetch a file, or a customer see it.
-    fn address_of(&self, file: &OutboundFile) -> Result<serde_json::Value, (String, u64)> {
+    /// Sends parts in order until one is not accepted. The provider's ID of the last part is in the result, and the others are in `ids`.
+    async fn send_parts(&self, active: &ActiveChannel, parts: &[OutboundMessage], ids: &mut Vec<String>) -> SendResult {
+        for message in parts {
+            match active.channel.send(message).await {
+                SendResult::Accepted(id) => ids.extend(id),
+                // A retry would duplicate the earlier parts.
+                SendResult::Retry(why, _) if message.part.number > 1 && !self.capabilities.idempotent => {
+                    return SendResult::Rejected(format!("only a part was taken: {why}"));
+                }
+                other => return other,
+            }
+        }
+        SendResult::Accepted(ids.pop())
+    }
+
+    fn add_conversation_state(&self, message: &mut OutboundMessage) {
+        let state = self.leader.state.read();
+        let tenant = state.tenant(self.tenant);
+        let Some(view) = tenant.and_then(|tenant| tenant.conversation(message.conversation)) else {
+            return;
+        };
+        let names = view.attributes.keys();
+        message.attributes = names
+            .filter_map(|name| Some((name.clone(), word(&view, name)?)))
+            .collect();
+        message.push_subscription = view.features.push_subscription.clone();
+    }
+
+    /// Reads a file from the shard, or downloads it if it is in an object store.
+    async fn file_content(&self, file: &OutboundFile) -> Result<Vec<u8>, String> {
+        if let Ok(Some(content)) = self.pages.file(file.file) {
+            return Ok(content);
+        }
+        let response = client()?.get(self.file_url(file)?).send().await;
+        let response = response.map_err(|error| short(&error))?;
+        if !response.status().is_success() {
+            return Err(response.status().to_string());
+        }
+        at_most(response, FILE_MAX_BYTES as usize).await
+    }
+
+    /// Returns a signed URL from which a provider or a customer can download a file.
+    fn file_url(&self, file: &OutboundFile) -> Result<String, String> {
         let directory = self.leader.directory.read().clone();
         let near = (&*directory, self.leader.shards.node().0);
         let url = files::address(near, self.tenant, file.file, SENT_LINK_FOR_S);
-        let url = url.ok_or_else(|| (format!("{} has no address yet", file.name), 0))?;
-        Ok(json!({ "name": file.name, "media_type": file.media_type, "url": url }))
+        url.ok_or_else(|| format!("{} has no address yet", file.name))
     }
 
     /// It was on its way when a server died.
@@ -498,90 +463,9 @@ impl Sender {
     }
 }
 
-/// Answers to choose among, for whoever can only read them.
-pub(super) fn written_out(text: &str, choices: &[String]) -> String {
-    choices
-        .iter()
-        .fold(text.to_owned(), |text, choice| text + "\n– " + choice)
-}
-
 fn word(view: &ConversationView, name: &str) -> Option<String> {
     match view.attributes.get(name) {
         Some(Value::Text(text)) => Some(text.clone()),
         _ => None,
     }
-}
-
-/// In as many parts as the service wants; the first that is not taken ends it. What they are called is in `known`. `file`: what is told of one.
-async fn by_service(
-    service: &HttpChannel,
-    going: &OutboundMessage,
-    file: Option<serde_json::Value>,
-    known: &mut Vec<String>,
-) -> SendResult {
-    let fits = |(most, length): (u8, u8)| {
-        let short = |choice: &String| choice.chars().count() <= length.into();
-        going.choices.len() <= most.into() && going.choices.iter().all(short)
-    };
-    // Neither has room for answers, or for much to be said.
-    let is_brief = going.choices.is_empty() && going.text.chars().count() <= CAPTION_CHARS;
-    let place = going.extras.on_a_map().filter(|_| is_brief && service.takes_places);
-    let sticker = going.extras.sticker.get(&service.channel);
-    let sticker = sticker.filter(|_| is_brief && going.extras.place.is_none());
-    if going.is_blank() && sticker.is_none() {
-        return SendResult::Rejected(NO_CONTENT.to_owned());
-    }
-    let text = match place {
-        Some(_) => going.text.clone(),
-        None => going.extras.written_out(&going.text),
-    };
-    let (text, choices) = match service.choices_max.is_none_or(fits) {
-        true => (text, &going.choices[..]),
-        false => (written_out(&text, &going.choices), &[][..]),
-    };
-    let text = match &file {
-        Some(file) if !service.takes_files => {
-            let line = |name: &str| file[name].as_str().unwrap_or_default().to_owned();
-            format!("{text}{}\n{}", line("name"), line("url"))
-        }
-        _ => text,
-    };
-    let carried = service.text_messages.then(|| sms::parts(&text, going.seq as u8));
-    let texts = match &carried {
-        Some(parts) => parts.iter().map(|part| part.text.clone()).collect(),
-        None => cut(&text, service.length_max),
-    };
-    let of = texts.len();
-    if carried.is_some() && of > sms::PARTS_MAX {
-        return SendResult::Rejected(format!("it is too long: {of} text messages"));
-    }
-    for (number, text) in (1..).zip(&texts) {
-        // The same for a repeat, and another for each part and each of several people; services want a UUID.
-        let whose = going
-            .outsider
-            .as_ref()
-            .map_or(0, |_| provider_id("", &going.to.address));
-        let which = (u128::from(going.seq) << 8) ^ number as u128 ^ (u128::from(whose) << 40);
-        let key = uuid::Uuid::from_u128(going.conversation.0 ^ which);
-        let answered = Answered {
-            to: &going.to.address,
-            text,
-            choices: if number == of { choices } else { &[] },
-            key: &key.to_string(),
-            number: (number, of),
-            part: carried.as_ref().map(|parts| &parts[number - 1]),
-            file: file.as_ref().filter(|_| service.takes_files),
-            place: place.as_ref(),
-            sticker: sticker.map_or("", String::as_str),
-        };
-        match service.send(&answered).await {
-            SendResult::Accepted(id) => known.extend(id),
-            // A part has left: whole is what the customer will not have it.
-            SendResult::Retry(why, _) if number > 1 && !service.repeats => {
-                return SendResult::Rejected(format!("only a part was taken: {why}"));
-            }
-            other => return other,
-        }
-    }
-    SendResult::Accepted(known.pop())
 }

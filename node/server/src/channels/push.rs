@@ -1,8 +1,10 @@
-//! Notifications in browsers (RFC 8030, 8291 and 8292), for customers of the chat who have left its page. A browser says where they go, and is believed
-//! only as far as its makers are known.
+//! The `push` driver: Web Push notifications (RFC 8030, 8291 and 8292) for customers who have left a live chat.
+//!
+//! The browser chooses the endpoint, so only those of the configured push services are called.
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
@@ -18,7 +20,8 @@ use web_push_native::p256::{PublicKey, SecretKey};
 use web_push_native::{Auth, WebPushBuilder};
 
 use super::Account;
-use super::out::{OutboundMessage, SendResult};
+use super::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, FileDelivery, SendResult};
+use super::message::OutboundMessage;
 use super::request::{client, short};
 
 /// A browser that is off for longer is not told any more; the message is in the chat.
@@ -28,11 +31,26 @@ const SIGNED_FOR_S: u64 = 12 * 3_600;
 /// Of what was said. The whole has to fit into four kilobytes.
 const SHOWN_CHARS: usize = 200;
 
-/// Sends notifications.
-pub struct WebPushChannel {
+impl ChannelConfig for PushService {
+    fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
+        Ok(Box::new(WebPushChannel::new(self, account)?))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            address_kind: AddressKind::PushSubscription,
+            // A notification replaces an earlier one with the same tag.
+            idempotent: true,
+            ..Capabilities::default()
+        }
+    }
+}
+
+/// The Web Push client of one account.
+struct WebPushChannel {
     key: EncodingKey,
     public: String,
-    said: PushService,
+    config: PushService,
 }
 
 #[derive(Serialize)]
@@ -58,16 +76,14 @@ pub fn public_key(private: &str) -> Result<String, String> {
 }
 
 impl WebPushChannel {
-    /// # Errors
-    /// It is not of this kind, or has no key: in words.
-    pub fn new(account: &Account) -> Result<Self, String> {
-        let said = account.said.push.clone().ok_or("it sends no notifications")?;
-        let private = account.secrets.get(&said.key).ok_or("its key is not there")?;
+    /// Fails if the VAPID key is missing or malformed.
+    fn new(config: &PushService, account: &Account) -> Result<Self, String> {
+        let private = account.secrets.get(&config.key).ok_or("its key is not there")?;
         let der = secret(private)?.to_pkcs8_der().map_err(|error| error.to_string())?;
         Ok(Self {
             key: EncodingKey::from_ec_der(der.as_bytes()),
             public: public_key(private)?,
-            said,
+            config: config.clone(),
         })
     }
 
@@ -79,47 +95,7 @@ impl WebPushChannel {
             None => Url::parse(known).is_ok_and(|known| endpoint.as_str().starts_with(known.as_str())),
         };
         let is_plain = endpoint.username().is_empty() && endpoint.password().is_none();
-        is_plain && self.said.services.iter().any(is)
-    }
-
-    /// Tells a browser of an answer. `Gone`: it wants nothing more.
-    pub async fn send(&self, going: &OutboundMessage, to: Option<&PushSubscription>, page: Option<&str>) -> SendResult {
-        let Some(to) = to else {
-            return SendResult::AddressGone("their browser has given no address".to_owned());
-        };
-        if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
-            return SendResult::AddressGone(
-                "their browser's notifications go to nobody who is in `services`".to_owned(),
-            );
-        }
-        let text = match &going.file {
-            Some(file) => &file.name,
-            None => &going.text,
-        };
-        let shown: String = text.chars().take(SHOWN_CHARS).collect();
-        let said =
-            json!({ "title": self.said.title, "body": shown, "url": page, "tag": going.conversation.to_string() });
-        let request = match self.request(to, &said.to_string()) {
-            Ok(request) => request,
-            Err(why) => return SendResult::AddressGone(why),
-        };
-        let http = match client() {
-            Ok(http) => http,
-            Err(why) => return SendResult::Retry(why, 0),
-        };
-        let answer = match http.execute(request).await {
-            Ok(answer) => answer,
-            // Twice the same notification is one: its tag is the same.
-            Err(error) => return SendResult::Retry(short(&error), 0),
-        };
-        match answer.status().as_u16() {
-            200..300 => SendResult::Accepted(None),
-            404 | 410 => SendResult::AddressGone("they want no notifications any more".to_owned()),
-            // Made for another key than ours is now: the next answer goes another way.
-            status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the browser's maker says {status}")),
-            status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the browser's maker says {status}"), 0),
-            status => SendResult::Rejected(format!("the browser's maker says {status}")),
-        }
+        is_plain && self.config.services.iter().any(is)
     }
 
     fn request(&self, to: &PushSubscription, said: &str) -> Result<reqwest::Request, String> {
@@ -142,7 +118,7 @@ impl WebPushChannel {
         let claims = Claims {
             aud: &url.origin().ascii_serialization(),
             exp: unix_now_s() + SIGNED_FOR_S,
-            sub: &self.said.contact,
+            sub: &self.config.contact,
         };
         let signed = encode(&Header::new(Algorithm::ES256), &claims, &self.key).map_err(|error| error.to_string())?;
         let mut request = reqwest::Request::try_from(request).map_err(|error| short(&error))?;
@@ -150,6 +126,60 @@ impl WebPushChannel {
         let value = value.parse().map_err(|_| "it cannot be signed")?;
         request.headers_mut().insert(reqwest::header::AUTHORIZATION, value);
         Ok(request)
+    }
+}
+
+#[async_trait]
+impl Channel for WebPushChannel {
+    /// A notification shows only the text or the file name. The chat has the rest, so it is not converted to text.
+    fn content(&self) -> ContentSupport {
+        ContentSupport {
+            choices_max: usize::MAX,
+            choice_max_chars: usize::MAX,
+            files: FileDelivery::NameOnly,
+            locations: true,
+            ..ContentSupport::default()
+        }
+    }
+
+    async fn send(&self, message: &OutboundMessage) -> SendResult {
+        let page = message.attributes.get("page");
+        let Some(to) = &message.push_subscription else {
+            return SendResult::AddressGone("their browser has given no address".to_owned());
+        };
+        if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
+            return SendResult::AddressGone(
+                "their browser's notifications go to nobody who is in `services`".to_owned(),
+            );
+        }
+        let text = match &message.file {
+            Some(file) => &file.name,
+            None => &message.text,
+        };
+        let shown: String = text.chars().take(SHOWN_CHARS).collect();
+        let said =
+            json!({ "title": self.config.title, "body": shown, "url": page, "tag": message.conversation.to_string() });
+        let request = match self.request(to, &said.to_string()) {
+            Ok(request) => request,
+            Err(why) => return SendResult::AddressGone(why),
+        };
+        let http = match client() {
+            Ok(http) => http,
+            Err(why) => return SendResult::Retry(why, 0),
+        };
+        let answer = match http.execute(request).await {
+            Ok(answer) => answer,
+            // Twice the same notification is one: its tag is the same.
+            Err(error) => return SendResult::Retry(short(&error), 0),
+        };
+        match answer.status().as_u16() {
+            200..300 => SendResult::Accepted(None),
+            404 | 410 => SendResult::AddressGone("they want no notifications any more".to_owned()),
+            // Made for another key than ours is now: the next answer goes another way.
+            status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the browser's maker says {status}")),
+            status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the browser's maker says {status}"), 0),
+            status => SendResult::Rejected(format!("the browser's maker says {status}")),
+        }
     }
 }
 
@@ -172,10 +202,10 @@ mod tests {
         let private = URL_SAFE_NO_PAD.encode([7; 32]);
         let account = Account {
             name: "push".to_owned(),
-            said: account,
+            settings: account,
             secrets: BTreeMap::from([("vapid".to_owned(), private.clone())]),
         };
-        let pusher = WebPushChannel::new(&account).unwrap();
+        let pusher = WebPushChannel::new(account.settings.push.as_ref().unwrap(), &account).unwrap();
         assert_eq!(pusher.public, public_key(&private).unwrap());
         assert_eq!(URL_SAFE_NO_PAD.decode(&pusher.public).unwrap().len(), 65);
         assert!(public_key("too short").is_err());

@@ -1,8 +1,8 @@
-//! A messaging service as its document describes it ([`policy::documents::HttpService`]): calls are checked, taken apart, and answered by expressions.
+//! The `http` driver: a provider whose webhooks and API are described by CEL expressions ([`HttpService`]). SMS gateways use it too.
 
 use std::time::Duration;
 
-use axum::http::HeaderMap;
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -16,98 +16,60 @@ use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use text::phone::{self, Country};
-use text::sms::Part;
 use tokio::time::{Instant, sleep_until};
 
+use super::channel::{
+    AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, DeliveryReceipt, DeliveryStatus, FileDelivery,
+    RemoteFile, SendResult, WebhookError, WebhookPayload, WebhookRequest,
+};
+use super::message::{InboundMessage, OutboundMessage};
 use super::request::{Request, Unanswered, at_most, client, expression, short};
-use super::{Account, InboundMessage, as_mail_has_it};
-use crate::channels::out::SendResult;
+use super::{Account, normalize_email};
 
 /// A picture or a file that comes with a message, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
 /// Files of one message.
 const FILES_MAX: usize = 20;
 
-/// A call of the service.
-pub struct WebhookRequest<'a> {
-    /// Parameters of the address.
-    pub query: &'a [(String, String)],
-    /// Headers.
-    pub headers: &'a HeaderMap,
-    /// What was sent.
-    pub body: &'a [u8],
-}
+impl ChannelConfig for HttpService {
+    fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
+        Ok(Box::new(HttpChannel::new(self, account)?))
+    }
 
-/// What a call says.
-#[derive(Debug, Default)]
-pub struct WebhookPayload {
-    /// What is to be answered; none: nothing.
-    pub hello: Option<String>,
-    /// What customers say.
-    pub came: Vec<(InboundMessage, Vec<RemoteFile>)>,
-    /// What became of answers.
-    pub receipts: Vec<DeliveryReceipt>,
-    /// Messages of whom nobody knows who wrote them: `receive.from` gives nothing.
-    pub of_nobody: usize,
-}
+    fn capabilities(&self) -> Capabilities {
+        let uses_numbers = self.country.is_some() || self.send.sms;
+        Capabilities {
+            address_kind: if uses_numbers {
+                AddressKind::Phone
+            } else {
+                AddressKind::Opaque
+            },
+            idempotent: self.send.idempotent,
+            sms: self.send.sms,
+            reply_window_hours: self.window_hours,
+            ..Capabilities::default()
+        }
+    }
 
-/// A file that came with a message, and is still with the service.
-#[derive(Debug)]
-pub struct RemoteFile {
-    /// Where; it may have a secret in it.
-    pub url: String,
-    /// As its sender calls it.
-    pub name: Option<String>,
-}
-
-impl RemoteFile {
-    /// Of what `receive.file` gives.
-    fn all(given: &Value) -> Vec<Self> {
-        let word = |value: &Value| value.as_str().filter(|word| !word.is_empty()).map(str::to_owned);
-        let one = |one: &Value| {
-            Some(Self {
-                url: word(one).or_else(|| word(&one["url"]))?,
-                name: word(&one["name"]),
-            })
-        };
-        let all = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
-        all.iter().filter_map(one).take(FILES_MAX).collect()
+    fn normalize_address(&self, address: String) -> String {
+        match self.country.as_deref().map(str::parse::<Country>) {
+            Some(Ok(country)) => phone::normalize_address(address, country),
+            _ => normalize_email(address),
+        }
     }
 }
 
-/// What became of an answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeliveryReceipt {
-    /// As the service calls it.
-    pub id: String,
-    /// To whom it went.
-    pub to: String,
-    /// `delivered`, `read`, `failed`.
-    pub state: String,
-    /// Why it failed.
-    pub why: String,
-}
-
-/// An answer to a customer.
-pub struct Answered<'a> {
-    /// To whom.
-    pub to: &'a str,
-    /// What.
-    pub text: &'a str,
-    /// Answers to choose among.
-    pub choices: &'a [String],
-    /// The same for a repeat.
-    pub key: &'a str,
-    /// Which of how many it is, from 1.
-    pub number: (usize, usize),
-    /// Of a text message.
-    pub part: Option<&'a Part>,
-    /// A file: `name`, `media_type`, and the `url` where the service can fetch it.
-    pub file: Option<&'a Value>,
-    /// A place: `latitude` and `longitude`.
-    pub place: Option<&'a Value>,
-    /// The words by which the service knows a sticker; empty: it is none.
-    pub sticker: &'a str,
+/// Reads the result of `receive.file`: a URL, an object with `url` and `name`, or a list of them.
+fn remote_files(given: &Value) -> Vec<RemoteFile> {
+    let word = |value: &Value| value.as_str().filter(|word| !word.is_empty()).map(str::to_owned);
+    let one = |one: &Value| {
+        Some(RemoteFile {
+            url: word(one).or_else(|| word(&one["url"]))?,
+            name: word(&one["name"]),
+        })
+    };
+    let all = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
+    all.iter().filter_map(one).take(FILES_MAX).collect()
 }
 
 struct Receiving {
@@ -130,27 +92,12 @@ struct Receipts {
     why: Option<Mapping>,
 }
 
-/// Ready to take calls, and to make them.
-pub struct HttpChannel {
-    /// What rules call the channel.
-    pub channel: String,
-    /// How long after their last message a customer may be answered, in hours.
-    pub window_hours: Option<u16>,
-    /// It carries text messages.
-    pub text_messages: bool,
-    /// So many answers, of so many characters each.
-    pub choices_max: Option<(u8, u8)>,
-    /// The service drops repeats.
-    pub repeats: bool,
-    /// Characters of one message.
-    pub length_max: Option<usize>,
-    /// It takes files; otherwise customers are sent where these are.
-    pub takes_files: bool,
-    /// It shows places.
-    pub takes_places: bool,
+/// An [`HttpService`] with its expressions compiled.
+struct HttpChannel {
+    content: ContentSupport,
+    idempotent: bool,
     /// The time between two calls, and when the next may be made.
     pace: Option<(Duration, Mutex<Instant>)>,
-    country: Option<Country>,
     allowed_file_hosts: Vec<String>,
     secrets: Value,
     signature: Signature,
@@ -166,21 +113,17 @@ pub struct HttpChannel {
 type Item = (Value, Vec<Value>);
 
 impl HttpChannel {
-    /// # Errors
-    /// It is not of this kind, or an expression is wrong: in words.
-    pub fn new(account: &Account) -> Result<Self, String> {
+    fn new(config: &HttpService, account: &Account) -> Result<Self, String> {
         use variables::{ANSWER, CALL, EVENT, FILE, FILE_DOWNLOAD_URL, ITEM, SEND};
-        let said = account.said.http.as_ref().ok_or("it is not called over HTTP")?;
         let HttpService {
             secrets,
             signature,
             verification,
-            country,
             receive,
             receipts,
             send,
-            window_hours,
-        } = said;
+            ..
+        } = config;
         let of = |text: &String, over: &[&str]| expression(text, over);
         let some = |text: &Option<String>, over: &[&str]| text.as_ref().map(|text| of(text, over)).transpose();
         let all = |texts: &[String], over: &[&str]| texts.iter().map(|text| of(text, over)).collect::<Result<_, _>>();
@@ -196,16 +139,25 @@ impl HttpChannel {
                 why: some(&receipts.reason, &EVENT)?,
             })
         });
-        let country = country.as_deref().map(str::parse::<Country>).transpose();
+        let (choices_max, choice_max_chars) = match send.choices_max {
+            Some((count, chars)) => (usize::from(count), usize::from(chars)),
+            None => (usize::MAX, usize::MAX),
+        };
         Ok(Self {
-            channel: account.said.channel.clone(),
-            window_hours: *window_hours,
-            country: country.map_err(|error| error.to_string())?,
+            content: ContentSupport {
+                text_max_chars: send.length_max.map(usize::from),
+                choices_max,
+                choice_max_chars,
+                files: if request.uses("file") {
+                    FileDelivery::Url
+                } else {
+                    FileDelivery::LinkInText
+                },
+                locations: request.uses("place"),
+                stickers: true,
+            },
+            idempotent: send.idempotent,
             allowed_file_hosts: receive.allowed_file_hosts.clone(),
-            text_messages: send.sms,
-            choices_max: send.choices_max,
-            repeats: send.idempotent,
-            length_max: send.length_max.map(usize::from),
             secrets: Value::Object(secrets.iter().map(known).collect()),
             signature: signature.clone(),
             before: some(&signature.signed_prefix, &CALL)?,
@@ -221,8 +173,6 @@ impl HttpChannel {
                 file_download_url: some(&receive.file_download_url, &FILE_DOWNLOAD_URL)?,
             },
             receipts: receipts.transpose()?,
-            takes_files: request.uses("file"),
-            takes_places: request.uses("place"),
             pace: send.per_second_max.map(|most| {
                 (
                     Duration::from_secs(1) / u32::from(most.max(1)),
@@ -233,94 +183,6 @@ impl HttpChannel {
             taken: some(&send.success_when, &ANSWER)?,
             id: some(&send.id, &ANSWER)?,
         })
-    }
-
-    /// What a call says; `None`: it is not the service's own. What is not understood of an event costs that detail alone.
-    pub fn read(&self, call: &WebhookRequest<'_>) -> Option<WebhookPayload> {
-        let query = map(call.query.iter().cloned());
-        let headers = call.headers.iter();
-        let headers =
-            map(headers.filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned()))));
-        let is_form = call.headers.get(header::CONTENT_TYPE);
-        let is_form = is_form.is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
-        let body = match call.body {
-            [] => query.clone(),
-            _ if is_form => form(call.body),
-            bytes => serde_json::from_slice(bytes).unwrap_or(Value::Null),
-        };
-        let over = [
-            ("body", &body),
-            ("query", &query),
-            ("headers", &headers),
-            ("secrets", &self.secrets),
-        ];
-        // A service that tries an address signs nothing yet, but knows something that only it was told.
-        let hello = self.hello.as_ref().and_then(|hello| hello.text(&over).ok().flatten());
-        if let Some(hello) = hello.filter(|hello| !hello.is_empty()) {
-            return Some(WebhookPayload {
-                hello: Some(hello),
-                ..WebhookPayload::default()
-            });
-        }
-        if !self.is_signed(call, &over) {
-            return None;
-        }
-        let receives = &self.receives;
-        let mut of_nobody = 0;
-        let came = events(&receives.events, &body)
-            .into_iter()
-            .filter_map(|(event, outer)| {
-                let outer = Value::Array(outer);
-                let over = [("event", &event), ("outer", &outer), ("body", &body)];
-                if !is(receives.when.as_ref(), &over) {
-                    return None;
-                }
-                let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
-                let Some(from) = text(&receives.from).filter(|from| !from.is_empty()) else {
-                    of_nobody += 1;
-                    return None;
-                };
-                let from = self.one_form(from);
-                let said = receives.text.text(&over);
-                let came = InboundMessage {
-                    // Without one, a repeat is known by being the same.
-                    id: text(&receives.id).unwrap_or_else(|| event.to_string()),
-                    from,
-                    text: said
-                        .ok()
-                        .flatten()
-                        .unwrap_or_else(|| "(a message of a kind that cannot be shown here)".to_owned()),
-                    name: receives.name.as_ref().and_then(text),
-                    goes_on: true,
-                    ..InboundMessage::default()
-                };
-                let over = [&over[..], &[("secrets", &self.secrets)]].concat();
-                let files = receives.file.as_ref().and_then(|file| file.of(&over).ok());
-                Some((came, RemoteFile::all(&files.unwrap_or_default())))
-            });
-        let came = came.collect();
-        let receipts = self.receipts.iter().flat_map(|receipts| {
-            let found = events(&receipts.events, &body).into_iter();
-            found.filter_map(|(event, outer)| {
-                let receipt = receipt(receipts, &event, &Value::Array(outer), &body)?;
-                let to = self.one_form(receipt.to);
-                Some(DeliveryReceipt { to, ..receipt })
-            })
-        });
-        Some(WebhookPayload {
-            hello: None,
-            came,
-            receipts: receipts.collect(),
-            of_nobody,
-        })
-    }
-
-    /// An address as it is known here, however it is written.
-    pub fn one_form(&self, address: String) -> String {
-        match self.country {
-            Some(country) => phone::normalize_address(address, country),
-            None => as_mail_has_it(address),
-        }
     }
 
     fn is_signed(&self, call: &WebhookRequest<'_>, over: &[(&str, &Value)]) -> bool {
@@ -365,22 +227,31 @@ impl HttpChannel {
         }
     }
 
-    /// What expressions know of an answer.
-    fn known(answered: &Answered<'_>) -> Vec<(&'static str, Value)> {
-        let mut part = json!({ "number": answered.number.0, "of": answered.number.1 });
-        if let Some(given) = answered.part {
-            part["header"] = json!(given.header);
-            part["seven_bits"] = json!(given.seven_bits);
+    /// Returns the variables of the `send` expressions, except for `secrets`.
+    fn send_variables(message: &OutboundMessage) -> Vec<(&'static str, Value)> {
+        let mut part = json!({ "number": message.part.number, "of": message.part.count });
+        if let Some(segment) = &message.part.sms {
+            part["header"] = json!(segment.header);
+            part["seven_bits"] = json!(segment.seven_bits);
         }
+        let file = match &message.file {
+            Some(file) => json!({ "name": file.name, "media_type": file.media_type, "url": file.url }),
+            None => json!({}),
+        };
+        let place = match message.extras.coordinates() {
+            Some((latitude, longitude)) => json!({ "latitude": latitude, "longitude": longitude }),
+            None => json!({}),
+        };
+        let sticker = message.sticker().unwrap_or_default();
         vec![
-            ("to", json!(answered.to)),
-            ("text", json!(answered.text)),
-            ("choices", json!(answered.choices)),
-            ("key", json!(answered.key)),
+            ("to", json!(&*message.to.address)),
+            ("text", json!(message.text)),
+            ("choices", json!(message.choices)),
+            ("key", json!(message.idempotency_key())),
             ("part", part),
-            ("file", answered.file.cloned().unwrap_or_else(|| json!({}))),
-            ("place", answered.place.cloned().unwrap_or_else(|| json!({}))),
-            ("sticker", answered.sticker.split_whitespace().collect()),
+            ("file", file),
+            ("place", place),
+            ("sticker", sticker.split_whitespace().collect()),
         ]
     }
 
@@ -394,52 +265,6 @@ impl HttpChannel {
             at
         };
         sleep_until(at).await;
-    }
-
-    /// Answers a customer. What may have been taken is not known to be refused.
-    pub async fn send(&self, answered: &Answered<'_>) -> SendResult {
-        self.turn().await;
-        let values = Self::known(answered);
-        let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
-        over.push(("secrets", &self.secrets));
-        let answer = match self.request.call(&over).await {
-            Ok(answer) => answer,
-            Err(Unanswered::Wrong(why)) => return SendResult::Rejected(why),
-            // Nothing has left: the same may be tried again.
-            Err(Unanswered::Away(why)) => return SendResult::Retry(why, 0),
-            Err(Unanswered::Silent(why)) if self.repeats => return SendResult::Retry(why, 0),
-            Err(Unanswered::Silent(why)) => return SendResult::Unknown(why),
-        };
-        let key = json!(answered.key);
-        let over = [("answer", &answer.said), ("key", &key)];
-        let taken = self
-            .taken
-            .as_ref()
-            .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
-        match answer.status {
-            200..300 if taken => SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
-            // A repeat that it knows.
-            409 if self.repeats => SendResult::Accepted(None),
-            // It may have taken it before it failed.
-            408 | 500..=502 | 504..600 if !self.repeats => SendResult::Unknown(answer.brief()),
-            // 401: a token that has to be set anew, and no fault of the message.
-            401 | 408 | 429 | 500..600 => SendResult::Retry(answer.brief(), answer.retry_after_ms),
-            _ => SendResult::Rejected(answer.brief()),
-        }
-    }
-
-    /// A picture or a file that came with a message.
-    ///
-    /// # Errors
-    /// It could not be had: in words.
-    pub async fn fetch(&self, url: &str) -> Result<Bytes, String> {
-        let first = self.get(url).await?;
-        let Some(then) = &self.receives.file_download_url else {
-            return Ok(first);
-        };
-        let answer = serde_json::from_slice(&first).unwrap_or_default();
-        let url = then.text(&[("answer", &answer), ("secrets", &self.secrets)])?;
-        self.get(&url.unwrap_or_default()).await
     }
 
     async fn get(&self, url: &str) -> Result<Bytes, String> {
@@ -469,6 +294,128 @@ impl HttpChannel {
     }
 }
 
+#[async_trait]
+impl Channel for HttpChannel {
+    fn content(&self) -> ContentSupport {
+        self.content
+    }
+
+    fn parse_webhook(&self, call: &WebhookRequest<'_>) -> Result<WebhookPayload, WebhookError> {
+        let query = map(call.query.iter().cloned());
+        let headers = call.headers.iter();
+        let headers =
+            map(headers.filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned()))));
+        let is_form = call.headers.get(header::CONTENT_TYPE);
+        let is_form = is_form.is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
+        let body = match call.body {
+            [] => query.clone(),
+            _ if is_form => form(call.body),
+            bytes => serde_json::from_slice(bytes).unwrap_or(Value::Null),
+        };
+        let over = [
+            ("body", &body),
+            ("query", &query),
+            ("headers", &headers),
+            ("secrets", &self.secrets),
+        ];
+        // A service that tries an address signs nothing yet, but knows something that only it was told.
+        let hello = self.hello.as_ref().and_then(|hello| hello.text(&over).ok().flatten());
+        if let Some(hello) = hello.filter(|hello| !hello.is_empty()) {
+            return Ok(WebhookPayload {
+                challenge: Some(hello),
+                ..WebhookPayload::default()
+            });
+        }
+        if !self.is_signed(call, &over) {
+            return Err(WebhookError::BadSignature);
+        }
+        let receives = &self.receives;
+        let mut without_sender = 0;
+        let messages = events(&receives.events, &body)
+            .into_iter()
+            .filter_map(|(event, outer)| {
+                let outer = Value::Array(outer);
+                let over = [("event", &event), ("outer", &outer), ("body", &body)];
+                if !is(receives.when.as_ref(), &over) {
+                    return None;
+                }
+                let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
+                let Some(from) = text(&receives.from).filter(|from| !from.is_empty()) else {
+                    without_sender += 1;
+                    return None;
+                };
+                let said = receives.text.text(&over);
+                let message = InboundMessage {
+                    // Without one, a repeat is known by being the same.
+                    id: text(&receives.id).unwrap_or_else(|| event.to_string()),
+                    from,
+                    text: said
+                        .ok()
+                        .flatten()
+                        .unwrap_or_else(|| "(a message of a kind that cannot be shown here)".to_owned()),
+                    name: receives.name.as_ref().and_then(text),
+                    continues_latest: true,
+                    ..InboundMessage::default()
+                };
+                let over = [&over[..], &[("secrets", &self.secrets)]].concat();
+                let files = receives.file.as_ref().and_then(|file| file.of(&over).ok());
+                Some((message, remote_files(&files.unwrap_or_default())))
+            });
+        let messages = messages.collect();
+        let receipts = self.receipts.iter().flat_map(|receipts| {
+            let found = events(&receipts.events, &body).into_iter();
+            found.filter_map(|(event, outer)| receipt(receipts, &event, &Value::Array(outer), &body))
+        });
+        Ok(WebhookPayload {
+            challenge: None,
+            messages,
+            receipts: receipts.collect(),
+            without_sender,
+        })
+    }
+
+    async fn send(&self, message: &OutboundMessage) -> SendResult {
+        self.turn().await;
+        let values = Self::send_variables(message);
+        let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
+        over.push(("secrets", &self.secrets));
+        let answer = match self.request.call(&over).await {
+            Ok(answer) => answer,
+            Err(Unanswered::Wrong(why)) => return SendResult::Rejected(why),
+            // Nothing has left: the same may be tried again.
+            Err(Unanswered::Away(why)) => return SendResult::Retry(why, 0),
+            Err(Unanswered::Silent(why)) if self.idempotent => return SendResult::Retry(why, 0),
+            Err(Unanswered::Silent(why)) => return SendResult::Unknown(why),
+        };
+        let key = json!(message.idempotency_key());
+        let over = [("answer", &answer.said), ("key", &key)];
+        let taken = self
+            .taken
+            .as_ref()
+            .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
+        match answer.status {
+            200..300 if taken => SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
+            // A repeat that it knows.
+            409 if self.idempotent => SendResult::Accepted(None),
+            // It may have taken it before it failed.
+            408 | 500..=502 | 504..600 if !self.idempotent => SendResult::Unknown(answer.brief()),
+            // 401: a token that has to be set anew, and no fault of the message.
+            401 | 408 | 429 | 500..600 => SendResult::Retry(answer.brief(), answer.retry_after_ms),
+            _ => SendResult::Rejected(answer.brief()),
+        }
+    }
+
+    async fn download(&self, url: &str) -> Result<Bytes, String> {
+        let first = self.get(url).await?;
+        let Some(then) = &self.receives.file_download_url else {
+            return Ok(first);
+        };
+        let answer = serde_json::from_slice(&first).unwrap_or_default();
+        let url = then.text(&[("answer", &answer), ("secrets", &self.secrets)])?;
+        self.get(&url.unwrap_or_default()).await
+    }
+}
+
 fn receipt(receipts: &Receipts, event: &Value, outer: &Value, body: &Value) -> Option<DeliveryReceipt> {
     let over = [("event", event), ("outer", outer), ("body", body)];
     let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
@@ -476,8 +423,12 @@ fn receipt(receipts: &Receipts, event: &Value, outer: &Value, body: &Value) -> O
     Some(DeliveryReceipt {
         id: text(&receipts.id)?,
         to: text(&receipts.to)?,
-        state: text(&receipts.state)?,
-        why: receipts.why.as_ref().and_then(text).unwrap_or_default(),
+        status: match text(&receipts.state)?.as_str() {
+            "delivered" => DeliveryStatus::Delivered,
+            "read" => DeliveryStatus::Read,
+            "failed" => DeliveryStatus::Failed(receipts.why.as_ref().and_then(text).unwrap_or_default()),
+            _ => return None,
+        },
     })
 }
 
@@ -535,46 +486,6 @@ fn unhex(text: &str) -> Vec<u8> {
     let pairs = text.as_bytes().chunks(2);
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
     pairs.map(byte).collect::<Option<_>>().unwrap_or_default()
-}
-
-#[cfg(test)]
-impl HttpChannel {
-    /// Where a call would go, and with what.
-    fn made(&self, to: &str, text: &str, file: Option<&Value>) -> (String, Value) {
-        let part = &text::sms::parts(text, 0)[0];
-        let answered = Answered {
-            to,
-            text,
-            choices: &[],
-            key: "k",
-            number: (1, 1),
-            part: Some(part),
-            file,
-            place: None,
-            sticker: "",
-        };
-        let values = Self::known(&answered);
-        let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
-        over.push(("secrets", &self.secrets));
-        self.request.made(&over).unwrap_or_else(|why| panic!("{why}"))
-    }
-}
-
-/// Parts of a text of at most so many characters, cut between words where there are any, and never inside a character.
-pub fn cut(text: &str, most: Option<usize>) -> Vec<String> {
-    let Some(most) = most else {
-        return vec![text.to_owned()];
-    };
-    let mut parts = Vec::new();
-    let mut rest = text.trim();
-    while let Some((end, _)) = rest.char_indices().nth(most) {
-        let space = rest[..end].rfind(char::is_whitespace).filter(|at| *at > end / 2);
-        let (part, more) = rest.split_at(space.unwrap_or(end));
-        parts.push(part.trim_end().to_owned());
-        rest = more.trim_start();
-    }
-    parts.push(rest.to_owned());
-    parts
 }
 
 /// Documents that come with kaiwa, as examples for people and for tests.

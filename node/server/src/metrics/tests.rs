@@ -68,7 +68,7 @@ fn report_everything() {
     file_scanned("clean");
     file_store_call("put", true);
     channel_received(true);
-    channel_sent(&SendResult::Accepted(None));
+    channel_sent("accepted");
     tls_cert_not_after("node", 1_900_000_000);
 }
 

@@ -4,7 +4,7 @@
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
 use policy::document::{Fault, NoNames, json_tree};
-use policy::documents::{KINDS, Kind};
+use policy::documents::{ChannelAccount, Document, KINDS, Kind};
 use policy::toml_input::Item;
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
@@ -23,6 +23,7 @@ use crate::api::input::{Asked, At, Given, Tree, if_match};
 use crate::api::model::conversation::ReceiptBody;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
+use crate::channels::registry;
 use crate::limits::TENANT_MAX_BYTES;
 use crate::query::{Answer, Query, is_full};
 
@@ -295,7 +296,13 @@ fn read(kind: Kind, tree: &Item, at: &str) -> Result<DocumentContent, Problem> {
         path: format!("{at}{}", fault.path),
         ..fault
     };
-    said.ok_or_else(|| faults.into_iter().map(placed).collect())
+    let content = said.ok_or_else(|| faults.into_iter().map(placed).collect::<Problem>())?;
+    if kind.word == ChannelAccount::KIND {
+        // The schema cannot check a driver's options: only the server knows its drivers.
+        let account: ChannelAccount = serde_json::from_str(&content.body).map_err(|_| Problem::internal())?;
+        registry::config_at(&account, at)?;
+    }
+    Ok(content)
 }
 
 async fn save(

@@ -1,5 +1,4 @@
-use policy::documents::{ChannelAccount, EmailService};
-use routing::channels::Reach;
+use policy::documents::ChannelAccount;
 
 use super::*;
 
@@ -162,40 +161,27 @@ fn mailer() -> EmailChannel {
     let said = ChannelAccount {
         channel: "email".to_owned(),
         http: None,
-        email: Some(mail),
+        email: Some(mail.clone()),
         push: None,
+        driver: None,
         paused: false,
     };
     let account = Account {
         name: "mail".to_owned(),
-        said,
+        settings: said,
         secrets: Default::default(),
     };
-    EmailChannel::new(&account).unwrap()
+    EmailChannel::new(&mail, &account).unwrap()
 }
 
 fn going(to: &str) -> OutboundMessage {
-    OutboundMessage {
-        conversation: ConversationId(42),
-        seq: 3,
-        to: Reach {
-            account: "mail".into(),
-            address: to.into(),
-        },
-        text: "明日です。".to_owned(),
-        choices: Vec::new(),
-        extras: crate::channels::Extras::default(),
-        file: None,
-        is_automatic: false,
-        is_unasked: false,
-        outsider: None,
-    }
+    OutboundMessage::example(to, "明日です。")
 }
 
 #[tokio::test]
 async fn an_answer_looks_as_a_persons_and_comes_back_to_its_conversation() {
     let about = (Some("納期".to_owned()), Some("<1@mail.example>".to_owned()));
-    let mail = mailer().write(&going("hana@mail.example"), about, None).unwrap();
+    let mail = mailer().write(&going("hana@mail.example"), about).unwrap();
     let raw = mail.formatted();
     let header = |name: &str| header_of(&raw, name);
     assert_eq!(header("subject").as_deref(), Some("Re: 納期"));
@@ -214,11 +200,11 @@ async fn an_answer_looks_as_a_persons_and_comes_back_to_its_conversation() {
 #[tokio::test]
 async fn addresses_that_only_telephone_companies_gave_away_are_reached() {
     let mail = mailer()
-        .write(&going("taro..yamada.@docomo.ne.jp"), (None, None), None)
+        .write(&going("taro..yamada.@docomo.ne.jp"), (None, None))
         .unwrap();
     let to: Vec<String> = mail.envelope().to().iter().map(ToString::to_string).collect();
     assert_eq!(to, ["\"taro..yamada.\"@docomo.ne.jp"]);
-    assert!(mailer().write(&going("no address"), (None, None), None).is_err());
+    assert!(mailer().write(&going("no address"), (None, None)).is_err());
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! The documents in `ops/channels`, with calls as the services make them (their references, and their own libraries, in 2026).
 
 use axum::http::HeaderValue;
+use routing::ids::FileId;
 use serde_json::json;
 
 use super::*;
+use crate::channels::message::OutboundFile;
+use crate::channels::registry::ActiveChannel;
 
 /// The account of a shipped document; every secret is its own name.
 fn account(name: &str) -> Account {
@@ -17,13 +20,36 @@ fn account(name: &str) -> Account {
     let secrets = said.secrets().map(|name| (name.to_owned(), name.to_owned())).collect();
     Account {
         name: name.to_owned(),
-        said,
+        settings: said,
         secrets,
     }
 }
 
 fn service(name: &str) -> HttpChannel {
-    HttpChannel::new(&account(name)).unwrap()
+    let account = account(name);
+    HttpChannel::new(account.settings.http.as_ref().unwrap(), &account).unwrap()
+}
+
+impl HttpChannel {
+    /// Returns the URL and the body of the request that would send this message.
+    fn made(&self, to: &str, text: &str, file: Option<&Value>) -> (String, Value) {
+        let mut message = OutboundMessage::example(to, text);
+        message.part.sms = text::sms::parts(text, 0).pop();
+        message.file = file.map(|file| {
+            let field = |name: &str| file[name].as_str().unwrap().to_owned();
+            OutboundFile {
+                file: FileId(1),
+                name: field("name"),
+                media_type: field("media_type"),
+                url: field("url"),
+                content: Bytes::new(),
+            }
+        });
+        let values = Self::send_variables(&message);
+        let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
+        over.push(("secrets", &self.secrets));
+        self.request.made(&over).unwrap_or_else(|why| panic!("{why}"))
+    }
 }
 
 fn signed(secret: &str, text: &[u8]) -> Vec<u8> {
@@ -51,21 +77,26 @@ fn read(
         .iter()
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
         .collect();
-    service.read(&WebhookRequest {
+    let headers: header::HeaderMap = headers.collect();
+    let request = WebhookRequest {
         query: &query,
-        headers: &headers.collect(),
+        headers: &headers,
         body,
-    })
+    };
+    service.parse_webhook(&request).ok()
 }
 
 fn texts(said: &WebhookPayload) -> Vec<(&str, &str)> {
-    said.came.iter().map(|(came, _)| (&*came.from, &*came.text)).collect()
+    said.messages
+        .iter()
+        .map(|(came, _)| (&*came.from, &*came.text))
+        .collect()
 }
 
 #[test]
 fn every_shipped_document_can_be_used() {
     for (name, _) in shipped() {
-        service(name);
+        ActiveChannel::build(&account(name)).unwrap();
     }
 }
 
@@ -105,7 +136,7 @@ fn a_file_goes_out_as_each_service_takes_it() {
         ("sms", false),
     ] {
         let service = service(name);
-        assert_eq!(service.takes_files, takes_files, "{name}");
+        assert_eq!(service.content().files == FileDelivery::Url, takes_files, "{name}");
         assert!(
             service.made("U1", "hello", None).1.to_string().contains("hello"),
             "{name}"
@@ -128,9 +159,9 @@ fn line_signs_the_bytes_and_each_event_is_read_for_itself() {
     let signature = STANDARD.encode(signed("line channel secret", &body));
     let said = read(&line, &[("x-line-signature", signature.clone())], &[], &body).unwrap();
     assert_eq!(texts(&said), [("U1", "納期は？"), ("U1", "(smell)"), ("U1", "(image)")]);
-    assert_eq!(said.came[0].0.id, "1");
+    assert_eq!(said.messages[0].0.id, "1");
     assert_eq!(
-        said.came[2].1[0].url,
+        said.messages[2].1[0].url,
         "https://api-data.line.me/v2/bot/message/4/content"
     );
     // One more space, and it is somebody else's.
@@ -157,7 +188,10 @@ fn whatsapp_asks_first_and_tells_what_became_of_answers() {
         ];
         read(&whatsapp, &[], &query, b"")
     };
-    assert_eq!(asks("whatsapp verify").unwrap().hello.as_deref(), Some("1158201444"));
+    assert_eq!(
+        asks("whatsapp verify").unwrap().challenge.as_deref(),
+        Some("1158201444")
+    );
     assert!(asks("guessed").is_none());
     let value = |value| json!({ "entry": [{ "id": "0", "changes": [{ "field": "messages", "value": value }] }] });
     let call = |body: Value| {
@@ -170,22 +204,18 @@ fn whatsapp_asks_first_and_tells_what_became_of_answers() {
         "messages": [{ "from": "819000000001", "id": "wamid.A", "type": "text", "text": { "body": "hello" } }]
     })));
     assert_eq!(texts(&said), [("819000000001", "hello")]);
-    assert_eq!(said.came[0].0.name.as_deref(), Some("花子"));
+    assert_eq!(said.messages[0].0.name.as_deref(), Some("花子"));
     let said = call(value(json!({ "statuses": [
         { "id": "wamid.B", "recipient_id": "819000000001", "status": "delivered" },
         { "id": "wamid.C", "recipient_id": "819000000001", "status": "failed", "errors": [{ "code": 131_047, "title": "Re-engagement message" }] },
     ]})));
-    assert!(said.came.is_empty());
-    let states: Vec<_> = said
-        .receipts
-        .iter()
-        .map(|one| (&*one.id, &*one.state, &*one.why))
-        .collect();
+    assert!(said.messages.is_empty());
+    let states: Vec<_> = said.receipts.iter().map(|one| (&*one.id, one.status.clone())).collect();
     assert_eq!(
         states,
         [
-            ("wamid.B", "delivered", ""),
-            ("wamid.C", "failed", "Re-engagement message")
+            ("wamid.B", DeliveryStatus::Delivered),
+            ("wamid.C", DeliveryStatus::Failed("Re-engagement message".to_owned()))
         ]
     );
 }
@@ -220,7 +250,7 @@ fn telegram_and_messenger_are_read() {
     let said = read(&telegram, &header("telegram webhook secret"), &[], body).unwrap();
     assert_eq!(texts(&said), [("-5", "hi")]);
     assert_eq!(
-        (&*said.came[0].0.id, said.came[0].0.name.as_deref()),
+        (&*said.messages[0].0.id, said.messages[0].0.name.as_deref()),
         ("-5:7", Some("Ann"))
     );
     assert!(read(&telegram, &header("telegram webhook secre"), &[], body).is_none());
@@ -241,17 +271,9 @@ async fn files_are_fetched_from_the_service_alone() {
         "https://evilfbcdn.net/x",
         "nonsense",
     ] {
-        let why = messenger.fetch(url).await.unwrap_err();
+        let why = messenger.download(url).await.unwrap_err();
         assert!(why.contains("allowed_file_hosts") || why.contains("address"), "{why}");
     }
-}
-
-#[test]
-fn texts_are_cut_between_words_and_never_inside_a_character() {
-    assert_eq!(cut("one two three", Some(8)), ["one two", "three"]);
-    assert_eq!(cut("納期はいつですか", Some(5)), ["納期はいつ", "ですか"]);
-    assert_eq!(cut("short", None), ["short"]);
-    assert_eq!(cut("", Some(5)), [""]);
 }
 
 #[tokio::test(start_paused = true)]

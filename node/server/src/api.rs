@@ -30,7 +30,7 @@ use crate::files::Files;
 use crate::limits::REQUEST_MAX_BYTES;
 use crate::login::{Logins, new_key};
 use crate::metrics;
-use crate::query::{Answer, Query};
+use crate::query::{self, Query};
 use crate::rates::Rates;
 use crate::requests::{self, Asked, Start};
 use crate::systems::Systems;
@@ -175,8 +175,8 @@ async fn counted(request: Request, next: Next) -> Response {
 }
 
 impl ApiState {
-    /// Asks the engine.
-    pub(crate) async fn ask(&self, tenant: TenantId, query: Query) -> Result<Answer, Problem> {
+    /// Runs a query and returns its output.
+    pub(crate) async fn ask<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, Problem> {
         Ok(self.backend.query(tenant, query).await?)
     }
 
@@ -186,11 +186,8 @@ impl ApiState {
         tenant: TenantId,
         conversation: ConversationId,
     ) -> Result<ConversationView, Problem> {
-        match self.ask(tenant, Query::Conversation(conversation)).await? {
-            Answer::Conversation(Some(view)) => Ok(view),
-            Answer::Conversation(None) => Err(Problem::no_such_conversation()),
-            _ => Err(Problem::internal()),
-        }
+        let view = self.ask(tenant, query::Conversation(conversation)).await?;
+        view.ok_or_else(Problem::no_such_conversation)
     }
 
     /// The conversation, if the caller may do this to it.
@@ -214,14 +211,12 @@ impl ApiState {
 
     /// What a document of a tenant says now.
     pub(crate) async fn document<T: Document>(&self, tenant: TenantId, name: &str) -> Result<Option<T>, Problem> {
-        let question = Query::Document {
-            document: id_of::<T>(name),
+        let question = query::Resource {
+            id: id_of::<T>(name),
             version: None,
         };
-        let Answer::Documents(found) = self.ask(tenant, question).await? else {
-            return Err(Problem::internal());
-        };
-        let said = found.into_iter().next().and_then(|version| version.body);
+        let found = self.ask(tenant, question).await?;
+        let said = found.and_then(|version| version.body);
         said.map(|said| serde_json::from_str(&said).map_err(|_| Problem::internal()))
             .transpose()
     }

@@ -9,9 +9,9 @@ use routing::ids::{AgentId, ConversationId, Seq, TenantId};
 use serde::{Deserialize, Serialize};
 
 use crate::error::EngineError;
-use crate::query::{Answer, Query};
+use crate::query::{AnyOutput, AnyQuery};
 
-/// Call: a query for who has a replica, or leads. [`QueryCall`] → `Result<Answer, EngineError>`.
+/// Call: a query for who has a replica, or leads. [`QueryCall`] → [`QueryReply`].
 pub const QUERY: u16 = 1000;
 /// Call: what a node listens to. [`ListenCall`] → [`ListenReply`].
 pub const LISTEN: u16 = 1001;
@@ -20,7 +20,7 @@ pub const TYPING: u16 = 1003;
 /// Frame: things for a node's listeners. [`PushHead`], then each [`WirePush`] with its length before it.
 pub const PUSHES: u16 = 1004;
 
-/// Call: a query for settings ([`Query::is_settings`]). [`QueryCall`] → [`QueryReply`] as a deflated document, because settings
+/// Call: a query whose output contains settings. [`QueryCall`] → [`QueryReply`] as a deflated document, because settings
 /// have no binary encoding.
 pub const QUERY_SETTINGS: u16 = 1005;
 
@@ -45,11 +45,11 @@ pub struct QueryCall {
     /// Where the asking node believes the tenant to be.
     pub shard: u32,
     /// What.
-    pub query: Query,
+    pub query: AnyQuery,
 }
 
 /// The reply to a [`QueryCall`].
-pub type QueryReply = Result<Answer, EngineError>;
+pub type QueryReply = Result<AnyOutput, EngineError>;
 
 /// What can be followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -41,7 +41,7 @@ use crate::api::files;
 use crate::api::problem::Problem;
 use crate::cache::ResourceCache;
 use crate::limits::ENTRIES_PAGE_MAX;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 use crate::requests::{self, Continues, Start, documents_of};
 
 /// Messages that are more than a text (`node/web/README.md`).
@@ -65,14 +65,11 @@ pub async fn receive(
     files::can_be_told(state, tenant).await?;
     let channel = Channel(channel.to_owned());
     let address = message.from.clone();
-    let question = Query::CustomerAt {
+    let question = query::ContactsByAddress {
         channel: channel.clone(),
         address: address.clone(),
     };
-    let known = match state.ask(tenant, question).await? {
-        Answer::Customers(found) => found.into_iter().next(),
-        _ => return Err(Problem::internal()),
-    };
+    let known = state.ask(tenant, question).await?.into_iter().next();
     let is_known = known.is_some();
     // Of whom nothing is known: it follows from the address, so that two messages at once are one customer's.
     let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
@@ -169,9 +166,7 @@ async fn classify(state: &ApiState, identity: &Identity, start: &mut Start) -> R
         classified => return classified,
     };
     let tenant = identity.tenant;
-    let Answer::Setting { policy, agents } = state.ask(tenant, Query::Setting).await? else {
-        return Err(Problem::internal());
-    };
+    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
     let serving = agents.iter().filter(|(_, agent)| agent.capacity.serves(&start.channel));
     let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
     let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
@@ -260,10 +255,8 @@ async fn takes_part(
     conversation: ConversationId,
     from: &Reach,
 ) -> Result<bool, Problem> {
-    match state.ask(tenant, Query::Conversation(conversation)).await? {
-        Answer::Conversation(Some(view)) => {
-            Ok(view.features.external_participants.iter().any(|one| one.reach == *from))
-        }
+    match state.ask(tenant, query::Conversation(conversation)).await? {
+        Some(view) => Ok(view.features.external_participants.iter().any(|one| one.reach == *from)),
         _ => Ok(false),
     }
 }
@@ -273,14 +266,12 @@ async fn files_in(state: &ApiState, tenant: TenantId, conversation: Conversation
     let (mut after, mut found) = (0, Vec::new());
     loop {
         let limit = ENTRIES_PAGE_MAX;
-        let question = Query::Entries {
+        let question = query::Entries {
             conversation,
             after,
             limit,
         };
-        let Answer::Entries(page) = state.ask(tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let page = state.ask(tenant, question).await?;
         found.extend(page.iter().filter_map(|entry| match entry.kind {
             EntryKind::File { bytes, .. } => Some(bytes),
             _ => None,

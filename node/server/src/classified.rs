@@ -10,8 +10,8 @@ use crate::api::problem::Problem;
 use crate::directory::DirectoryState;
 use crate::metrics;
 use crate::models::Helper;
-use crate::query::{Answer, Query};
-use crate::requests::{Core, Start, unexpected};
+use crate::query;
+use crate::requests::{Core, Start};
 
 /// By the rules as they are now, which also say how long it is kept; the caller's `wishes` go before them.
 pub async fn classify(
@@ -22,15 +22,12 @@ pub async fn classify(
     start: &mut Start,
     wishes: &Wishes,
 ) -> Result<Classification, Problem> {
-    let (rules, fallback, retention, assistant) = match core.query(tenant, Query::Rules).await? {
-        Answer::Rules {
-            rules,
-            fallback,
-            retention,
-            assistant,
-        } => (rules, fallback, retention, assistant),
-        other => return Err(unexpected(&other)),
-    };
+    let query::RuleSet {
+        rules,
+        fallback,
+        retention,
+        assistant,
+    } = core.query(tenant, query::Rules).await?;
     let helper = assistant.and_then(|said| Helper::of(core, tenant, &said)).map(Box::new);
     if let Some(helper) = &helper {
         Box::pin(helper.label(start)).await?;

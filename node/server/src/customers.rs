@@ -14,7 +14,7 @@ use routing::keys::CustomerNumber;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::MERGED_MAX;
-use crate::query::{Paged, Query, page_read};
+use crate::query::{Paged, page_read};
 use crate::stored::{ADDRESSES, CUSTOMERS, Opener, address_key, customer_key, customer_number, fact_key, visit_key};
 
 /// What is known of a customer.
@@ -107,16 +107,6 @@ fn behind(mut prefix: Vec<u8>) -> Vec<u8> {
 }
 
 impl CustomerRows<'_> {
-    /// To a question about customers.
-    pub(crate) fn answer(&self, query: Query) -> io::Result<Vec<Profile>> {
-        match query {
-            Query::Customer(customer) => Ok(self.profile(&customer)?.into_iter().collect()),
-            Query::Customers { after, limit } => self.list(after, limit.clamp(1, PAGE_MAX)),
-            Query::CustomerAt { channel, address } => self.at(&channel, &address),
-            _ => Ok(Vec::new()),
-        }
-    }
-
     /// All rows of a table from one key to another.
     fn each(
         &self,
@@ -169,7 +159,7 @@ impl CustomerRows<'_> {
     }
 
     /// The customer for whom an id stands, with what was told of all of their ids; what was told of the one that stands for them counts more.
-    fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
+    pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
         let (mut main, mut told) = (customer.clone(), self.told(customer)?);
         let mut seen = BTreeSet::from([main.clone()]);
         while let Some(next) = told.part_of.take().filter(|next| seen.insert(next.clone())) {
@@ -242,7 +232,7 @@ impl CustomerRows<'_> {
     }
 
     /// In an order that means nothing, and stays; who is part of another is shown as that one, and only there.
-    fn list(&self, after: Option<CustomerId>, limit: usize) -> io::Result<Vec<Profile>> {
+    pub(crate) fn list(&self, after: Option<CustomerId>, limit: usize) -> io::Result<Vec<Profile>> {
         let mut from = match after {
             Some(after) => behind(customer_key(self.tenant, self.number(&after))),
             None => self.tenant.0.to_be_bytes().to_vec(),
@@ -270,7 +260,7 @@ impl CustomerRows<'_> {
     }
 
     /// Whoever was last said to be reached there.
-    fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
+    pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
         let key = |index| address_key(self.tenant, channel, address, index, 0);
         let mut whose = BTreeSet::new();
         self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.known {

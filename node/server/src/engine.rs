@@ -18,15 +18,14 @@ use cluster::transport::NodeId;
 use futures::TryFutureExt;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
-use routing::ids::{AgentId, Channel, ConversationId, TenantId};
+use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::rejection::Rejection;
-use routing::settings::{AgentSettings, Classification};
+use routing::settings::AgentSettings;
 use routing::state::Tenant;
 use tokio::sync::{Semaphore, oneshot};
 
 use self::masks::KnownMasks;
 pub(crate) use self::search::has_words;
-use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor::SupervisorMessage;
 use crate::calls::{
     LISTEN, ListenCall, ListenReply, MASKS, PUSHES, QUERY, QUERY_SETTINGS, QueryCall, QueryReply, RIGHTS, RightsMark,
@@ -40,7 +39,7 @@ use crate::limits::{COMMAND_DEADLINE, DOCUMENT_MAX_BYTES, QUERY_DEADLINE, REPLY_
 use crate::log_format;
 use crate::looks::Looks;
 use crate::metrics;
-use crate::query::{Answer, Newcomer, Query, Room, is_full};
+use crate::query::{self, AnyOutput, AnyQuery, Leader, Query, QueryClass, Replica, is_full};
 use crate::replicas::{DIRECTORY, Replicas};
 use crate::rosters::{Agents, Rosters};
 use crate::stored::{AUDIT, FEED, feed_key};
@@ -49,10 +48,9 @@ use crate::workers::Workers;
 use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
 use protocol::token::TenantKey;
 
-pub(crate) mod answer;
 mod masks;
-mod search;
-mod why;
+pub(crate) mod search;
+pub(crate) mod why;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -293,14 +291,19 @@ impl Engine {
         found
     }
 
-    /// Asks a question. The answer's variant goes with the question's.
-    pub async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
+    /// Runs a query on a local replica, or on the shard's leader, and returns its output.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
+    pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
+        Q::unwrap_output(self.query_any(tenant, query.into()).await?)
+    }
+
+    /// The type-erased form of [`Self::query`].
+    pub async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let shard = self.shard_of(tenant).await?;
         let until = Instant::now() + QUERY_DEADLINE;
-        let for_leader = matches!(
-            query,
-            Query::Why { .. } | Query::Waiting { .. } | Query::Outlook { .. } | Query::Room(_)
-        );
+        let for_leader = query.class() == QueryClass::Leader;
         let attempt = || async {
             // Who leads is known without a replica, too.
             if for_leader || !self.inner.shards.is_here(shard) {
@@ -315,118 +318,63 @@ impl Engine {
     }
 
     /// Two short questions that any replica answers, the second after the first. With a replica here they share one read barrier.
-    pub async fn query_both(&self, tenant: TenantId, [first, second]: [Query; 2]) -> Result<[Answer; 2], EngineError> {
+    pub async fn query_both_any(
+        &self,
+        tenant: TenantId,
+        [first, second]: [AnyQuery; 2],
+    ) -> Result<[AnyOutput; 2], EngineError> {
         let shard = self.shard_of(tenant).await?;
         if self.inner.shards.is_here(shard)
             && self.barrier(shard).await.is_ok()
             && let Some(state) = self.inner.replicas.state(shard)
         {
             let rows = self.inner.shards.rows();
-            let answer = |query| answer::answer(&state, rows.as_ref(), shard, tenant, query, None);
-            return Ok([answer(first)?, answer(second)?]);
+            let replica = Replica::new(&state, rows.as_ref(), shard, tenant)?;
+            return Ok([first.execute(&replica)?, second.execute(&replica)?]);
         }
-        let first = Box::pin(self.query(tenant, first)).await?;
-        Ok([first, Box::pin(self.query(tenant, second)).await?])
+        let first = Box::pin(self.query_any(tenant, first)).await?;
+        Ok([first, Box::pin(self.query_any(tenant, second)).await?])
     }
 
     /// Answers from the local replica, after a read barrier.
-    async fn answer_here(&self, tenant: TenantId, shard: ShardId, query: Query) -> Result<Answer, EngineError> {
+    async fn answer_here(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         // Parts of files never change, and whoever asks for one has just asked, behind a barrier, whether the file is there: a part that is
         // here is right. Only one that is not may be on its way.
-        if matches!(query, Query::FilePart { .. })
+        if let Some(part) = query::FilePart::from_any(&query)
             && let Some(state) = self.inner.replicas.state(shard)
         {
             let rows = self.inner.shards.rows();
-            let found = answer::answer(&state, rows.as_ref(), shard, tenant, query.clone(), None)?;
-            if matches!(found, Answer::FilePart(Some(_))) {
-                return Ok(found);
+            let found = Replica::new(&state, rows.as_ref(), shard, tenant)?.query(part.clone())?;
+            if found.is_some() {
+                return Ok(query::FilePart::wrap_output(found));
             }
         }
         self.barrier(shard).await?;
         let state = self.inner.replicas.state(shard).ok_or(EngineError::NoLeader)?;
-        let mut waiting = None;
-        match query {
-            Query::Why { conversation, agent } => {
-                let ask = |reply| QueueManagerMessage::Why(conversation, agent, reply);
-                waiting = self.ask_manager(tenant, shard, ask).await?;
-            }
-            Query::Waiting { conversation } => {
-                let ask = |reply| QueueManagerMessage::Waiting(conversation, reply);
-                return self.ask_manager(tenant, shard, ask).await.map(Answer::Waiting);
-            }
-            Query::Outlook {
-                channel,
-                classification,
-            } => return self.outlook((tenant, shard), &state, channel, classification).await,
-            Query::Room(queue) => {
-                let room = {
-                    let state = state.read();
-                    let tenant = state.tenant(tenant).ok_or(EngineError::UnknownTenant)?;
-                    tenant.queue(queue).map(|view| Room {
-                        open: view.open,
-                        waiting: tenant.queue_counts(queue).in_queue(),
-                        free: 0,
-                        handle_ms: tenant.handle_ms(queue),
-                    })
-                };
-                let Some(room) = room else {
-                    return Ok(Answer::Room(None));
-                };
-                let ask = |reply| QueueManagerMessage::Room(queue, reply);
-                let free = self.ask_manager(tenant, shard, ask).await?;
-                return Ok(Answer::Room(Some(Room { free, ..room })));
-            }
-            _ => {}
+        let class = query.class();
+        if class == QueryClass::Leader {
+            let leader = Leader {
+                shards: &self.inner.shards,
+                replicas: &self.inner.replicas,
+                state: &state,
+                shard,
+                tenant,
+            };
+            return Box::pin(query.execute_on_leader(&leader)).await;
         }
         let rows = self.inner.shards.rows();
-        if matches!(query, Query::Search(_) | Query::Report(_)) {
-            // Long work, and nobody's conversation waits for it: one at a time, beside the others.
+        let execute = move || -> Result<AnyOutput, EngineError> {
+            let replica = Replica::new(&state, rows.as_ref(), shard, tenant)?;
+            query.execute(&replica)
+        };
+        if class == QueryClass::Scan {
+            // No conversation waits for a scan, so scans take turns on a blocking thread.
             let _turn = self.inner.searches.acquire().await;
-            let search = move || answer::answer(&state, rows.as_ref(), shard, tenant, query, None);
-            let found = tokio::task::spawn_blocking(search).await;
+            let found = tokio::task::spawn_blocking(execute).await;
             return found.map_err(|error| EngineError::Internal(error.to_string()))?;
         }
         // sled reads may touch the disk; they are short, and cached.
-        answer::answer(&state, rows.as_ref(), shard, tenant, query, waiting)
-    }
-
-    async fn ask_manager<T>(
-        &self,
-        tenant: TenantId,
-        shard: ShardId,
-        ask: impl FnOnce(oneshot::Sender<T>) -> QueueManagerMessage,
-    ) -> Result<T, EngineError> {
-        let (reply, answer) = oneshot::channel();
-        let supervisor = self.inner.replicas.supervisor(shard).ok_or(EngineError::NoLeader)?;
-        supervisor
-            .post(SupervisorMessage::Ask(tenant, ask(reply)))
-            .map_err(|_| EngineError::Overloaded { retry_after_ms: 100 })?;
-        answer.await.map_err(|_| EngineError::NoLeader)
-    }
-
-    /// Answers what a conversation that started now would find. Only the leader can answer.
-    async fn outlook(
-        &self,
-        (tenant, shard): (TenantId, ShardId),
-        state: &crate::shard_host::SharedState,
-        channel: Channel,
-        classification: Box<Classification>,
-    ) -> Result<Answer, EngineError> {
-        let now_ms = self.inner.shards.now_ms(shard);
-        let prospect = state.read().prospect(tenant, &classification.queues, now_ms);
-        let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
-        let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
-            Some(queue) => {
-                let ask = |reply| QueueManagerMessage::Newcomer(queue, Some((channel, classification)), reply);
-                self.ask_manager(tenant, shard, ask).await?
-            }
-            None => (false, None),
-        };
-        Ok(Answer::Newcomer(Newcomer {
-            prospect,
-            staffed,
-            estimate,
-        }))
+        execute()
     }
 
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {
@@ -437,7 +385,7 @@ impl Engine {
         }
     }
 
-    async fn ask_leader(&self, tenant: TenantId, shard: ShardId, query: &Query) -> Result<Answer, EngineError> {
+    async fn ask_leader(&self, tenant: TenantId, shard: ShardId, query: &AnyQuery) -> Result<AnyOutput, EngineError> {
         let leader = self
             .inner
             .shards
@@ -458,7 +406,7 @@ impl Engine {
             reply.map_err(|_| EngineError::NoLeader)
         };
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());
-        if query.is_settings() {
+        if query.class() == QueryClass::Settings {
             let reply = ask(QUERY_SETTINGS).await?;
             return log_format::unpack::<QueryReply>(&reply, REPLY_MAX_BYTES).map_err(unreadable)?;
         }
@@ -499,9 +447,8 @@ impl Engine {
         let (mut agents, mut after) = (Agents::new(), None);
         loop {
             let limit = PAGE_MAX;
-            let Answer::Agents(page) = self.ask_leader(tenant, shard, &Query::Agents { after, limit }).await? else {
-                return Err(EngineError::Internal("agents were asked for".to_owned()));
-            };
+            let next = AnyQuery::from(query::Agents { after, limit });
+            let page = query::Agents::unwrap_output(self.ask_leader(tenant, shard, &next).await?)?;
             let is_last = !is_full(&page, limit);
             after = page.last().map(|record| record.agent);
             agents.extend(page.into_iter().map(|record| (record.agent, record.settings)));

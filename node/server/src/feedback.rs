@@ -16,9 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::ApiState;
 use crate::api::problem::Problem;
-use crate::engine::answer::internal;
 use crate::error::EngineError;
-use crate::query::{Answer, Paged, Query, page_read};
+use crate::query::{self, Paged, internal, page_read};
 use crate::stored::{FEEDBACK, Opener, feedback_key};
 
 /// The attribute that says what a conversation is about, beside its tags.
@@ -73,7 +72,7 @@ impl Heard {
     }
 }
 
-/// Answers [`Query::Feedback`].
+/// Answers [`query::Feedback`].
 pub(crate) fn page(
     (rows, opener): (&dyn RowStore, &Opener),
     (shard, tenant): (ShardId, TenantId),
@@ -103,9 +102,7 @@ pub(crate) async fn each(
 ) -> Result<(), Problem> {
     let mut from = (from, 0);
     loop {
-        let Answer::Feedback(page) = state.ask(tenant, Query::Feedback { from, until }).await? else {
-            return Err(Problem::internal());
-        };
+        let page = state.ask(tenant, query::Feedback { from, until }).await?;
         let Some(((last, number), _)) = page.last() else {
             return Ok(());
         };

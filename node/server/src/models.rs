@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use crate::api::problem::Problem;
 use crate::bots::turn::spoken;
 use crate::channels::request::{at_most, client, short};
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::{Core, documents_of};
 use crate::wall_clock::now_ms;
 use crate::{metrics, tally};
@@ -143,25 +143,14 @@ impl<'a> Helper<'a> {
     }
 
     async fn document<T: Document>(&self, name: Option<&String>) -> Result<Option<T>, Problem> {
-        let Some(document) = name.map(|name| id_of::<T>(name)) else {
+        let Some(id) = name.map(|name| id_of::<T>(name)) else {
             return Ok(None);
         };
-        match self
+        let found = self
             .core
-            .query(
-                self.tenant,
-                Query::Document {
-                    document,
-                    version: None,
-                },
-            )
-            .await?
-        {
-            Answer::Documents(found) => Ok(found
-                .first()
-                .and_then(|one| serde_json::from_str(one.body.as_deref()?).ok())),
-            _ => Err(Problem::internal()),
-        }
+            .query(self.tenant, query::Resource { id, version: None })
+            .await?;
+        Ok(found.and_then(|one| serde_json::from_str(one.body.as_deref()?).ok()))
     }
 
     /// Also by the tenant's masks: a first message and a draft have not been through the log.

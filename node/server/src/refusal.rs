@@ -10,7 +10,7 @@ use routing::limits::AGENT_STREAM_WINDOW;
 use routing::rejection::Rejection;
 
 use crate::error::EngineError;
-use crate::query::{AgentStream, Answer, Query};
+use crate::query::{self, AnyOutput, AnyQuery, Query};
 use protocol::access::{Identity, Who};
 
 /// The refusal of a command about a conversation, as the one who gave it may hear it. Who had to do with the conversation a while ago hears
@@ -19,10 +19,10 @@ pub async fn refusal<F>(
     identity: &Identity,
     conversation: Option<ConversationId>,
     error: EngineError,
-    ask: impl Fn(Query) -> F,
+    ask: impl Fn(AnyQuery) -> F,
 ) -> EngineError
 where
-    F: Future<Output = Result<Answer, EngineError>>,
+    F: Future<Output = Result<AnyOutput, EngineError>>,
 {
     let (Who::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
         return error;
@@ -30,10 +30,11 @@ where
     if !matches!(error, EngineError::Rejected(_)) {
         return error;
     }
-    let hears = match ask(Query::Conversation(conversation)).await {
-        Ok(Answer::Conversation(Some(view))) if identity.may_see(&view) => Ok(true),
-        Ok(Answer::Conversation(Some(_))) => was_told(*agent, conversation, ask).await,
-        Ok(_) => Ok(false),
+    let output = ask(query::Conversation(conversation).into()).await;
+    let hears = match output.and_then(query::Conversation::unwrap_output) {
+        Ok(Some(view)) if identity.may_see(&view) => Ok(true),
+        Ok(Some(_)) => was_told(*agent, conversation, ask).await,
+        Ok(None) => Ok(false),
         Err(error) => Err(error),
     };
     match hears {
@@ -47,14 +48,14 @@ where
 async fn was_told<F>(
     agent: AgentId,
     conversation: ConversationId,
-    ask: impl Fn(Query) -> F,
+    ask: impl Fn(AnyQuery) -> F,
 ) -> Result<bool, EngineError>
 where
-    F: Future<Output = Result<Answer, EngineError>>,
+    F: Future<Output = Result<AnyOutput, EngineError>>,
 {
-    let read = async |after: u64| match ask(Query::AgentStream { agent, after }).await? {
-        Answer::AgentStream(stream) => Ok::<AgentStream, EngineError>(stream),
-        _ => Err(EngineError::Internal("the answer was of another kind".to_owned())),
+    let read = async |after: u64| {
+        let output = ask(query::AgentEvents { agent, after }.into()).await;
+        output.and_then(query::AgentEvents::unwrap_output)
     };
     let last = read(u64::MAX).await?.agent_seq;
     let kept = read(last.saturating_sub(AGENT_STREAM_WINDOW as u64)).await?;

@@ -22,7 +22,7 @@ use crate::api::problem::Problem;
 use crate::error::EngineError;
 use crate::limits::ENTRIES_PAGE_MAX;
 use crate::looks::Looks;
-use crate::query::{Answer, Query, Reach, is_full};
+use crate::query::{self, AnyOutput, AnyQuery, Query, SearchScope, is_full};
 use crate::refusal;
 use crate::wall_clock;
 use policy::rules::Situation;
@@ -41,8 +41,8 @@ pub trait Core: Send + Sync + 'static {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> Result<Receipt, EngineError>;
-    /// [`crate::engine::Engine::query`].
-    async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError>;
+    /// [`crate::engine::Engine::query_any`]. Callers use the typed `query` method of the trait object.
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError>;
     /// An agent, as far as this node knows.
     fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
     /// How an agent is called, as far as this node knows.
@@ -52,6 +52,16 @@ pub trait Core: Send + Sync + 'static {
     /// What staff has looked at lately; `None`: nobody keeps that, and each look is noted.
     fn looks(&self) -> Option<&Looks> {
         None
+    }
+}
+
+impl dyn Core {
+    /// Runs a query and returns its output.
+    ///
+    /// # Errors
+    /// See [`crate::engine::Engine::query`].
+    pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
+        Q::unwrap_output(self.query_any(tenant, query.into()).await?)
     }
 }
 
@@ -170,14 +180,10 @@ pub async fn view(
     action: Action,
 ) -> Result<ConversationView, Problem> {
     permit(identity, action)?;
-    match core.query(identity.tenant, Query::Conversation(conversation)).await? {
-        Answer::Conversation(Some(view)) => {
-            permit_on(identity, action, &view)?;
-            Ok(view)
-        }
-        Answer::Conversation(None) => Err(Problem::no_such_conversation()),
-        other => Err(unexpected(&other)),
-    }
+    let view = core.query(identity.tenant, query::Conversation(conversation)).await?;
+    let view = view.ok_or_else(Problem::no_such_conversation)?;
+    permit_on(identity, action, &view)?;
+    Ok(view)
 }
 
 /// All documents of a kind, by name.
@@ -186,9 +192,7 @@ pub async fn documents_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Resu
     loop {
         let (kind, limit) = (kind.to_owned(), PAGE_MAX);
         let after = all.last().map_or_else(String::new, |last| last.document.name.clone());
-        let Answer::Documents(found) = core.query(tenant, Query::Documents { kind, after, limit }).await? else {
-            return Err(EngineError::Internal("documents were asked for".to_owned()));
-        };
+        let found = core.query(tenant, query::Resources { kind, after, limit }).await?;
         let is_last = !is_full(&found, limit);
         all.extend(found);
         if is_last {
@@ -245,8 +249,8 @@ async fn earlier(
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<Option<ConversationView>, Problem> {
-    let view = match core.query(identity.tenant, Query::Conversation(conversation)).await? {
-        Answer::Conversation(Some(view)) if view.phase == Phase::Closed => view,
+    let view = match core.query(identity.tenant, query::Conversation(conversation)).await? {
+        Some(view) if view.phase == Phase::Closed => view,
         _ => return Ok(None),
     };
     let Some(reach) = reach_of(core, identity).await? else {
@@ -261,14 +265,12 @@ async fn earlier(
 async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, agent: AgentId) -> Result<bool, Problem> {
     let (mut after, mut had) = (0, None);
     loop {
-        let question = Query::Entries {
+        let question = query::Entries {
             conversation: view.conversation,
             after,
             limit: ENTRIES_PAGE_MAX,
         };
-        let Answer::Entries(page) = core.query(tenant, question).await? else {
-            return Ok(false);
-        };
+        let page = core.query(tenant, question).await?;
         had = had_last(&page).or(had);
         match page.last().filter(|_| is_full(&page, ENTRIES_PAGE_MAX)) {
             Some(last) => after = last.seq,
@@ -278,29 +280,24 @@ async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, ag
 }
 
 /// What an agent may read beside what they may see; `None`: who oversees the tenant needs none, and customers have none.
-pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<Reach>, Problem> {
+pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
     let (tenant, after) = (identity.tenant, u64::MAX);
     let Some(agent) = identity.agent().filter(|_| !identity.oversees()) else {
         return Ok(None);
     };
-    let Answer::AgentStream(stream) = core.query(tenant, Query::AgentStream { agent, after }).await? else {
-        return Ok(None);
-    };
+    let stream = core.query(tenant, query::AgentEvents { agent, after }).await?;
     let (mut conversations, mut customers) = (BTreeSet::new(), BTreeSet::new());
     for now in stream.desk.into_iter().filter(|now| identity.is_theirs(now)) {
         conversations.insert(now.conversation);
         if !customers.insert(now.customer.clone()) {
             continue;
         }
-        if let Answer::Customers(known) = core.query(tenant, Query::Customer(now.customer)).await? {
-            customers.extend(
-                known
-                    .into_iter()
-                    .flat_map(|known| [vec![known.customer], known.others].concat()),
-            );
+        if let Some(contact) = core.query(tenant, query::Contact(now.customer)).await? {
+            customers.insert(contact.customer);
+            customers.extend(contact.others);
         }
     }
-    Ok(Some(Reach {
+    Ok(Some(SearchScope {
         agent,
         conversations,
         customers,
@@ -316,12 +313,6 @@ pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Res
     let key = identity.key(instance, number);
     core.command(identity.tenant, Some(key), command).await?;
     Ok(())
-}
-
-/// A node of another version answered something else.
-pub fn unexpected(answer: &Answer) -> Problem {
-    tracing::error!(answer = ?std::mem::discriminant(answer), "a query got another question's answer");
-    Problem::internal()
 }
 
 /// Checks and carries out. Beginnings are classified first, and come as [`Start::command`] to [`submit`].
@@ -353,7 +344,7 @@ pub fn submit(
         match result {
             Ok(receipt) => Ok(receipt),
             Err(error) => {
-                let ask = |query| core.query(tenant, query);
+                let ask = |query| core.query_any(tenant, query);
                 Err(Box::pin(refusal::refusal(identity, conversation, error, ask))
                     .await
                     .into())

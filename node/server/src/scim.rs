@@ -29,7 +29,7 @@ use crate::auth::AdminKeys;
 use crate::config::AdminKey;
 use crate::limits::REQUEST_MAX_BYTES;
 use crate::metrics;
-use crate::query::{AgentRecord, Answer, Query};
+use crate::query::{self, AgentRecord, Query};
 use protocol::limits::PAGE_MAX;
 
 const USER: &str = "urn:ietf:params:scim:schemas:core:2.0:User";
@@ -260,11 +260,8 @@ impl Desk {
         user
     }
 
-    async fn found(&self, question: Query) -> Result<Option<AgentRecord>, Refusal> {
-        match self.state.ask(self.who.tenant, question).await? {
-            Answer::Agent(record) => Ok(record),
-            _ => Err(Problem::internal().into()),
-        }
+    async fn found(&self, question: impl Query<Output = Option<AgentRecord>>) -> Result<Option<AgentRecord>, Refusal> {
+        Ok(self.state.ask(self.who.tenant, question).await?)
     }
 
     async fn list(&self, asked: &Page, wanted: &Shown) -> Reply {
@@ -279,7 +276,7 @@ impl Desk {
             }
             Some(Some((attribute, value))) => {
                 let found = match attribute.as_str() {
-                    "username" => self.found(Query::AgentNamed(value)).await?,
+                    "username" => self.found(query::AgentByName(value)).await?,
                     "id" => self.agent(&value).await.ok(),
                     "externalid" => self.called(&value).await?,
                     _ => None,
@@ -304,7 +301,7 @@ impl Desk {
         for ((tenant, agent), member) in &directory.staff {
             if *tenant == self.who.tenant
                 && member.external_id.as_deref() == Some(external_id)
-                && let Some(record) = self.found(Query::Agent(*agent)).await?
+                && let Some(record) = self.found(query::Agent(*agent)).await?
             {
                 return Ok(Some(record));
             }
@@ -315,7 +312,7 @@ impl Desk {
     async fn agent(&self, user: &str) -> Result<AgentRecord, Refusal> {
         let unknown = || Refusal::new(StatusCode::NOT_FOUND, None, format!("there is no user {user}"));
         let agent = user.parse().map_err(|_| unknown())?;
-        self.found(Query::Agent(agent)).await?.ok_or_else(unknown)
+        self.found(query::Agent(agent)).await?.ok_or_else(unknown)
     }
 
     /// Makes the agent what `wanted` says, and shows them.
@@ -323,7 +320,7 @@ impl Desk {
         let name = wanted.name.unwrap_or_else(|| settings.name.clone());
         let is_other = name != settings.name || status == StatusCode::CREATED;
         if is_other {
-            let known = self.found(Query::AgentNamed(name.clone())).await?;
+            let known = self.found(query::AgentByName(name.clone())).await?;
             if known.is_some_and(|other| other.agent != agent) {
                 let detail = format!("there is a user {name} already");
                 return Err(Refusal::new(StatusCode::CONFLICT, Some("uniqueness"), detail));

@@ -20,7 +20,7 @@ use crate::api::problem::Problem;
 use crate::cache::ResourceCache;
 use crate::channels::request::{Answered, Request, Unanswered, expression};
 use crate::channels::secrets_of;
-use crate::query::{Answer, Query};
+use crate::query;
 use protocol::attribute::origin::for_rules;
 
 /// Questions that one system has from this node at a time. Who comes when it is slow is told so, and does not wait in a line behind others.
@@ -110,10 +110,7 @@ pub(crate) async fn customer(
     tenant: TenantId,
     view: &ConversationView,
 ) -> Result<(Value, bool), Problem> {
-    let found = match state.ask(tenant, Query::Customer(view.customer.clone())).await? {
-        Answer::Customers(found) => found.into_iter().next(),
-        _ => return Err(Problem::internal()),
-    };
+    let found = state.ask(tenant, query::Contact(view.customer.clone())).await?;
     let plain = |value: &Known| match value {
         Known::Text(text) => json!(text),
         Known::Number(number) => json!(number),

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::error::EngineError;
 use crate::one_at_a_time::OneAtATime;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::Core;
 
 /// For conflicts with other nodes: 20 attempts within about half a second.
@@ -35,9 +35,9 @@ pub(crate) async fn read<T: DeserializeOwned + Default>(
     tenant: TenantId,
     document: &DocumentId,
 ) -> Result<(T, Checkpoint), EngineError> {
-    match core.query(tenant, Query::Checkpoint(document.clone())).await? {
-        Answer::Checkpoint(Some(kept)) => Ok((serde_json::from_str(&kept.content).unwrap_or_default(), kept)),
-        _ => Err(EngineError::Rejected(Rejection::UnknownDocument(document.to_string()))),
+    match core.query(tenant, query::Checkpoint(document.clone())).await? {
+        Some(kept) => Ok((serde_json::from_str(&kept.content).unwrap_or_default(), kept)),
+        None => Err(EngineError::Rejected(Rejection::UnknownDocument(document.to_string()))),
     }
 }
 

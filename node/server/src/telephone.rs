@@ -27,7 +27,7 @@ use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::channels::named;
 use crate::error::EngineError;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::Start;
 use crate::wall_clock::now_ms;
 
@@ -177,7 +177,7 @@ impl Line {
         let mut place = None;
         if view.phase == Phase::Waiting
             && report.caller == LegState::Up
-            && let Ok(Answer::Waiting(found)) = self.state.ask(self.tenant, Query::Waiting { conversation }).await
+            && let Ok(found) = self.state.ask(self.tenant, query::QueuePosition { conversation }).await
         {
             place = found;
         }
@@ -227,12 +227,11 @@ impl Line {
     async fn customer(&self, number: &str) -> Result<CustomerId, Problem> {
         for channel in [CHANNEL, "sms"] {
             let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
-            if let Answer::Customers(found) = self
+            let found = self
                 .state
-                .ask(self.tenant, Query::CustomerAt { channel, address })
-                .await?
-                && let Some(known) = found.into_iter().next()
-            {
+                .ask(self.tenant, query::ContactsByAddress { channel, address })
+                .await?;
+            if let Some(known) = found.into_iter().next() {
                 return Ok(known.customer);
             }
         }
@@ -302,15 +301,13 @@ impl Line {
     }
 
     async fn target(&self, name: &str) -> Result<Option<TransferTarget>, Problem> {
-        if let Answer::Agent(Some(found)) = self.state.ask(self.tenant, Query::AgentNamed(name.to_owned())).await? {
+        if let Some(found) = self.state.ask(self.tenant, query::AgentByName(name.to_owned())).await? {
             return Ok(Some(TransferTarget::Agent {
                 agent: found.agent,
                 wait_ms: COLLEAGUE_WAIT_MS,
             }));
         }
-        let Answer::Queues(queues) = self.state.ask(self.tenant, Query::Queues).await? else {
-            return Err(Problem::internal());
-        };
+        let queues = self.state.ask(self.tenant, query::Queues).await?;
         let found = queues.iter().find(|queue| queue.settings.name == name);
         Ok(found.map(|found| TransferTarget::Queue(found.queue)))
     }

@@ -196,7 +196,7 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
         deserialize_byte_buf visit_bytes "bytes" b"x";
     }
 
-    serde::forward_to_deserialize_any! { f32 f64 char unit unit_struct identifier ignored_any }
+    serde::forward_to_deserialize_any! { f32 f64 char unit identifier ignored_any }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
         panic!("the sampler does not support the type of {}", self.name)
@@ -240,6 +240,11 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
     fn deserialize_map<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
         self.record("map");
         visitor.visit_map(Items(self, 0..1))
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(mut self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
+        self.record(name);
+        visitor.visit_unit()
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {

@@ -11,8 +11,8 @@ use routing::command::Command;
 use routing::ids::{ConversationId, Millis, TenantId};
 
 use super::supervisor::LeaderContext;
-use crate::engine::answer::retention_rules;
 use crate::error::EngineError;
+use crate::query::Replica;
 
 /// The delay before a tenant without keys gets them here. Whoever creates a tenant normally adds them first.
 const KEYS_DELAY: Duration = Duration::from_secs(1);
@@ -66,7 +66,8 @@ fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
     };
     let mut old = Vec::new();
     for (tenant, keys) in tenants {
-        for document in retention_rules(&leader.state, &*leader.shards.rows(), leader.shard, tenant)? {
+        let rules = Replica::new(&leader.state, &*leader.shards.rows(), leader.shard, tenant)?.retention_rules()?;
+        for document in rules {
             let said = document.body.as_deref().map(serde_json::from_str::<RetentionRule>);
             let Some(Ok(said)) = said else { continue };
             let rule = said.number(&document.document.name);

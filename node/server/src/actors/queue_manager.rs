@@ -20,7 +20,7 @@ use super::feed::EventBatch;
 use super::mailbox::{Mailbox, Posted};
 use super::supervisor::LeaderContext;
 use crate::limits::DECISIONS_IN_FLIGHT;
-use crate::query::WaitingPlace;
+use crate::query::WaitStatus;
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "queue_manager";
@@ -48,7 +48,7 @@ pub enum QueueManagerMessage {
     /// Why it waits still, or why not for that agent.
     Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WhyNot>>),
     /// Where it stands in its queue.
-    Waiting(ConversationId, oneshot::Sender<Option<WaitingPlace>>),
+    Waiting(ConversationId, oneshot::Sender<Option<WaitStatus>>),
     /// Whether somebody serves the queue, and how long who came now would wait.
     Newcomer(
         QueueId,
@@ -259,8 +259,8 @@ impl QueueManager {
 }
 
 /// Where a waiting conversation stands.
-fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitingPlace> {
-    Some(WaitingPlace {
+fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitStatus> {
+    Some(WaitStatus {
         position: decider.position(conversation)?,
         estimate: decider.estimate(conversation),
     })

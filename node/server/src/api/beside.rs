@@ -21,7 +21,7 @@ use super::problem::Problem;
 use super::{ApiState, Reply, files};
 use crate::channels::channel::AddressKind;
 use crate::channels::{named, registry};
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::documents_of;
 use crate::systems::{self, Card};
 
@@ -129,14 +129,11 @@ pub async fn set_external_participant(
             })?;
             let address = registry::config(&said)?.normalize_address(address);
             let channel = Channel(said.channel);
-            let question = Query::CustomerAt {
+            let question = query::ContactsByAddress {
                 channel: channel.clone(),
                 address: address.clone(),
             };
-            let known = match state.ask(tenant, question).await? {
-                Answer::Customers(found) => found.into_iter().next(),
-                _ => return Err(Problem::internal()),
-            };
+            let known = state.ask(tenant, question).await?.into_iter().next();
             let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
             let reach = Reach {
                 account: account.into(),

@@ -16,7 +16,7 @@ use super::seams::{Authority, Backend};
 use crate::auth::{AuthError, Verified};
 use crate::error::EngineError;
 use crate::metrics;
-use crate::query::{Answer, Query};
+use crate::query;
 use protocol::access::{Identity, Who};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
@@ -160,12 +160,11 @@ pub async fn identify(backend: &dyn Backend, verified: Verified) -> Result<Ident
         let who = Who::Customer(CustomerId(subject));
         return Ok(Identity { tenant, who, signed });
     }
-    let question = agent.map_or(Query::AgentNamed(subject), Query::Agent);
-    let record = match backend.query(tenant, question).await? {
-        Answer::Agent(Some(record)) => record,
-        Answer::Agent(None) => return Err(AuthError::UnknownAgent.into()),
-        _ => return Err(Problem::internal()),
+    let record = match agent {
+        Some(agent) => backend.query(tenant, query::Agent(agent)).await?,
+        None => backend.query(tenant, query::AgentByName(subject)).await?,
     };
+    let record = record.ok_or(AuthError::UnknownAgent)?;
     let (agent, settings) = (record.agent, Arc::clone(&record.settings));
     if backend.directory().is_disabled(tenant, agent) {
         return Err(AuthError::Disabled.into());

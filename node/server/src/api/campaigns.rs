@@ -25,7 +25,7 @@ use super::problem::Problem;
 use super::{ApiState, Reply, files};
 use crate::channels::{named, registry};
 use crate::customers::Profile;
-use crate::query::{Answer, Query, Room};
+use crate::query::{self, SpareCapacity};
 use crate::requests::Start;
 use crate::wall_clock::now_ms;
 
@@ -107,14 +107,11 @@ pub(crate) async fn write_to(
     let account = account.ok_or_else(Problem::internal)?;
     let address = registry::config(&account)?.normalize_address(to.address);
     let channel = Channel(account.channel);
-    let question = Query::CustomerAt {
+    let question = query::ContactsByAddress {
         channel: channel.clone(),
         address: address.clone(),
     };
-    let known = match state.ask(tenant, question).await? {
-        Answer::Customers(found) => found.into_iter().next(),
-        _ => return Err(Problem::internal()),
-    };
+    let known = state.ask(tenant, question).await?.into_iter().next();
     if !wants(&campaign, known.as_ref()) {
         let detail = "they have not agreed to these messages, or want no more of them";
         return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
@@ -128,10 +125,8 @@ pub(crate) async fn write_to(
             return Err(later("outside_hours", detail, wait_ms));
         }
     }
-    let room = match state.ask(tenant, Query::Room(campaign.queue)).await? {
-        Answer::Room(Some(room)) => room,
-        _ => return Err(Problem::internal()),
-    };
+    let room = state.ask(tenant, query::QueueCapacity(campaign.queue)).await?;
+    let room = room.ok_or_else(Problem::internal)?;
     let pace_ms = pace_ms(&campaign, &room)?;
     files::can_be_told(state, tenant).await?;
     let customer = known.map_or_else(|| named(&channel.0, &address), |known| known.customer);
@@ -172,7 +167,7 @@ fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
 }
 
 /// So long after this message the next may leave: the answers to come are no more than the free agents could serve.
-fn pace_ms(campaign: &Campaign, room: &Room) -> Result<u64, Problem> {
+fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     if !room.open {
         return Err(later(
             "queue_closed",
@@ -204,7 +199,7 @@ mod tests {
 
     #[test]
     fn as_many_leave_as_free_agents_could_answer() {
-        let room = |free, waiting| Room {
+        let room = |free, waiting| SpareCapacity {
             open: true,
             waiting,
             free,
@@ -220,7 +215,7 @@ mod tests {
         for (busy, code) in [
             (room(0, 0), "agents_busy"),
             (room(9, 1), "agents_busy"),
-            (Room::default(), "queue_closed"),
+            (SpareCapacity::default(), "queue_closed"),
         ] {
             let problem = pace_ms(&campaign(), &busy).unwrap_err();
             assert_eq!((problem.status, problem.code), (429, code));

@@ -22,7 +22,7 @@ use crate::channels::channel::{DeliveryReceipt, DeliveryStatus, RemoteFile, Webh
 use crate::channels::registry::ActiveChannel;
 use crate::channels::{Account, is_hopeless, named, note_fate, receive, secrets_of};
 use crate::metrics;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::wall_clock::now_ms;
 
 /// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
@@ -208,13 +208,11 @@ async fn note(
         DeliveryStatus::Failed(why) => Fate::Failed(why),
     };
     let address = active.config.normalize_address(receipt.to);
-    let question = Query::CustomerAt {
+    let question = query::ContactsByAddress {
         channel: routing::ids::Channel(active.channel_name.clone()),
         address: address.clone(),
     };
-    let Answer::Customers(owners) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
+    let owners = state.ask(tenant, question).await?;
     // A conversation keeps the customer ID that it started with, also after a merge.
     let mut customers: Vec<_> = (owners.into_iter())
         .flat_map(|owner| [vec![owner.customer], owner.others].concat())

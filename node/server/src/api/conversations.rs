@@ -18,7 +18,7 @@ use super::model::why::{Availability, WhyBody};
 use super::problem::Problem;
 use super::recipient::{Destination, Recipient};
 use super::{ApiState, Reply, tags};
-use crate::query::{Answer, ConversationFilter, Query, is_full};
+use crate::query::{self, ConversationFilter, is_full};
 use crate::requests::Start;
 use policy::rules::Wishes;
 use protocol::access::{Action, Identity, Who};
@@ -224,14 +224,12 @@ pub(super) async fn prospect(
         .ok_or_else(|| Problem::forbidden("this is for customers; staff look at the queues"))?;
     let mut start = Start::new(identity, customer.clone(), channel, attributes, None)?;
     let classification = state.classify(identity, &mut start, &Wishes::default()).await?;
-    let question = Query::Outlook {
+    let question = query::Availability {
         channel: start.channel,
         classification: Box::new(classification),
     };
-    match state.ask(identity.tenant, question).await? {
-        Answer::Newcomer(newcomer) => Ok(newcomer.into()),
-        _ => Err(Problem::internal()),
-    }
+    let newcomer = state.ask(identity.tenant, question).await?;
+    Ok(newcomer.into())
 }
 
 /// Which conversations.
@@ -285,12 +283,9 @@ pub async fn page(
 ) -> Reply<ConversationPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor;
-    let Answer::Conversations(views) = state
-        .ask(identity.tenant, Query::Conversations { filter, after, limit })
-        .await?
-    else {
-        return Err(Problem::internal());
-    };
+    let views = state
+        .ask(identity.tenant, query::Conversations { filter, after, limit })
+        .await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|view| view.conversation.to_string()),
@@ -356,7 +351,7 @@ pub async fn shown_whole(state: &ApiState, identity: &Identity, conversation: Co
     let mut shown = state.shown(identity, &view);
     if view.phase == Phase::Waiting {
         // Not told of it is better than not told of the conversation.
-        if let Ok(Answer::Waiting(place)) = state.ask(identity.tenant, Query::Waiting { conversation }).await {
+        if let Ok(place) = state.ask(identity.tenant, query::QueuePosition { conversation }).await {
             shown.waiting = place.map(Into::into);
         }
     }
@@ -395,8 +390,8 @@ pub async fn answer_why(
     agent: Option<AgentId>,
 ) -> Reply<WhyBody> {
     state.permitted(identity, Action::Why, conversation).await?;
-    match state.ask(identity.tenant, Query::Why { conversation, agent }).await? {
-        Answer::Why(why) => Ok(axum::Json(why.into())),
-        _ => Err(Problem::internal()),
-    }
+    let why = state
+        .ask(identity.tenant, query::Explain { conversation, agent })
+        .await?;
+    Ok(axum::Json(why.into()))
 }

@@ -26,7 +26,7 @@ use super::{ApiState, Reply};
 use crate::channels::channel::ChannelConfig;
 use crate::channels::{normalize_email, registry};
 use crate::customers::Profile;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 use crate::requests::documents_of;
 
 /// The routes of this file.
@@ -157,13 +157,6 @@ impl From<Profile> for Customer {
     }
 }
 
-async fn asked(state: &ApiState, tenant: TenantId, query: Query) -> Result<Vec<Profile>, Problem> {
-    match state.ask(tenant, query).await? {
-        Answer::Customers(found) => Ok(found),
-        _ => Err(Problem::internal()),
-    }
-}
-
 /// A page of customers.
 pub(super) async fn page(state: &ApiState, tenant: TenantId, wanted: CustomersAsked) -> Reply<CustomerPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
@@ -171,12 +164,12 @@ pub(super) async fn page(state: &ApiState, tenant: TenantId, wanted: CustomersAs
         Some(address) => {
             let address = normalize_email(address);
             let channel = Channel(wanted.channel.unwrap_or_else(|| "email".to_owned()));
-            let found = asked(state, tenant, Query::CustomerAt { channel, address }).await?;
+            let found = state.ask(tenant, query::ContactsByAddress { channel, address }).await?;
             (found, None)
         }
         None => {
             let after = wanted.cursor.map(CustomerId);
-            let found = asked(state, tenant, Query::Customers { after, limit }).await?;
+            let found = state.ask(tenant, query::Contacts { after, limit }).await?;
             let next = found.last().filter(|_| is_full(&found, limit));
             let next = next.map(|last| last.customer.0.clone());
             (found, next)
@@ -194,8 +187,8 @@ pub(super) async fn profile(state: &ApiState, tenant: TenantId, customer: String
         "unknown_customer",
         format!("nothing is known of a customer `{customer}`"),
     );
-    let found = asked(state, tenant, Query::Customer(CustomerId(customer))).await?;
-    found.into_iter().next().ok_or(unknown)
+    let found = state.ask(tenant, query::Contact(CustomerId(customer))).await?;
+    found.ok_or(unknown)
 }
 
 /// What may be told of customers, by the tenant's fields; and the configuration of each channel account, with its channel name.
@@ -345,14 +338,12 @@ pub async fn history(
     let profile = profile(&state, identity.tenant, customer).await?;
     let customers = [vec![profile.customer], profile.others].concat();
     let before = wanted.cursor;
-    let question = Query::History {
+    let question = query::ContactHistory {
         customers,
         before,
         limit,
     };
-    let Answer::Conversations(views) = state.ask(identity.tenant, question).await? else {
-        return Err(Problem::internal());
-    };
+    let views = state.ask(identity.tenant, question).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     let conversations: Vec<Conversation> = views.iter().map(|view| state.shown(&identity, view)).collect();
     Ok(axum::Json(ConversationPage {
@@ -370,8 +361,8 @@ async fn same(
     let other = CustomerId(other);
     let customer = CustomerId(customer);
     if merged {
-        let found = asked(&state, identity.tenant, Query::Customer(customer.clone())).await?;
-        let is_part = found.first().is_some_and(|profile| profile.customer == other);
+        let found = state.ask(identity.tenant, query::Contact(customer.clone())).await?;
+        let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {
             let detail = format!("`{}` is part of `{}` already", customer.0, other.0);
             return Err(Problem::invalid("already_merged", "/other", detail));

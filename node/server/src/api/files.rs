@@ -32,7 +32,7 @@ use crate::directory::DirectoryState;
 use crate::files::scanner::Verdict;
 use crate::files::store::{Stored, Whose};
 use crate::login::{Signed, tenant_of};
-use crate::query::{Answer, FileState, Query};
+use crate::query::{self, FileState};
 use crate::stored::Cipher;
 use crate::wall_clock;
 
@@ -113,17 +113,13 @@ fn unknown() -> Problem {
 }
 
 async fn find(state: &ApiState, tenant: TenantId, file: FileId) -> Result<FileState, Problem> {
-    match state.ask(tenant, Query::File(file)).await? {
-        Answer::File(found) => found.ok_or_else(unknown),
-        _ => Err(Problem::internal()),
-    }
+    let found = state.ask(tenant, query::File(file)).await?;
+    found.ok_or_else(unknown)
 }
 
 async fn part(state: &ApiState, tenant: TenantId, file: FileId, offset: u64) -> Result<Blob, Problem> {
-    match state.ask(tenant, Query::FilePart { file, offset }).await? {
-        Answer::FilePart(part) => part.ok_or_else(unknown),
-        _ => Err(Problem::internal()),
-    }
+    let part = state.ask(tenant, query::FilePart { file, offset }).await?;
+    part.ok_or_else(unknown)
 }
 
 fn number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
@@ -651,10 +647,9 @@ async fn open(state: &ApiState, tenant: TenantId, head: &FileHead, range: (u64, 
 
 /// With which its bytes in the store are sealed.
 async fn key(state: &ApiState, whose: &Whose) -> Result<Cipher, Problem> {
-    match state.ask(whose.tenant, Query::Key(whose.conversation)).await? {
-        Answer::Key(Some(key)) => Ok(Cipher::new(&key)),
-        _ => Err(unknown()),
-    }
+    let key = query::ConversationKey(whose.conversation);
+    let key = state.ask(whose.tenant, key).await?.ok_or_else(unknown)?;
+    Ok(Cipher::new(&key))
 }
 
 fn whose(tenant: TenantId, head: &FileHead) -> Whose {

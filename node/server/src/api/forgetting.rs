@@ -18,7 +18,7 @@ use super::customers::profile;
 use super::input::At;
 use super::problem::Problem;
 use super::{ApiState, Reply};
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// Its routes.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -112,14 +112,12 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
 async fn begun(state: &ApiState, tenant: TenantId, customers: &[CustomerId]) -> Result<Vec<ConversationId>, Problem> {
     let (mut all, mut before) = (Vec::new(), None);
     loop {
-        let question = Query::History {
+        let question = query::ContactHistory {
             customers: customers.to_vec(),
             before,
             limit: PAGE_MAX,
         };
-        let Answer::Conversations(views) = state.ask(tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let views = state.ask(tenant, question).await?;
         views.iter().try_for_each(closed)?;
         all.extend(views.iter().map(|view| view.conversation));
         match views.last() {

@@ -13,7 +13,7 @@ use super::model::conversation::ReceiptBody;
 use super::model::person::{Agent, Me, RoleName};
 use super::problem::Problem;
 use super::{ApiState, Reply};
-use crate::query::{Answer, ConversationFilter, Query, is_full};
+use crate::query::{self, ConversationFilter, is_full};
 use protocol::access::Who;
 use protocol::frames::{ClientFrame, WantedPresence};
 
@@ -39,26 +39,21 @@ pub async fn me(State(state): State<ApiState>, Caller(identity): Caller) -> Repl
     };
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {
-            let Answer::Agent(Some(record)) = state.ask(identity.tenant, Query::Agent(agent)).await? else {
+            let Some(record) = state.ask(identity.tenant, query::Agent(agent)).await? else {
                 return Err(Problem::not_found("unknown_agent", "the agent is no more"));
             };
             // A cursor from the future: no items, only the desk.
             let after = u64::MAX;
-            match state.ask(identity.tenant, Query::AgentStream { agent, after }).await? {
-                Answer::AgentStream(stream) => (Some(record), stream.desk),
-                _ => return Err(Problem::internal()),
-            }
+            let stream = state.ask(identity.tenant, query::AgentEvents { agent, after }).await?;
+            (Some(record), stream.desk)
         }
         (None, Some(customer)) => {
-            let question = Query::Conversations {
+            let question = query::Conversations {
                 filter: ConversationFilter::Customer(customer.clone()),
                 after: None,
                 limit: CUSTOMERS_FIRST,
             };
-            match state.ask(identity.tenant, question).await? {
-                Answer::Conversations(views) => (None, views),
-                _ => return Err(Problem::internal()),
-            }
+            (None, state.ask(identity.tenant, question).await?)
         }
         (None, None) => return Err(Problem::internal()),
     };

@@ -18,7 +18,7 @@ use super::messages::seen;
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -66,9 +66,7 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 #[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = Mentions)))]
 pub async fn list(State(state): State<ApiState>, Caller(identity): Caller) -> Reply<Mentions> {
     let agent = of(&identity)?;
-    let Answer::Mentions(all) = state.ask(identity.tenant, Query::Mentions(agent)).await? else {
-        return Err(Problem::internal());
-    };
+    let all = state.ask(identity.tenant, query::Mentions(agent)).await?;
     let mentions = try_join_all(all.into_iter().map(|mention| shown(&state, &identity, mention))).await?;
     Ok(axum::Json(Mentions { mentions }))
 }
@@ -89,10 +87,10 @@ async fn shown(state: &ApiState, identity: &Identity, mention: Mention) -> Resul
                 EntryContent::Note { .. } | EntryContent::Undelivered { .. }
             )
     };
-    let view = match state.ask(identity.tenant, Query::Conversation(conversation)).await? {
-        Answer::Conversation(view) => view.filter(|view| identity.may_see(view)),
-        _ => return Err(Problem::internal()),
-    };
+    let view = state
+        .ask(identity.tenant, query::Conversation(conversation))
+        .await?
+        .filter(|view| identity.may_see(view));
     Ok(MentionShown {
         agent_seq,
         at_ms,

@@ -20,7 +20,7 @@ use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::limits::ENTRIES_PAGE_MAX;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 use protocol::access::{Action, Identity};
 use protocol::attribute::{Attribute, AttributeOrNull};
 use protocol::conversation::{EntryPage, TranscriptEntry};
@@ -76,14 +76,12 @@ pub(super) async fn seen(
     limit: usize,
 ) -> Result<(Vec<TranscriptEntry>, Option<Seq>), Problem> {
     loop {
-        let question = Query::Entries {
+        let question = query::Entries {
             conversation,
             after,
             limit,
         };
-        let Answer::Entries(found) = state.ask(identity.tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let found = state.ask(identity.tenant, question).await?;
         let full = is_full(&found, limit);
         let last = found.last().map(|entry| entry.seq);
         let entries: Vec<_> = found

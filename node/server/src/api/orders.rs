@@ -15,7 +15,7 @@ use super::input::{At, Given};
 use super::problem::Problem;
 use super::{ApiState, Reply, surveys};
 use crate::limits::{ORDER_CONVERSATIONS_MAX, ORDER_TOTAL_MAX, ORDER_WINDOW_MS, ORDERS_MAX};
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::{feedback, wall_clock};
 
 /// For tokens.
@@ -125,20 +125,16 @@ async fn lately_served(
     customer: CustomerId,
     now_ms: Millis,
 ) -> Result<Vec<ConversationView>, Problem> {
-    let Answer::Customers(known) = state.ask(tenant, Query::Customer(customer)).await? else {
-        return Err(Problem::internal());
-    };
+    let known = state.ask(tenant, query::Contact(customer)).await?;
     let ids = known
         .into_iter()
         .flat_map(|known| [vec![known.customer], known.others].concat());
-    let question = Query::History {
+    let question = query::ContactHistory {
         customers: ids.collect(),
         before: None,
         limit: ORDER_CONVERSATIONS_MAX,
     };
-    let Answer::Conversations(mut views) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
+    let mut views = state.ask(tenant, question).await?;
     let is_late = |at_ms: Millis| at_ms + ORDER_WINDOW_MS >= now_ms;
     views.retain(|view| view.answered_at_ms.is_some() && view.ended_at_ms.is_none_or(is_late));
     Ok(views)

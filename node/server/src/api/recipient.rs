@@ -21,7 +21,7 @@ use super::{ApiState, files};
 use crate::channels::channel::AddressKind;
 use crate::channels::{named, registry};
 use crate::customers::Profile;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::{Start, documents_of};
 
 /// The attribute, and the customer field, with a phone number.
@@ -75,9 +75,7 @@ impl Recipient {
         let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
         let config = registry::config(&account)?;
         let capabilities = config.capabilities();
-        let profile = customers(state, tenant, Query::Customer(start.customer.clone()))
-            .await?
-            .pop();
+        let profile = state.ask(tenant, query::Contact(start.customer.clone())).await?;
         let address = match to.address {
             Some(address) => address,
             None => known_address(start, capabilities.address_kind, profile.as_ref())?,
@@ -91,11 +89,11 @@ impl Recipient {
         if let Some(profile) = profile {
             start.customer = profile.customer;
         }
-        let question = Query::CustomerAt {
+        let question = query::ContactsByAddress {
             channel,
             address: address.clone(),
         };
-        let owners = customers(state, tenant, question).await?;
+        let owners = state.ask(tenant, question).await?;
         // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
         let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
         if is_foreign && !capabilities.threaded {
@@ -132,13 +130,6 @@ impl Recipient {
             state.act(by, RequestKey::own(), command).await.map(drop)?;
         }
         Ok(self.reach)
-    }
-}
-
-async fn customers(state: &ApiState, tenant: TenantId, question: Query) -> Result<Vec<Profile>, Problem> {
-    match state.ask(tenant, question).await? {
-        Answer::Customers(found) => Ok(found),
-        _ => Err(Problem::internal()),
     }
 }
 

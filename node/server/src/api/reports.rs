@@ -31,7 +31,7 @@ use super::model::report::{LiveBody, Report, ReportRow};
 use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::limits::POLICY_MAX_BYTES;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::reports::{Grouping, ReportLine, ReportQuestion};
 use protocol::access::Identity;
 use protocol::limits::JSON_WHOLE_MAX;
@@ -164,9 +164,7 @@ pub(crate) async fn answer(
 ) -> Result<Response, Problem> {
     let (question, csv) = (wanted.question()?, wanted.wants_csv(headers)?);
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
-    let Answer::Report(lines) = state.ask(tenant, Query::Report(question)).await? else {
-        return Err(Problem::internal());
-    };
+    let lines = state.ask(tenant, query::Report(question)).await?;
     let quarters = wanted.quarters.map_or(1, NonZeroU16::get);
     let lines = in_steps(lines, from_ms, u64::from(quarters) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
@@ -222,10 +220,8 @@ fn no_formula(cell: &str) -> Cow<'_, str> {
 
 /// The tenant now.
 pub(crate) async fn now(state: &ApiState, tenant: TenantId) -> Reply<LiveBody> {
-    match state.ask(tenant, Query::ReportLive).await? {
-        Answer::ReportLive(live) => Ok(axum::Json(LiveBody::from(*live))),
-        _ => Err(Problem::internal()),
-    }
+    let live = state.ask(tenant, query::LiveMetrics).await?;
+    Ok(axum::Json(LiveBody::from(*live)))
 }
 
 /// KPIs of a period: exact sums per quarter hour, and the formulas over them. The current quarter hour is told of as far as it has come. Agents

@@ -23,7 +23,7 @@ use crate::engine::Engine;
 use crate::error::EngineError;
 use crate::looks::Looks;
 use crate::placement;
-use crate::query::{Answer, Query};
+use crate::query::{AnyOutput, AnyQuery, Query};
 use crate::requests::Core;
 use protocol::status::ChangeBody;
 use protocol::token::TenantKey;
@@ -52,6 +52,16 @@ pub trait Backend: Core {
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)>;
 }
 
+impl dyn Backend {
+    /// Runs a query and returns its output.
+    ///
+    /// # Errors
+    /// See [`crate::engine::Engine::query`].
+    pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
+        Q::unwrap_output(self.query_any(tenant, query.into()).await?)
+    }
+}
+
 /// Pieces of a backup, as they come.
 pub type BackupStream = mpsc::Receiver<std::io::Result<Bytes>>;
 
@@ -66,8 +76,8 @@ impl Core for Engine {
         Engine::command(self, tenant, key, command).await
     }
 
-    async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
-        Engine::query(self, tenant, query).await
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        Engine::query_any(self, tenant, query).await
     }
 
     fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {

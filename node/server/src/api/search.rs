@@ -18,7 +18,7 @@ use super::problem::Problem;
 use super::{ApiState, Reply};
 use crate::engine::has_words;
 use crate::limits::SEARCH_ANSWER_WITHIN;
-use crate::query::{Answer, Excerpt, Query, Reach, SearchQuestion};
+use crate::query::{self, Excerpt, SearchScope};
 use crate::requests::{note_look, reach_of};
 
 /// The routes of this file.
@@ -107,21 +107,19 @@ pub async fn search(
         return Err(Problem::bad_request("bad_parameter", detail));
     }
     let reach = match identity.agent().filter(|_| mine) {
-        Some(agent) => Some(Reach::last_of(agent)),
+        Some(agent) => Some(SearchScope::last_of(agent)),
         None => reach_of(&*state.backend, &identity).await?,
     };
     let until = Instant::now() + SEARCH_ANSWER_WITHIN;
     let (mut all, mut before) = (Vec::new(), cursor);
     loop {
-        let question = SearchQuestion {
+        let question = query::Search {
             text: text.clone(),
             before,
             limit: limit - all.len(),
             reach: reach.clone(),
         };
-        let Answer::Search(result) = state.ask(identity.tenant, Query::Search(question)).await? else {
-            return Err(Problem::internal());
-        };
+        let result = state.ask(identity.tenant, question).await?;
         all.extend(result.found);
         before = result.before;
         if before.is_none() || all.len() >= limit || Instant::now() > until {

@@ -21,7 +21,7 @@ use super::caller::bearer;
 use super::input::{Asked, At, Given, deadline, whole};
 use super::problem::Problem;
 use super::{ApiState, Reply};
-use crate::query::{Answer, ConversationFilter, Query, is_full};
+use crate::query::{self, ConversationFilter, is_full};
 use crate::telephone::{DIALED, Line, PHONE, is_secret, mark, text_of};
 use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 
@@ -87,10 +87,8 @@ pub async fn open(line: Line) -> Reply<OpenCalls> {
     let (mut calls, mut after) = (Vec::new(), None);
     loop {
         let (filter, limit) = (ConversationFilter::All, PAGE_MAX);
-        let question = Query::Conversations { filter, after, limit };
-        let Answer::Conversations(page) = line.state.ask(line.tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let question = query::Conversations { filter, after, limit };
+        let page = line.state.ask(line.tenant, question).await?;
         let open = page
             .iter()
             .filter(|view| line.has(view) && !matches!(view.phase, Phase::Closed | Phase::WrapUp));

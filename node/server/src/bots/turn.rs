@@ -23,7 +23,7 @@ use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::channels::{RICH, parts};
 use crate::error::EngineError;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::Core;
 use crate::wall_clock::now_ms;
 use crate::{articles, metrics};
@@ -132,14 +132,12 @@ pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
 pub(crate) async fn recent(core: &dyn Core, tenant: TenantId, view: &ConversationView) -> Result<Vec<Entry>, Problem> {
     let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT as u64));
     while after < view.last_seq {
-        let question = Query::Entries {
+        let question = query::Entries {
             conversation: view.conversation,
             after,
             limit: (view.last_seq - after) as usize,
         };
-        let Answer::Entries(page) = core.query(tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let page = core.query(tenant, question).await?;
         after = page.last().map_or(view.last_seq, |last| last.seq);
         all.extend(page);
     }
@@ -190,7 +188,7 @@ pub(super) async fn serve(
     conversation: ConversationId,
 ) -> Result<Done, Problem> {
     let core = &*state.backend;
-    let Answer::Conversation(Some(view)) = state.ask(tenant, Query::Conversation(conversation)).await? else {
+    let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
         return Err(Problem::no_such_conversation());
     };
     let (epoch, is_its) = (view.epoch, view.agent == Some(agent));
@@ -280,9 +278,11 @@ async fn follow(
         None => (bot.flow.clone().unwrap_or_default(), None, None),
     };
     let document = id_of::<Flow>(&name);
-    let found = state.ask(talk.tenant, Query::Document { document, version }).await?;
+    let found = state
+        .ask(talk.tenant, query::Resource { id: document, version })
+        .await?;
     // The bot may be a member of the same queue, and must not count as its staff.
-    let question = Query::Outlook {
+    let question = query::Availability {
         channel: view.channel.clone(),
         classification: Box::new(Classification {
             queues: vec![bot.people],
@@ -292,12 +292,7 @@ async fn follow(
         }),
     };
     let people = state.ask(talk.tenant, question).await?;
-    let (Answer::Documents(found), Answer::Newcomer(people)) = (found, people) else {
-        return Err(Problem::internal());
-    };
-    let read = found
-        .first()
-        .and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
+    let read = found.and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
     let Some((version, flow)) = read else {
         return Ok(Err(format!("the flow `{name}` is gone")));
     };

@@ -17,7 +17,7 @@ use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::articles;
 use crate::channels::request::{at_most, client, short};
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::webhooks::sending::signed;
 
 const ANSWER_MAX_BYTES: usize = 96 << 10;
@@ -89,17 +89,15 @@ pub(super) async fn ask(
     }
     let Some(to) = reply.hand_over else { return Ok(Ok(())) };
     let (mut queue, mut agent) = (bot.people, None);
-    if let Some(name) = to.queue
-        && let Answer::Queues(all) = state.ask(tenant, Query::Queues).await?
-    {
+    if let Some(name) = to.queue {
+        let all = state.ask(tenant, query::Queues).await?;
         match all.iter().find(|one| one.settings.name == name) {
             Some(found) => queue = found.queue,
             None => return Ok(Err(format!("the bot names a queue `{name}`, and there is none"))),
         }
     }
-    if let Some(name) = to.agent
-        && let Answer::Agent(found) = state.ask(tenant, Query::AgentNamed(name)).await?
-    {
+    if let Some(name) = to.agent {
+        let found = state.ask(tenant, query::AgentByName(name)).await?;
         agent = found.map(|found| found.agent);
     }
     talk.moves.then = Then::HandOver { queue, agent };

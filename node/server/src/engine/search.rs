@@ -14,10 +14,9 @@ use routing::command::Value;
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
 
-use super::answer::{dated_from, internal};
 use crate::error::EngineError;
 use crate::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS, SEARCH_SPAN_CONVERSATIONS, SEARCH_TIME};
-use crate::query::{Excerpt, Found, Reach, SearchQuestion, SearchResult, is_full};
+use crate::query::{self, Excerpt, SearchHit, SearchResult, SearchScope, dated_from, internal, is_full};
 use crate::shard_host::SharedState;
 use crate::stored::{CLOSED, ENTRIES, Opener, conversation_key, entry_key};
 use crate::wall_clock;
@@ -75,7 +74,7 @@ fn said(entry: &Entry) -> Option<&str> {
     }
 }
 
-impl Reach {
+impl SearchScope {
     /// Whether an agent may read it; `None`: what was said has to tell.
     fn has(&self, view: &ConversationView) -> Option<bool> {
         let is_theirs = self.conversations.contains(&view.conversation)
@@ -98,7 +97,7 @@ pub(crate) struct Search<'a> {
 }
 
 impl Search<'_> {
-    pub(crate) fn run(&self, question: &SearchQuestion) -> Result<SearchResult, EngineError> {
+    pub(crate) fn run(&self, question: &query::Search) -> Result<SearchResult, EngineError> {
         let words = words_of(&question.text);
         let until = Instant::now() + SEARCH_TIME;
         let mut result = SearchResult::default();
@@ -186,8 +185,8 @@ impl Search<'_> {
         &self,
         view: ConversationView,
         words: &[String],
-        reach: Option<&Reach>,
-    ) -> Result<Option<Found>, EngineError> {
+        reach: Option<&SearchScope>,
+    ) -> Result<Option<SearchHit>, EngineError> {
         let within = reach.map_or(Some(true), |reach| reach.has(&view));
         if within == Some(false) {
             return Ok(None);
@@ -255,7 +254,7 @@ impl Search<'_> {
         }
         hits.sort_by_key(|(count, hit)| (std::cmp::Reverse(*count), std::cmp::Reverse(hit.seq)));
         let excerpts = hits.into_iter().take(SEARCH_EXCERPTS_MAX).map(|(_, hit)| hit).collect();
-        Ok(Some(Found { view, excerpts }))
+        Ok(Some(SearchHit { view, excerpts }))
     }
 }
 

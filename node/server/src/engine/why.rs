@@ -7,16 +7,16 @@ use routing::queue_manager::{Failed, WhyNot};
 use routing::state::Tenant;
 use routing::words::{self, Offer, why_not_chosen, why_this, why_waiting};
 
-use crate::query::Why;
+use crate::query::RoutingExplanation;
 
 /// Of a waiting conversation (`waiting`), why not yet; of any other, why so, and why not `asked`. `now_ms`: the log's time.
-pub(super) fn explained(
+pub(crate) fn explained(
     tenant: &Tenant,
     now_ms: Millis,
     view: &ConversationView,
     asked: Option<AgentId>,
     waiting: Option<&WhyNot>,
-) -> Why {
+) -> RoutingExplanation {
     let names = Names(tenant);
     match waiting {
         Some(not) => {
@@ -25,7 +25,7 @@ pub(super) fn explained(
                 Some(asked) => asked.failed.iter().map(|predicate| (predicate.clone(), 1)).collect(),
                 None => not.removed.clone(),
             };
-            Why {
+            RoutingExplanation {
                 decided: None,
                 position: Some(not.ahead + 1),
                 removed,
@@ -35,7 +35,7 @@ pub(super) fn explained(
         }
         None => {
             let sentences = decided(tenant, view, asked);
-            Why {
+            RoutingExplanation {
                 decided: view.explanation.clone(),
                 position: None,
                 removed: Vec::new(),

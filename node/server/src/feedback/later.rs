@@ -20,7 +20,7 @@ use crate::api::caller::{Administrator, RequestKey};
 use crate::api::campaigns::{Recipient, write_to};
 use crate::api::problem::Problem;
 use crate::engine::Engine;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 use crate::wall_clock::now_ms;
 use crate::{feedback, systems};
 
@@ -58,7 +58,7 @@ async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Prob
     let Some((survey, later)) = survey.as_ref().and_then(|it| Some((it, it.later.as_ref()?))) else {
         return Ok(());
     };
-    let Answer::Checkpoint(Some(noted)) = state.ask(tenant, Query::Checkpoint(id_of::<Survey>(name))).await? else {
+    let Some(noted) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(name))).await? else {
         return Ok(());
     };
     let after = noted.content.parse().unwrap_or(noted.begins_after);
@@ -89,13 +89,8 @@ async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Prob
 async fn sent_later_since(state: &ApiState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
     let (mut since_ms, mut after) = (None, 0);
     loop {
-        let (document, limit) = (id_of::<Survey>(name), PAGE);
-        let Answer::Documents(versions) = state
-            .ask(tenant, Query::DocumentVersions { document, after, limit })
-            .await?
-        else {
-            return Err(Problem::internal());
-        };
+        let (id, limit) = (id_of::<Survey>(name), PAGE);
+        let versions = state.ask(tenant, query::ResourceVersions { id, after, limit }).await?;
         for one in &versions {
             let said = one
                 .body
@@ -145,10 +140,10 @@ impl Sender<'_> {
         let began = Instant::now();
         loop {
             let (after, limit) = (self.read, PAGE);
-            let page = match self.state.ask(self.tenant, Query::Feed { after, limit }).await? {
-                Answer::Feed(page) if !page.items.is_empty() => page,
-                _ => return Ok(()),
-            };
+            let page = self.state.ask(self.tenant, query::Feed { after, limit }).await?;
+            if page.items.is_empty() {
+                return Ok(());
+            }
             for event in page.items {
                 if event.at_ms.saturating_add(self.later.after_ms) > now_ms() || began.elapsed() > TURN {
                     return Ok(());
@@ -174,7 +169,7 @@ impl Sender<'_> {
     /// `None`: this customer is not asked, or cannot be reached.
     async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
         let (state, tenant) = (self.state, self.tenant);
-        let Answer::Conversation(Some(view)) = state.ask(tenant, Query::Conversation(conversation)).await? else {
+        let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
         };
         // What was opened again has another end to come.

@@ -10,7 +10,7 @@ use subtle::ConstantTimeEq;
 
 use crate::api::ApiState;
 use crate::api::problem::Problem;
-use crate::query::{Answer, Query};
+use crate::query;
 
 const SIGNATURE_BYTES: usize = 16;
 
@@ -29,7 +29,10 @@ pub(crate) fn unknown() -> Problem {
 impl Ticket {
     /// In Base64 for URLs: signature, tenant, conversation, name.
     pub(crate) async fn signed(&self, state: &ApiState) -> Result<String, Problem> {
-        let Answer::Key(Some(key)) = state.ask(self.tenant, Query::Key(self.conversation)).await? else {
+        let Some(key) = state
+            .ask(self.tenant, query::ConversationKey(self.conversation))
+            .await?
+        else {
             return Err(unknown());
         };
         let ids = [self.tenant.0, self.conversation.0].map(u128::to_be_bytes);

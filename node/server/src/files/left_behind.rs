@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Files;
 use super::store::Whose;
 use crate::engine::Engine;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::Core;
 
 /// Between two looks. Uploads that are finished as they should be are seldom seen.
@@ -41,8 +41,8 @@ impl LeftBehind {
 }
 
 async fn is_settled(core: &dyn Core, files: &Files, whose: &Whose) -> bool {
-    match (core.query(whose.tenant, Query::File(whose.file)).await, &files.store) {
-        (Ok(Answer::File(None)), Some(store)) => store.remove(whose).await.is_ok(),
+    match (core.query(whose.tenant, query::File(whose.file)).await, &files.store) {
+        (Ok(None), Some(store)) => store.remove(whose).await.is_ok(),
         (answer, _) => answer.is_ok(),
     }
 }

@@ -10,7 +10,7 @@ use super::inbox::Inbox;
 use crate::api::problem::Problem;
 use crate::auth::SignedBy;
 use crate::error::EngineError;
-use crate::query::{Answer, Query};
+use crate::query::{AnyOutput, AnyQuery, Query};
 use crate::requests::{Core, Start};
 use protocol::access::Identity;
 
@@ -44,9 +44,16 @@ pub trait Backend: Core {
     fn is_as_before(&self, caller: &Caller) -> bool;
     /// What the tenant's rules make of a new conversation.
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem>;
-    /// [`crate::engine::Engine::query_both`].
-    async fn query_both(&self, tenant: TenantId, [first, second]: [Query; 2]) -> Result<[Answer; 2], EngineError> {
-        Ok([self.query(tenant, first).await?, self.query(tenant, second).await?])
+    /// [`crate::engine::Engine::query_both_any`].
+    async fn query_both_any(
+        &self,
+        tenant: TenantId,
+        [first, second]: [AnyQuery; 2],
+    ) -> Result<[AnyOutput; 2], EngineError> {
+        Ok([
+            self.query_any(tenant, first).await?,
+            self.query_any(tenant, second).await?,
+        ])
     }
     /// [`super::hub::Hub::follow_conversation`].
     fn follow_conversation(
@@ -76,4 +83,28 @@ pub trait Backend: Core {
     }
     /// Wall clock, for the greeting.
     fn now_ms(&self) -> Millis;
+}
+
+impl dyn Backend {
+    /// Runs a query and returns its output.
+    ///
+    /// # Errors
+    /// See [`crate::engine::Engine::query`].
+    pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
+        Q::unwrap_output(self.query_any(tenant, query.into()).await?)
+    }
+
+    /// Runs two short queries in order, behind one read barrier where possible.
+    ///
+    /// # Errors
+    /// Returns the error of the first query that fails.
+    pub async fn query_both<A: Query, B: Query>(
+        &self,
+        tenant: TenantId,
+        first: A,
+        second: B,
+    ) -> Result<(A::Output, B::Output), EngineError> {
+        let [first, second] = self.query_both_any(tenant, [first.into(), second.into()]).await?;
+        Ok((A::unwrap_output(first)?, B::unwrap_output(second)?))
+    }
 }

@@ -23,7 +23,7 @@ use super::outbound::Outbound;
 use crate::api::problem::Problem;
 use crate::limits::COMMANDS_IN_FLIGHT_MAX;
 use crate::metrics;
-use crate::query::{AgentStream, WaitingPlace};
+use crate::query::{AgentStream, WaitStatus};
 use crate::requests::{self, Asked, Start};
 use protocol::access::{Action, Identity, Who};
 use protocol::frames::{Ack, ClientFrame, FromClient, Resume, ServerFrame, Targets, Text};
@@ -70,7 +70,7 @@ pub(super) enum Done {
     Waiting {
         conversation: ConversationId,
         round: u64,
-        place: Option<WaitingPlace>,
+        place: Option<WaitStatus>,
     },
     Stream(Result<AgentStream, Problem>),
     /// Who the caller is now, by the same token.

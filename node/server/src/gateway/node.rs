@@ -20,7 +20,7 @@ use crate::classified::classify;
 use crate::engine::Engine;
 use crate::error::EngineError;
 use crate::looks::Looks;
-use crate::query::{Answer, Query};
+use crate::query::{AnyOutput, AnyQuery};
 use crate::requests::{Core, Start};
 use policy::rules::{Classifier, Wishes};
 use protocol::access::Who;
@@ -73,8 +73,8 @@ impl Core for NodeBackend {
         Box::pin(self.engine.command(tenant, key, command))
     }
 
-    async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
-        self.engine.query(tenant, query).await
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        self.engine.query_any(tenant, query).await
     }
 
     fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -128,8 +128,8 @@ impl Backend for NodeBackend {
         .await
     }
 
-    async fn query_both(&self, tenant: TenantId, queries: [Query; 2]) -> Result<[Answer; 2], EngineError> {
-        self.engine.query_both(tenant, queries).await
+    async fn query_both_any(&self, tenant: TenantId, queries: [AnyQuery; 2]) -> Result<[AnyOutput; 2], EngineError> {
+        self.engine.query_both_any(tenant, queries).await
     }
 
     fn follow_conversation(

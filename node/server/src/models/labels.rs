@@ -16,7 +16,7 @@ use super::{Helper, Prompt, away};
 use crate::api::problem::Problem;
 use crate::bots::turn::attribute;
 use crate::metrics;
-use crate::query::{Answer, ConversationFilter, Query};
+use crate::query::{self, ConversationFilter};
 use crate::requests::{Continues, Start};
 
 pub(super) const ANGRY: &str = "angry";
@@ -100,14 +100,12 @@ impl Helper<'_> {
 
     async fn under_way(&self, start: &Start) -> Result<Option<ConversationView>, Problem> {
         let Some(continues) = start.unless else { return Ok(None) };
-        let question = Query::Conversations {
+        let question = query::Conversations {
             filter: ConversationFilter::Customer(start.customer.clone()),
             after: None,
             limit: protocol::limits::PAGE_MAX,
         };
-        let Answer::Conversations(all) = self.core.query(self.tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let all = self.core.query(self.tenant, question).await?;
         let mut open = all.into_iter().rev().filter(|one| one.ended_at_ms.is_none());
         Ok(open.find(|one| match continues {
             Continues::Thread(id) => one.conversation == id,

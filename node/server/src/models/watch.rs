@@ -15,7 +15,7 @@ use super::labels::{ANGRY, sentiment};
 use super::{Helper, Prompt, TEXT_MAX_BYTES, Used, transcript};
 use crate::api::problem::Problem;
 use crate::bots::turn::{attribute, recent, spoken};
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::requests::Core;
 use crate::tally;
 use crate::wall_clock::now_ms;
@@ -53,9 +53,7 @@ pub(crate) async fn follow(
     let (used, kept) = tally::read::<Used>(core, tenant, &helper.id).await?;
     let noted = used.read.max(kept.begins_after);
     let after = read.unwrap_or(noted);
-    let Answer::Feed(page) = core.query(tenant, Query::Feed { after, limit: PAGE }).await? else {
-        return Err(Problem::internal());
-    };
+    let page = core.query(tenant, query::Feed { after, limit: PAGE }).await?;
     let until = page
         .items
         .last()
@@ -115,8 +113,8 @@ impl Helper<'_> {
     /// Whether the model may have been asked.
     async fn attend(&self, conversation: ConversationId, due: Due) -> bool {
         let (core, tenant) = (self.core, self.tenant);
-        let found = patiently(|| async { Ok(core.query(tenant, Query::Conversation(conversation)).await?) });
-        let Some(Answer::Conversation(Some(view))) = found.await else {
+        let found = patiently(|| async { Ok(core.query(tenant, query::Conversation(conversation)).await?) });
+        let Some(Some(view)) = found.await else {
             return false;
         };
         let has_felt = patiently(|| self.feel(&view, &due.messages)).await != Some(false);

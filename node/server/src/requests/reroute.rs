@@ -10,7 +10,7 @@ use routing::settings::Classification;
 use super::Core;
 use crate::classified::log_failed_rules;
 use crate::error::EngineError;
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// How often a conversation is rerouted for one command. Each further attempt means that the new queue was deleted too.
 const ATTEMPTS: usize = 3;
@@ -62,12 +62,10 @@ async fn classify(
     tenant: TenantId,
     conversation: ConversationId,
 ) -> Result<Option<Classification>, EngineError> {
-    let Answer::Conversation(Some(view)) = core.query(tenant, Query::Conversation(conversation)).await? else {
+    let Some(view) = core.query(tenant, query::Conversation(conversation)).await? else {
         return Err(EngineError::Rejected(Rejection::UnknownConversation(conversation)));
     };
-    let Answer::Rules { rules, fallback, .. } = core.query(tenant, Query::Rules).await? else {
-        return Err(EngineError::Internal("expected the routing rules".to_owned()));
-    };
+    let query::RuleSet { rules, fallback, .. } = core.query(tenant, query::Rules).await?;
     let situation = Situation {
         attributes: &view.attributes,
         tags: &view.features.tags,

@@ -18,7 +18,7 @@ use crate::api::files;
 use crate::api::problem::Problem;
 use crate::channels::request::client;
 use crate::limits::ENTRIES_PAGE_MAX;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 
 /// Of what a model answers, in bytes.
 const ANSWER_MAX_BYTES: usize = 1 << 20;
@@ -72,14 +72,12 @@ impl Line {
     async fn has_file(&self, conversation: ConversationId, wanted: &str) -> Result<bool, Problem> {
         let (mut after, limit) = (0, ENTRIES_PAGE_MAX);
         loop {
-            let question = Query::Entries {
+            let question = query::Entries {
                 conversation,
                 after,
                 limit,
             };
-            let Answer::Entries(page) = self.state.ask(self.tenant, question).await? else {
-                return Err(Problem::internal());
-            };
+            let page = self.state.ask(self.tenant, question).await?;
             let is_there = page
                 .iter()
                 .any(|entry| matches!(&entry.kind, EntryKind::File { name, .. } if name == wanted));

@@ -14,9 +14,8 @@ use routing::ids::{FileId, TenantId};
 
 use super::Event;
 use crate::actors::supervisor::LeaderContext;
-use crate::engine::answer::answer;
 use crate::feed::Feed;
-use crate::query::{Answer, FileState, Query};
+use crate::query::{self, FileState, Query, Replica};
 use crate::shard_host::SharedState;
 
 /// Events of a page: it begins behind a multiple of this.
@@ -45,41 +44,33 @@ impl Pages {
         }
     }
 
-    fn ask(&self, query: Query) -> io::Result<Answer> {
-        let asked = answer(
-            &self.state,
-            self.rows.as_ref(),
-            self.shard,
-            self.feed.tenant,
-            query,
-            None,
-        );
-        asked.map_err(io::Error::other)
+    fn ask<Q: Query>(&self, query: Q) -> io::Result<Q::Output> {
+        let replica = Replica::new(&self.state, self.rows.as_ref(), self.shard, self.feed.tenant);
+        replica
+            .and_then(|replica| replica.query(query))
+            .map_err(io::Error::other)
     }
 
     /// What a document says now.
     pub(crate) fn document<T: Document>(&self, name: &str) -> io::Result<Option<T>> {
         let document = id_of::<T>(name);
-        let Answer::Documents(found) = self.ask(Query::Document {
-            document,
+        let found = self.ask(query::Resource {
+            id: document,
             version: None,
-        })?
-        else {
-            return Ok(None);
-        };
-        let said = found.into_iter().next().and_then(|version| version.body);
+        })?;
+        let said = found.and_then(|version| version.body);
         Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
     }
 
     /// All of a file, if it is kept in the cluster.
     pub(crate) fn file(&self, file: FileId) -> io::Result<Option<Vec<u8>>> {
-        let Answer::File(Some(FileState::Whole(head))) = self.ask(Query::File(file))? else {
+        let Some(FileState::Whole(head)) = self.ask(query::File(file))? else {
             return Ok(None);
         };
         let mut content = Vec::with_capacity(head.bytes as usize);
         for offset in parts(head.bytes) {
-            match self.ask(Query::FilePart { file, offset })? {
-                Answer::FilePart(Some(part)) => content.extend_from_slice(&part.0),
+            match self.ask(query::FilePart { file, offset })? {
+                Some(part) => content.extend_from_slice(&part.0),
                 _ => return Ok(None),
             }
         }
@@ -117,9 +108,7 @@ impl Pages {
         let mut after = begin;
         while after < ends {
             let limit = (ends - after) as usize;
-            let Answer::Feed(read) = self.ask(Query::Feed { after, limit })? else {
-                break;
-            };
+            let read = self.ask(query::Feed { after, limit })?;
             let Some(until) = read.items.last().map(|item| item.number) else {
                 break;
             };

@@ -18,7 +18,7 @@ use crate::api::model::conversation::ReceiptBody;
 use crate::api::model::person::{Agent, AgentPage};
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 use policy::lint::loses;
 use policy::settings::AgentBody;
 use protocol::limits::PAGE_MAX;
@@ -56,13 +56,11 @@ pub async fn list(
     Asked(page): Asked<Page>,
 ) -> Reply<AgentPage> {
     let limit = page_limit(page.limit, PAGE_MAX)?;
-    let question = Query::Agents {
+    let question = query::Agents {
         after: page.cursor,
         limit,
     };
-    let Answer::Agents(records) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
+    let records = state.ask(tenant, question).await?;
     let next = records.last().filter(|_| is_full(&records, limit));
     Ok(axum::Json(AgentPage {
         next_cursor: next.map(|record| record.agent.to_string()),
@@ -81,13 +79,12 @@ pub async fn get(
     _: Administrator,
     At((tenant, agent)): At<(TenantId, AgentId)>,
 ) -> Reply<Agent> {
-    match state.ask(tenant, Query::Agent(agent)).await? {
-        Answer::Agent(Some(record)) => Ok(axum::Json(Agent::from(&record))),
-        Answer::Agent(None) => Err(Problem::not_found(
+    match state.ask(tenant, query::Agent(agent)).await? {
+        Some(record) => Ok(axum::Json(Agent::from(&record))),
+        None => Err(Problem::not_found(
             "unknown_agent",
             format!("there is no agent {agent}"),
         )),
-        _ => Err(Problem::internal()),
     }
 }
 
@@ -107,9 +104,7 @@ async fn strands_nobody(
     agent: AgentId,
     settings: Option<&AgentSettings>,
 ) -> Result<(), Problem> {
-    let Answer::Agent(record) = state.ask(tenant, Query::Agent(agent)).await? else {
-        return Err(Problem::internal());
-    };
+    let record = state.ask(tenant, query::Agent(agent)).await?;
     let Some(record) = record else { return Ok(()) };
     if settings.is_some_and(|settings| !loses(&record.settings, settings)) {
         return Ok(());

@@ -15,7 +15,7 @@ use crate::api::caller::Administrator;
 use crate::api::conversations::page_limit;
 use crate::api::input::{Asked, At};
 use crate::api::problem::Problem;
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -49,9 +49,7 @@ pub async fn audit(
     Asked(asked): Asked<RecordsAsked>,
 ) -> Result<Response, Problem> {
     let (after, limit) = (asked.after.unwrap_or(0), page_limit(asked.limit, PAGE_MAX)?);
-    let Answer::Audit(lines) = state.ask(tenant, Query::Audit { after, limit }).await? else {
-        return Err(Problem::internal());
-    };
+    let lines = state.ask(tenant, query::AuditLog { after, limit }).await?;
     let lines: String = lines.into_iter().flat_map(|line| [line, "\n".to_owned()]).collect();
     Ok(([(header::CONTENT_TYPE, "application/jsonl")], lines).into_response())
 }

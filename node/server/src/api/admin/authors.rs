@@ -27,7 +27,7 @@ use crate::bots::flow;
 use crate::bots::turn::{Talk, attribute, language_of, wants_person};
 use crate::channels::parts;
 use crate::limits::SEARCH_ANSWER_WITHIN;
-use crate::query::{Answer, Query, SearchQuestion};
+use crate::query;
 use crate::tally;
 
 /// For the look-ups of a flow that is tried.
@@ -226,15 +226,13 @@ pub async fn unanswered(
 ) -> Reply<UnansweredQuestions> {
     let (mut all, mut conversations, mut before, began) = (BTreeMap::new(), 0, None, Instant::now());
     loop {
-        let question = SearchQuestion {
+        let question = query::Search {
             text: String::new(),
             before,
             limit: protocol::limits::PAGE_MAX,
             reach: None,
         };
-        let Answer::Search(page) = state.ask(tenant, Query::Search(question)).await? else {
-            return Err(Problem::internal());
-        };
+        let page = state.ask(tenant, question).await?;
         for found in &page.found {
             if let Some(Value::Text(text)) = found.view.attributes.get(UNANSWERED) {
                 let same = folded(text).replace(|c: char| !c.is_alphanumeric(), "");

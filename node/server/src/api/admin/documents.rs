@@ -25,7 +25,7 @@ use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::channels::registry;
 use crate::limits::TENANT_MAX_BYTES;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -191,13 +191,6 @@ pub(in crate::api) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Resu
     })
 }
 
-pub(super) async fn asked(state: &ApiState, tenant: TenantId, query: Query) -> Result<Vec<DocumentVersion>, Problem> {
-    match state.ask(tenant, query).await? {
-        Answer::Documents(documents) => Ok(documents),
-        _ => Err(Problem::internal()),
-    }
-}
-
 /// A page of the documents of a kind.
 pub(in crate::api) async fn page(
     state: &ApiState,
@@ -208,7 +201,7 @@ pub(in crate::api) async fn page(
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor.unwrap_or_default();
-    let documents = asked(state, tenant, Query::Documents { kind, after, limit }).await?;
+    let documents = state.ask(tenant, query::Resources { kind, after, limit }).await?;
     let next = documents.last().filter(|_| is_full(&documents, limit));
     Ok(axum::Json(AnyDocumentPage {
         next_cursor: next.map(|last| last.document.name.clone()),
@@ -252,8 +245,8 @@ pub async fn get(
         Some(version) => Problem::not_found("unknown_version", format!("{document} has had no version {version}")),
         None => Problem::not_found("unknown_document", format!("there is no {document}")),
     };
-    let found = asked(&state, tenant, Query::Document { document, version }).await?;
-    let shown: AnyDocumentVersion = found.into_iter().next().ok_or(unknown)?.into();
+    let found = state.ask(tenant, query::Resource { id: document, version }).await?;
+    let shown: AnyDocumentVersion = found.ok_or(unknown)?.into();
     let tag = format!("\"{}\"", shown.version);
     Ok(([(header::ETAG, tag)], axum::Json(shown)))
 }
@@ -275,12 +268,12 @@ pub async fn versions(
 ) -> Reply<AnyDocumentHistory> {
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let question = Query::DocumentVersions {
-        document: DocumentId { kind, name },
+    let question = query::ResourceVersions {
+        id: DocumentId { kind, name },
         after: wanted.cursor.unwrap_or(0),
         limit,
     };
-    let versions = asked(&state, tenant, question).await?;
+    let versions = state.ask(tenant, question).await?;
     let next = versions.last().filter(|_| is_full(&versions, limit));
     Ok(axum::Json(AnyDocumentHistory {
         next_cursor: next.map(|last| last.version),

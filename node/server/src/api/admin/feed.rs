@@ -27,7 +27,7 @@ use crate::api::conversations::page_limit;
 use crate::api::input::{Asked, At};
 use crate::api::problem::Problem;
 use crate::feed::{Feed, FeedEvent, wants};
-use crate::query::{Answer, FeedPage, Query};
+use crate::query::{self, FeedPage};
 use crate::websocket::{CLOSE_TIMEOUT, Shutdown, ShutdownSignal, close_for, finish_close};
 
 /// Between two looks for something new, for those who wait.
@@ -73,10 +73,7 @@ pub struct FeedPageBody {
 
 /// What comes after a number.
 pub(super) async fn read(state: &ApiState, tenant: TenantId, after: u64, limit: usize) -> Result<FeedPage, Problem> {
-    match state.ask(tenant, Query::Feed { after, limit }).await? {
-        Answer::Feed(page) => Ok(page),
-        _ => Err(Problem::internal()),
-    }
+    state.ask(tenant, query::Feed { after, limit }).await
 }
 
 /// Whose feed is read, and how.

@@ -12,7 +12,7 @@ use crate::api::caller::Administrator;
 use crate::api::input::{At, Given};
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -49,7 +49,7 @@ pub async fn issue(
     At((tenant, agent)): At<(TenantId, AgentId)>,
     Given(PassWanted { hours }): Given<PassWanted>,
 ) -> Reply<Pass> {
-    let Answer::Agent(Some(record)) = state.ask(tenant, Query::Agent(agent)).await? else {
+    let Some(record) = state.ask(tenant, query::Agent(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
             format!("there is no agent {agent}"),

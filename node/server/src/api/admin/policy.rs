@@ -22,7 +22,7 @@ use crate::api::problem::{FieldProblem, Problem};
 use crate::api::{ApiState, Reply};
 use crate::error::EngineError;
 use crate::limits::POLICY_MAX_BYTES;
-use crate::query::{Answer, PolicyVersionRecord, Query};
+use crate::query::{self, PolicyVersionRecord};
 use crate::requests::documents_of;
 use crate::wall_clock::now_ms;
 use policy::calendars::prepare;
@@ -156,10 +156,7 @@ pub(super) fn by_whom(by: Principal) -> String {
 }
 
 async fn records(state: &ApiState, tenant: TenantId) -> Result<Vec<PolicyVersionRecord>, Problem> {
-    match state.ask(tenant, Query::PolicyVersions).await? {
-        Answer::PolicyVersions(records) => Ok(records),
-        _ => Err(Problem::internal()),
-    }
+    state.ask(tenant, query::PolicyVersions).await
 }
 
 /// The one in force, or a version, if that is kept.
@@ -168,21 +165,15 @@ pub(crate) async fn policy(
     tenant: TenantId,
     version: Option<u64>,
 ) -> Result<(u64, Option<Policy>), Problem> {
-    match state.ask(tenant, Query::Policy { version }).await? {
-        Answer::Policy { version, policy } => Ok((version, policy.map(|policy| *policy))),
-        _ => Err(Problem::internal()),
-    }
+    let query::VersionedPolicy { version, policy } = state.ask(tenant, query::Policy { version }).await?;
+    Ok((version, policy.map(|policy| *policy)))
 }
 
 /// What is set in a tenant: what decides routing, and its agents.
 pub(crate) async fn setting(state: &ApiState, tenant: TenantId) -> Result<(Policy, Agents), Problem> {
-    match state.ask(tenant, Query::Setting).await? {
-        Answer::Setting { policy, agents } => {
-            let agents = agents.into_iter().map(|(id, agent)| (id, AgentSettings::clone(&agent)));
-            Ok((*policy, agents.collect()))
-        }
-        _ => Err(Problem::internal()),
-    }
+    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let agents = agents.into_iter().map(|(id, agent)| (id, AgentSettings::clone(&agent)));
+    Ok((*policy, agents.collect()))
 }
 
 /// Returns the linter's findings about the tenant's channel accounts under `policy`.

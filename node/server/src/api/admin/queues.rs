@@ -14,7 +14,7 @@ use crate::api::input::{Asked, At, Given};
 use crate::api::model::conversation::ReceiptBody;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
-use crate::query::{Answer, Query, QueueRecord};
+use crate::query::{self, QueueRecord};
 use routing::settings::QueueSettings;
 
 /// The routes of this file.
@@ -56,10 +56,7 @@ pub struct QueueList {
 }
 
 async fn records(state: &ApiState, tenant: TenantId) -> Result<Vec<QueueRecord>, Problem> {
-    match state.ask(tenant, Query::Queues).await? {
-        Answer::Queues(records) => Ok(records),
-        _ => Err(Problem::internal()),
-    }
+    state.ask(tenant, query::Queues).await
 }
 
 /// All queues of a tenant.

@@ -12,7 +12,7 @@ use crate::api::caller::{Administrator, RequestKey};
 use crate::api::input::{At, Given};
 use crate::api::problem::{FieldProblem, Problem};
 use crate::api::{ApiState, Reply};
-use crate::query::{Answer, Query};
+use crate::query;
 use policy::rules::{RuleError, check_all};
 use policy::settings::{RuleBody, RulesBody};
 
@@ -28,13 +28,11 @@ pub fn routes() -> OpenApiRouter<ApiState> {
     responses((status = 200, body = RulesBody))
 )]
 pub async fn get(State(state): State<ApiState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<RulesBody> {
-    match state.ask(tenant, Query::Rules).await? {
-        Answer::Rules { rules, fallback, .. } => Ok(axum::Json(RulesBody {
-            rules: rules.iter().map(RuleBody::from).collect(),
-            fallback: fallback.as_ref().map(Into::into),
-        })),
-        _ => Err(Problem::internal()),
-    }
+    let query::RuleSet { rules, fallback, .. } = state.ask(tenant, query::Rules).await?;
+    Ok(axum::Json(RulesBody {
+        rules: rules.iter().map(RuleBody::from).collect(),
+        fallback: fallback.as_ref().map(Into::into),
+    }))
 }
 
 /// Replaces all rules. Every expression is checked first; all that are wrong are named (`bad_rule`). What the linter says of them

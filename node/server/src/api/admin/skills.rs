@@ -16,7 +16,7 @@ use crate::api::input::{At, Given};
 use crate::api::model::conversation::ReceiptBody;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -42,10 +42,7 @@ pub struct SkillBody {
 }
 
 async fn skills(state: &ApiState, tenant: TenantId) -> Result<BTreeMap<SkillName, String>, Problem> {
-    match state.ask(tenant, Query::Skills).await? {
-        Answer::Skills(skills) => Ok(skills),
-        _ => Err(Problem::internal()),
-    }
+    state.ask(tenant, query::Skills).await
 }
 
 /// All skills of a tenant.

@@ -18,7 +18,7 @@ use crate::api::input::{At, Given};
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::limits::{STRANDED_LOOK_MAX, TENANT_MAX_BYTES};
-use crate::query::{Answer, ConversationFilter, Query};
+use crate::query::{self, ConversationFilter};
 use policy::lint::{Agents, Setting, stranded};
 use policy::settings::{AgentBody, PolicyBody};
 use protocol::limits::PAGE_MAX;
@@ -93,21 +93,17 @@ pub(super) async fn refuse(
 
 /// Who waits, the oldest conversations first; at most [`STRANDED_LOOK_MAX`] of a queue.
 async fn waiting(state: &ApiState, tenant: TenantId) -> Result<Vec<ConversationView>, Problem> {
-    let Answer::Queues(queues) = state.ask(tenant, Query::Queues).await? else {
-        return Err(Problem::internal());
-    };
+    let queues = state.ask(tenant, query::Queues).await?;
     let mut waiting = Vec::new();
     for queue in queues.iter().filter(|queue| queue.waiting > 0) {
         let (mut after, mut seen) = (None, 0);
         while seen < STRANDED_LOOK_MAX {
-            let question = Query::Conversations {
+            let question = query::Conversations {
                 filter: ConversationFilter::Queue(queue.queue),
                 after,
                 limit: PAGE_MAX,
             };
-            let Answer::Conversations(page) = state.ask(tenant, question).await? else {
-                return Err(Problem::internal());
-            };
+            let page = state.ask(tenant, question).await?;
             let full = page.len() == PAGE_MAX;
             (after, seen) = (page.last().map(|view| view.conversation), seen + page.len());
             waiting.extend(page);

@@ -21,7 +21,7 @@ use crate::api::model::why::Availability;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::limits::POLICY_MAX_BYTES;
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<ApiState> {
@@ -103,13 +103,12 @@ pub async fn try_out(
     let found = found.map_err(|error| Problem::unprocessable("no_queue", error.to_string()))?;
     let asks = &found.classification;
     let (mut queue, mut availability) = (asks.queues.first().copied(), None);
-    let question = Query::Outlook {
+    let question = query::Availability {
         channel: wanted.channel.clone(),
         classification: Box::new(asks.clone()),
     };
-    if asks.queues.iter().all(|queue| in_force.queues.contains_key(queue))
-        && let Answer::Newcomer(newcomer) = state.ask(tenant, question).await?
-    {
+    if asks.queues.iter().all(|queue| in_force.queues.contains_key(queue)) {
+        let newcomer = state.ask(tenant, question).await?;
         queue = newcomer.prospect.queue.or(queue);
         availability = Some(newcomer.into());
     }

@@ -15,7 +15,7 @@ use crate::api::input::{Asked, At, moment};
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::limits::ENTRIES_PAGE_MAX;
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, is_full};
 use protocol::limits::PAGE_MAX;
 use replay::trace::{Setting, TracedConversation};
 
@@ -67,15 +67,13 @@ pub async fn conversations(
     Asked(period): Asked<Period>,
 ) -> Reply<TracePage> {
     let limit = page_limit(period.limit, PAGE_MAX)?;
-    let question = Query::Closed {
+    let question = query::ClosedConversations {
         from_ms: period.from_ms,
         until_ms: period.until_ms,
         after: period.cursor,
         limit,
     };
-    let Answer::Conversations(views) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
+    let views = state.ask(tenant, question).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     let of_period = |started_at_ms: Millis| (period.from_ms..period.until_ms).contains(&started_at_ms);
     let next_cursor = next.map(|view| view.conversation.to_string());
@@ -98,14 +96,12 @@ pub(crate) async fn transcript(
 ) -> Result<Vec<Entry>, Problem> {
     let (mut all, mut after) = (Vec::new(), 0);
     loop {
-        let question = Query::Entries {
+        let question = query::Entries {
             conversation,
             after,
             limit: ENTRIES_PAGE_MAX,
         };
-        let Answer::Entries(page) = state.ask(tenant, question).await? else {
-            return Err(Problem::internal());
-        };
+        let page = state.ask(tenant, question).await?;
         let last = page.last().map(|entry| entry.seq);
         let whole = !is_full(&page, ENTRIES_PAGE_MAX);
         let said = |entry: &Entry| {
@@ -172,14 +168,12 @@ pub async fn presences(
     Asked(moments): Asked<Moments>,
 ) -> Reply<PresencePage> {
     let limit = page_limit(moments.limit, PAGE_MAX)?;
-    let question = Query::Presences {
+    let question = query::PresenceChanges {
         from_ms: moments.from_ms,
         until_ms: moments.until_ms,
         limit,
     };
-    let Answer::Presences(found) = state.ask(tenant, question).await? else {
-        return Err(Problem::internal());
-    };
+    let found = state.ask(tenant, question).await?;
     let changed = |(agent, at_ms, presence)| PresenceChanged { agent, at_ms, presence };
     Ok(axum::Json(PresencePage {
         more: found.len() >= limit,
@@ -194,8 +188,6 @@ pub async fn presences(
     responses((status = 200, body = Setting))
 )]
 pub async fn setting(State(state): State<ApiState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Setting> {
-    match state.ask(tenant, Query::Setting).await? {
-        Answer::Setting { policy, agents } => Ok(axum::Json(Setting { policy, agents })),
-        _ => Err(Problem::internal()),
-    }
+    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    Ok(axum::Json(Setting { policy, agents }))
 }

@@ -12,7 +12,6 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::documents::asked;
 use super::feed::read;
 use super::policy::{channel_findings, setting};
 use crate::api::caller::{Administrator, RequestKey};
@@ -22,7 +21,7 @@ use crate::api::model::conversation::ReceiptBody;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::feed::{Feed, wants};
-use crate::query::{Answer, FeedPage, Query};
+use crate::query::{self, FeedPage};
 use crate::requests::documents_of;
 use crate::webhooks::progress::{Progress, Trouble};
 
@@ -170,8 +169,8 @@ struct Found {
 
 impl Found {
     async fn of(state: &ApiState, tenant: TenantId, document: DocumentVersion) -> Result<Self, Problem> {
-        let question = Query::Checkpoint(document.document.clone());
-        let Answer::Checkpoint(Some(checkpoint)) = state.ask(tenant, question).await? else {
+        let question = query::Checkpoint(document.document.clone());
+        let Some(checkpoint) = state.ask(tenant, question).await? else {
             return Err(unknown(&document.document.name));
         };
         let body = document.body.as_deref().unwrap_or_default();
@@ -189,17 +188,9 @@ impl Found {
     }
 
     async fn named<T: Document>(state: &ApiState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
-        let document = id_of::<T>(name);
-        let found = asked(
-            state,
-            tenant,
-            Query::Document {
-                document,
-                version: None,
-            },
-        )
-        .await?;
-        let document = found.into_iter().next().ok_or_else(|| unknown(name))?;
+        let id = id_of::<T>(name);
+        let found = state.ask(tenant, query::Resource { id, version: None }).await?;
+        let document = found.ok_or_else(|| unknown(name))?;
         Self::of(state, tenant, document).await
     }
 }

@@ -5,7 +5,7 @@ use routing::ids::AgentId;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::query::{Newcomer, Why};
+use crate::query::{QueueAvailability, RoutingExplanation};
 
 /// Why a choice was made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -88,8 +88,8 @@ pub struct WhyBody {
     pub removed: Vec<Removed>,
 }
 
-impl From<Why> for WhyBody {
-    fn from(why: Why) -> Self {
+impl From<RoutingExplanation> for WhyBody {
+    fn from(why: RoutingExplanation) -> Self {
         Self {
             decided: why.decided.as_deref().map(Decision::from),
             position: why.position,
@@ -123,8 +123,8 @@ pub struct Availability {
     pub text: Option<String>,
 }
 
-impl From<Newcomer> for Availability {
-    fn from(newcomer: Newcomer) -> Self {
+impl From<QueueAvailability> for Availability {
+    fn from(newcomer: QueueAvailability) -> Self {
         let prospect = newcomer.prospect;
         Self {
             open: prospect.open,

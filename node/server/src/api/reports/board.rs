@@ -13,7 +13,7 @@ use crate::api::model::report::{PresenceCounts, share};
 use crate::api::problem::Problem;
 use crate::cache::TtlCache;
 use crate::limits::BOARD_KEPT_FOR;
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::reports::board::{Board, BoardAgent, BoardCounts, BoardWaiting};
 use crate::wall_clock::now_ms;
 
@@ -128,9 +128,7 @@ pub(crate) async fn answer(state: &ApiState, tenant: TenantId) -> Result<Respons
 }
 
 async fn load(state: &ApiState, tenant: TenantId) -> Result<Bytes, Problem> {
-    let Answer::Board(board) = state.ask(tenant, Query::Board { now_ms: now_ms() }).await? else {
-        return Err(Problem::internal());
-    };
+    let board = state.ask(tenant, query::Wallboard { now_ms: now_ms() }).await?;
     let body = BoardBody::of(*board, state.backend.directory().nodes.values().cloned().collect());
     let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
     Ok(json.into())

@@ -14,7 +14,7 @@ use super::past::Past;
 use crate::api::input::moment;
 use crate::api::{ApiState, Reply};
 use crate::limits::{DAY_HOURS_MAX, DAY_LONGEST, REPORT_ROWS_READ_MAX};
-use crate::query::{ConversationFilter, Query};
+use crate::query::{self, ConversationFilter};
 use crate::wall_clock::now_ms;
 
 const MINUTE_MS: u64 = 60_000;
@@ -92,7 +92,7 @@ impl DayWait {
 
 pub(crate) async fn answer(state: &ApiState, tenant: TenantId, wanted: DayWanted) -> Reply<DayBody> {
     let past = Past::new(state, tenant, (wanted.from_ms, wanted.until_ms), DAY_HOURS_MAX)?;
-    let open = |after: Option<ConversationId>| Query::Conversations {
+    let open = |after: Option<ConversationId>| query::Conversations {
         filter: ConversationFilter::All,
         after: after.or(Some(past.ids().0)),
         limit: PAGE_MAX,

@@ -15,7 +15,7 @@ use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::feedback::{self, Heard};
 use crate::limits::{FEEDBACK_HOURS_MAX, FEEDBACK_WORDS, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
-use crate::query::{Answer, Query};
+use crate::query;
 use crate::reports::{Grouping, ReportQuestion, within};
 
 const DAY_MS: u64 = 86_400_000;
@@ -244,9 +244,7 @@ async fn answered(past: &Past<'_>, by: Option<FeedbackBy>) -> Result<BTreeMap<St
         },
         ..ReportQuestion::default()
     };
-    let Answer::Report(lines) = past.state.ask(past.tenant, Query::Report(question)).await? else {
-        return Err(Problem::internal());
-    };
+    let lines = past.state.ask(past.tenant, query::Report(question)).await?;
     let lines = lines.into_iter().map(|line| {
         let channel = line.key.channel.map(|channel| channel.0);
         let key = [

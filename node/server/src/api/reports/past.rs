@@ -9,9 +9,8 @@ use routing::view::Presence;
 
 use crate::api::ApiState;
 use crate::api::problem::Problem;
-use crate::engine::answer::dated_from;
 use crate::limits::{GATEWAY_CLOCK_SKEW_MS, PRESENCES_BEFORE_MS, REPORT_ROWS_READ_MAX};
-use crate::query::{Answer, Query, is_full};
+use crate::query::{self, Query, dated_from, is_full};
 use crate::reports::within;
 
 /// A period of a tenant.
@@ -54,9 +53,9 @@ impl<'a> Past<'a> {
     }
 
     /// The question for a page of those that have ended.
-    pub(super) fn closed(&self, after: Option<ConversationId>) -> Query {
+    pub(super) fn closed(&self, after: Option<ConversationId>) -> query::ClosedConversations {
         let (from_ms, until_ms, limit) = (self.from_ms, self.until_ms, PAGE_MAX);
-        Query::Closed {
+        query::ClosedConversations {
             from_ms,
             until_ms,
             after,
@@ -65,17 +64,15 @@ impl<'a> Past<'a> {
     }
 
     /// What is wanted of those that began in it, of all pages of a question. Refused when they are more than `most`.
-    pub(super) async fn conversations<T>(
+    pub(super) async fn conversations<Q: Query<Output = Vec<ConversationView>>, T>(
         &self,
-        page_after: impl Fn(Option<ConversationId>) -> Query,
+        page_after: impl Fn(Option<ConversationId>) -> Q,
         most: usize,
         wanted: fn(ConversationView) -> Option<T>,
     ) -> Result<BTreeMap<ConversationId, T>, Problem> {
         let (mut all, mut after) = (BTreeMap::new(), None);
         loop {
-            let Answer::Conversations(page) = self.state.ask(self.tenant, page_after(after)).await? else {
-                return Err(Problem::internal());
-            };
+            let page = self.state.ask(self.tenant, page_after(after)).await?;
             after = page.last().map(|view| view.conversation);
             let is_last = !is_full(&page, PAGE_MAX) || after >= Some(self.ids().1);
             let page = page.into_iter().filter(|view| self.has(view.started_at_ms));
@@ -93,14 +90,12 @@ impl<'a> Past<'a> {
         let mut from_ms = self.from_ms.saturating_sub(PRESENCES_BEFORE_MS);
         while from_ms < self.until_ms {
             let (until_ms, limit) = (self.until_ms, PAGE_MAX);
-            let question = Query::Presences {
+            let question = query::PresenceChanges {
                 from_ms,
                 until_ms,
                 limit,
             };
-            let Answer::Presences(page) = self.state.ask(self.tenant, question).await? else {
-                return Err(Problem::internal());
-            };
+            let page = self.state.ask(self.tenant, question).await?;
             // A page may end within a millisecond; the next has all of that one, if it fits.
             from_ms = page.get(PAGE_MAX - 1).map_or(until_ms, |last| last.1.max(from_ms + 1));
             for change in page.into_iter().filter(|change| change.1 < from_ms) {

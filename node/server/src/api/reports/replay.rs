@@ -23,7 +23,7 @@ use crate::api::admin::trace::transcript;
 use crate::api::problem::Problem;
 use crate::api::{ApiState, Reply};
 use crate::limits::{REPLAY_CONVERSATIONS_MAX, REPLAY_DEADLINE, REPLAY_HOURS_MAX};
-use crate::query::{Answer, Query};
+use crate::query;
 
 /// How long agents take to answer an offer, as `kaiwa replay run` has it.
 const ACCEPT_MS: u64 = 2_000;
@@ -155,9 +155,7 @@ pub(crate) async fn answer(state: &ApiState, tenant: TenantId, wanted: ReplayWan
 }
 
 async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
-    let Answer::Setting { policy, agents } = past.state.ask(past.tenant, Query::Setting).await? else {
-        return Err(Problem::internal());
-    };
+    let query::TenantSettings { policy, agents } = past.state.ask(past.tenant, query::Settings).await?;
     let mut conversations = Vec::new();
     for (id, view) in past
         .conversations(|after| past.closed(after), REPLAY_CONVERSATIONS_MAX, Some)

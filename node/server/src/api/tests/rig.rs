@@ -32,12 +32,14 @@ use crate::api::{ApiState, admin_router, public_router};
 use crate::auth::{AdminKeys, AuthError, Verified, Verifier};
 use crate::config::{AdminKey, AuthSettings, FileSettings, settings};
 use crate::directory::{DirectoryCommand, DirectoryState, TenantPlace};
-use crate::engine::{answer, encoded};
+use crate::engine::encoded;
 use crate::error::EngineError;
 use crate::files::Files;
 use crate::login::Logins;
 use crate::looks::Looks;
-use crate::query::{Answer, Newcomer, Query, Room, WaitingPlace, Why};
+use crate::query::{
+    self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
+};
 use crate::rates::Rates;
 use crate::requests::Core;
 use crate::shard_host::{self, SharedState};
@@ -258,52 +260,52 @@ impl Core for OneNode {
         done
     }
 
-    async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         if let Some(error) = self.fails_with.lock().clone() {
             return Err(error);
         }
         // What only a queue manager knows.
-        match &query {
-            Query::Outlook { classification, .. } => {
-                let prospect = self.state.read().prospect(tenant, &classification.queues, 0);
-                let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
-                let is_open = prospect.queue.is_some() && prospect.open;
-                return Ok(Answer::Newcomer(Newcomer {
-                    staffed: is_open,
-                    estimate: is_open.then_some(WaitEstimate {
-                        p50_ms: 40_000,
-                        p90_ms: 90_000,
-                    }),
-                    prospect,
-                }));
-            }
-            Query::Room(_) => {
-                return Ok(Answer::Room(Some(Room {
-                    open: true,
-                    free: 3,
-                    ..Room::default()
-                })));
-            }
-            Query::Waiting { .. } => {
-                return Ok(Answer::Waiting(Some(WaitingPlace {
-                    position: 3,
-                    estimate: Some(WaitEstimate {
-                        p50_ms: 40_000,
-                        p90_ms: 90_000,
-                    }),
-                })));
-            }
-            Query::Why { .. } => {
-                return Ok(Answer::Why(Why {
-                    position: Some(1),
-                    removed: vec![("presence".to_owned(), 2)],
-                    summary: "nobody is here".to_owned(),
-                    ..Why::default()
-                }));
-            }
-            _ => {}
+        let estimate = WaitEstimate {
+            p50_ms: 40_000,
+            p90_ms: 90_000,
+        };
+        if let Some(query::Availability { classification, .. }) = query::Availability::from_any(&query) {
+            let prospect = self.state.read().prospect(tenant, &classification.queues, 0);
+            let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
+            let is_open = prospect.queue.is_some() && prospect.open;
+            return Ok(query::Availability::wrap_output(QueueAvailability {
+                staffed: is_open,
+                estimate: is_open.then_some(estimate),
+                prospect,
+            }));
         }
-        answer::answer(&self.state, &self.rows, ShardId(1), tenant, query, None)
+        let capacity = |_: &query::QueueCapacity| {
+            Some(SpareCapacity {
+                open: true,
+                free: 3,
+                ..SpareCapacity::default()
+            })
+        };
+        let position = |_: &query::QueuePosition| {
+            Some(WaitStatus {
+                position: 3,
+                estimate: Some(estimate),
+            })
+        };
+        let explanation = |_: &query::Explain| RoutingExplanation {
+            position: Some(1),
+            removed: vec![("presence".to_owned(), 2)],
+            summary: "nobody is here".to_owned(),
+            ..RoutingExplanation::default()
+        };
+        let canned = query
+            .answer_with(capacity)
+            .or_else(|| query.answer_with(position))
+            .or_else(|| query.answer_with(explanation));
+        match canned {
+            Some(output) => Ok(output),
+            None => query.execute(&Replica::new(&self.state, &self.rows, ShardId(1), tenant)?),
+        }
     }
 
     fn looks(&self) -> Option<&Looks> {

@@ -10,7 +10,7 @@ use super::following::ENDED_KEPT;
 use super::{Connection, Done};
 use crate::api::problem::Problem;
 use crate::gateway::outbound::Outbound;
-use crate::query::{AgentStream, Answer, Query};
+use crate::query::{self, AgentStream};
 use protocol::access::role_in;
 use protocol::frames::{Conversation, ServerFrame};
 use protocol::limits::FRAME_MAX_BYTES;
@@ -99,9 +99,9 @@ impl Connection {
         }
         let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);
         self.jobs.push(Box::pin(async move {
-            let view = match backend.query(tenant, Query::Conversation(conversation)).await {
-                Ok(Answer::Conversation(view)) => view.map(Box::new),
-                _ => None,
+            let view = match backend.query(tenant, query::Conversation(conversation)).await {
+                Ok(view) => view.map(Box::new),
+                Err(_) => None,
             };
             Done::Checked { conversation, view }
         }));

@@ -18,8 +18,8 @@ use crate::gateway::hub::{ListenAs, Push};
 use crate::gateway::outbound::Outbound;
 use crate::limits::{FOLLOWED_MAX, READ_PAGE, READS_IN_FLIGHT_MAX, REMEMBERED_MAX};
 use crate::metrics;
-use crate::query::{Answer, ConversationFilter, Query, is_full};
-use crate::requests::{self, unexpected};
+use crate::query::{self, ConversationFilter, is_full};
+use crate::requests;
 use crate::traces;
 use protocol::access::Who;
 use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, TranscriptEntry};
@@ -303,14 +303,8 @@ impl Connection {
         {
             let backend = Arc::clone(backend);
             self.jobs.push(Box::pin(async move {
-                let result = match backend
-                    .query(tenant, Query::AgentStream { agent: agent_id, after })
-                    .await
-                {
-                    Ok(Answer::AgentStream(stream)) => Ok(stream),
-                    Ok(other) => Err(unexpected(&other)),
-                    Err(error) => Err(error.into()),
-                };
+                let events = query::AgentEvents { agent: agent_id, after };
+                let result = backend.query(tenant, events).await.map_err(Problem::from);
                 if result.is_err() {
                     tokio::time::sleep(READ_AGAIN).await;
                 }
@@ -417,18 +411,18 @@ async fn read_page(
     after: Seq,
     with_view: bool,
 ) -> Result<PageRead, Problem> {
-    let page = Query::Entries {
+    let page = query::Entries {
         conversation,
         after,
         limit: READ_PAGE,
     };
-    let answers = match with_view {
-        true => (backend.query_both(tenant, [page, Query::Conversation(conversation)])).await?,
-        false => [backend.query(tenant, page).await?, Answer::Conversation(None)],
-    };
-    let (entries, view) = match answers {
-        [Answer::Entries(entries), Answer::Conversation(view)] => (entries, view),
-        [Answer::Entries(_), other] | [other, _] => return Err(unexpected(&other)),
+    let (entries, view) = match with_view {
+        true => {
+            backend
+                .query_both(tenant, page, query::Conversation(conversation))
+                .await?
+        }
+        false => (backend.query(tenant, page).await?, None),
     };
     Ok(PageRead {
         more: is_full(&entries, READ_PAGE),
@@ -454,7 +448,7 @@ async fn open_conversations(
         match backend
             .query(
                 tenant,
-                Query::Conversations {
+                query::Conversations {
                     filter,
                     after,
                     limit: PAGE_MAX,
@@ -462,7 +456,7 @@ async fn open_conversations(
             )
             .await
         {
-            Ok(Answer::Conversations(page)) => {
+            Ok(page) => {
                 let full = is_full(&page, PAGE_MAX);
                 after = page.last().map(|view| view.conversation);
                 open.extend(page.into_iter().filter(goes_on));
@@ -470,7 +464,6 @@ async fn open_conversations(
                     return Ok(open);
                 }
             }
-            Ok(other) => return Err(unexpected(&other)),
             Err(EngineError::NoLeader | EngineError::OutcomeUnknown | EngineError::Overloaded { .. }) => {
                 tokio::time::sleep(READ_AGAIN).await;
             }

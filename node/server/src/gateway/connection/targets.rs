@@ -9,8 +9,7 @@ use super::{Connection, Done, fail};
 use crate::api::problem::Problem;
 use crate::gateway::backend::Backend;
 use crate::gateway::outbound::Outbound;
-use crate::query::{AgentRecord, Answer, Query, QueueRecord, is_full, is_meant};
-use crate::requests::unexpected;
+use crate::query::{self, AgentRecord, QueueRecord, is_full, matches_search};
 use protocol::access::{Action, permit};
 use protocol::frames::{AgentTarget, QueueTarget, TargetId, Targets, WantedTargets};
 use protocol::limits::PAGE_MAX;
@@ -56,19 +55,13 @@ async fn page(
         return Ok(targets);
     }
     let limit = limit - targets.queues.len();
-    let question = match (targets.search.is_empty(), wanted.available) {
-        (true, false) => Query::Agents { after, limit },
-        (_, available) => Query::FindAgents {
-            name: targets.search.clone(),
-            available,
-            after,
-            limit,
-        },
+    let question = query::SearchAgents {
+        name: targets.search.clone(),
+        available: wanted.available,
+        after,
+        limit,
     };
-    let agents = match backend.query(tenant, question).await? {
-        Answer::Agents(agents) => agents,
-        other => return Err(unexpected(&other)),
-    };
+    let agents = backend.query(tenant, question).await?;
     let last = agents.last().filter(|_| is_full(&agents, limit));
     targets.next = last.map(|last| TargetId::Agent(last.agent));
     let target = |record: &AgentRecord| AgentTarget {
@@ -86,12 +79,9 @@ async fn queues(
     search: &str,
     after: Option<QueueId>,
 ) -> Result<Vec<QueueTarget>, Problem> {
-    let queues = match backend.query(tenant, Query::Queues).await? {
-        Answer::Queues(queues) => queues,
-        other => return Err(unexpected(&other)),
-    };
+    let queues = backend.query(tenant, query::Queues).await?;
     let wanted = queues.into_iter().filter(|q| after.is_none_or(|after| q.queue > after));
-    let found = wanted.filter(|q| is_meant(search, &q.settings.name, q.queue));
+    let found = wanted.filter(|q| matches_search(search, &q.settings.name, q.queue));
     let target = |q: QueueRecord| QueueTarget {
         queue: q.queue,
         name: q.settings.name.clone(),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Connection, Done};
 use crate::gateway::outbound::Outbound;
 use crate::limits::{WAITING_ASKED_MAX, WAITING_ASKED_MIN};
-use crate::query::{Answer, Query, WaitingPlace};
+use crate::query::{self, WaitStatus};
 use protocol::frames::{ServerFrame, Waiting};
 
 /// What the follower of a waiting conversation has been told.
@@ -42,10 +42,8 @@ impl Connection {
         followed.waiting.asking = true;
         let (round, tenant, backend) = (followed.round, self.caller.identity.tenant, Arc::clone(&self.backend));
         self.jobs.push(Box::pin(async move {
-            let place = match backend.query(tenant, Query::Waiting { conversation }).await {
-                Ok(Answer::Waiting(place)) => place,
-                _ => None,
-            };
+            let place = backend.query(tenant, query::QueuePosition { conversation }).await;
+            let place = place.ok().flatten();
             Done::Waiting {
                 conversation,
                 round,
@@ -58,7 +56,7 @@ impl Connection {
         &mut self,
         conversation: ConversationId,
         round: u64,
-        place: Option<WaitingPlace>,
+        place: Option<WaitStatus>,
         out: &mut Outbound,
     ) {
         let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
@@ -78,7 +76,7 @@ impl Connection {
 }
 
 /// Until the next question: a tenth of the wait, so that short waits are told closely and long ones cost little.
-fn pause(place: Option<&WaitingPlace>) -> Duration {
+fn pause(place: Option<&WaitStatus>) -> Duration {
     let estimate = place.and_then(|place| place.estimate);
     let tenth = estimate.map_or(WAITING_ASKED_MIN, |estimate| {
         Duration::from_millis(estimate.p50_ms / 10)
@@ -95,7 +93,7 @@ mod tests {
     #[test]
     fn long_waits_are_asked_of_less_often() {
         let of = |p50_ms| {
-            pause(Some(&WaitingPlace {
+            pause(Some(&WaitStatus {
                 position: 3,
                 estimate: Some(WaitEstimate { p50_ms, p90_ms: p50_ms }),
             }))

@@ -24,13 +24,12 @@ use tokio_util::sync::CancellationToken;
 use crate::api::problem::Problem;
 use crate::auth::SignedBy;
 use crate::doors::{self, DoorLimits};
-use crate::engine::answer;
 use crate::error::EngineError;
 use crate::gateway::backend::{Backend, Caller, Guard};
 use crate::gateway::hub::{ListenAs, Push};
 use crate::gateway::inbox::Inbox;
 use crate::gateway::{GatewaySettings, router};
-use crate::query::{Answer, ConversationFilter, Query, QueueRecord, WaitingPlace, page_of};
+use crate::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
 use crate::requests::{Core, Start};
 use crate::wall_clock::now_ms;
 use protocol::access::{Identity, RightsVersion, Who};
@@ -260,62 +259,48 @@ impl World {
         }
     }
 
-    fn answer(&self, query: Query) -> Answer {
+    fn answer(&self, query: &AnyQuery) -> AnyOutput {
         let inner = self.inner.lock();
         let tenant = inner.state.tenant(TENANT).expect("the tenant");
-        match query {
-            Query::Conversation(id) => Answer::Conversation(tenant.conversation(id)),
-            Query::Conversations {
-                filter: ConversationFilter::Customer(customer),
-                after,
-                limit,
-            } => {
-                let ids = tenant
-                    .conversations_of_customer(&customer)
-                    .filter(|id| Some(*id) > after)
-                    .take(limit);
-                Answer::Conversations(ids.filter_map(|id| tenant.conversation(id)).collect())
-            }
-            Query::Entries {
-                conversation,
-                after,
-                limit,
-            } => {
-                let entries = inner
-                    .transcripts
-                    .get(&conversation)
-                    .map(Vec::as_slice)
-                    .unwrap_or_default();
-                Answer::Entries(page_of(entries.iter().filter(|e| e.seq > after).cloned(), limit))
-            }
-            Query::Customer(_) => Answer::Customers(Vec::new()),
-            Query::AgentStream { agent, after } => Answer::AgentStream(answer::stream(tenant, agent, after)),
-            Query::Queues => Answer::Queues(
-                tenant
-                    .queues()
-                    .map(|view| QueueRecord {
-                        queue: view.queue,
-                        settings: view.settings,
-                        waiting: 0,
-                        oldest_since_ms: None,
-                    })
-                    .collect(),
-            ),
-            Query::Waiting { conversation } => {
-                Answer::Waiting(inner.manager.explain(conversation, None).map(|why| WaitingPlace {
-                    position: why.ahead + 1,
-                    estimate: inner.manager.estimate(conversation),
-                }))
-            }
-            Query::Agents { after, limit } => answer::agents(tenant, "", false, after, limit),
-            Query::FindAgents {
-                name,
-                available,
-                after,
-                limit,
-            } => answer::agents(tenant, &name, available, after, limit),
-            other => panic!("the gateway does not ask {other:?}"),
-        }
+        let conversations = |page: &query::Conversations| -> Vec<ConversationView> {
+            let ConversationFilter::Customer(customer) = &page.filter else {
+                panic!("the gateway does not ask {page:?}");
+            };
+            let ids = tenant
+                .conversations_of_customer(customer)
+                .filter(|id| Some(*id) > page.after)
+                .take(page.limit);
+            ids.filter_map(|id| tenant.conversation(id)).collect()
+        };
+        let entries = |page: &query::Entries| {
+            let all = inner.transcripts.get(&page.conversation).into_iter().flatten();
+            page_of(all.filter(|entry| entry.seq > page.after).cloned(), page.limit)
+        };
+        let queues = |_: &query::Queues| -> Vec<QueueRecord> {
+            let records = tenant.queues().map(|view| QueueRecord {
+                queue: view.queue,
+                settings: view.settings,
+                waiting: 0,
+                oldest_since_ms: None,
+            });
+            records.collect()
+        };
+        let position = |of: &query::QueuePosition| {
+            inner.manager.explain(of.conversation, None).map(|why| WaitStatus {
+                position: why.ahead + 1,
+                estimate: inner.manager.estimate(of.conversation),
+            })
+        };
+        query
+            .answer_with(|one: &query::Conversation| tenant.conversation(one.0))
+            .or_else(|| query.answer_with(conversations))
+            .or_else(|| query.answer_with(entries))
+            .or_else(|| query.answer_with(queues))
+            .or_else(|| query.answer_with(position))
+            .or_else(|| query.answer_with(|_: &query::Contact| None))
+            .or_else(|| query.answer_with(|events: &query::AgentEvents| events.read(tenant)))
+            .or_else(|| query.answer_with(|search: &query::SearchAgents| search.read(tenant)))
+            .unwrap_or_else(|| panic!("the gateway does not ask {query:?}"))
     }
 }
 
@@ -424,11 +409,11 @@ impl Core for Node {
         result.map_err(EngineError::Rejected)
     }
 
-    async fn query(&self, _: TenantId, query: Query) -> Result<Answer, EngineError> {
+    async fn query_any(&self, _: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         if self.world.leaderless.load(Ordering::Relaxed) {
             return Err(EngineError::NoLeader);
         }
-        let answer = self.world.answer(query);
+        let answer = self.world.answer(&query);
         if self.world.faults_percent.load(Ordering::Relaxed) > 0 {
             let late = rand::rng().random_range(0..5);
             tokio::time::sleep(Duration::from_millis(late)).await;

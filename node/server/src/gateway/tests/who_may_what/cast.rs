@@ -21,7 +21,7 @@ use crate::gateway::hub::ListenAs;
 use crate::gateway::inbox::Inbox;
 use crate::gateway::node::caller_of;
 use crate::gateway::outbound::Outbound;
-use crate::query::{Answer, Query};
+use crate::query::{self, AnyOutput, AnyQuery};
 use crate::requests::{Core, Start};
 use protocol::frames::{FromClient, Resume};
 use protocol::token::Role;
@@ -84,7 +84,8 @@ pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
     };
     rig.run(OURS, Command::PutQueue { queue: QUEUE, settings });
     for (number, name, queues) in [(14, "cleo", Some(QUEUE)), (15, "dan", None)] {
-        let Ok(Answer::Agent(Some(aiko))) = rig.node.query(OURS, Query::Agent(AIKO)).await else {
+        let core: &dyn Core = &*rig.node;
+        let Ok(Some(aiko)) = core.query(OURS, query::Agent(AIKO)).await else {
             panic!("aiko is there");
         };
         let settings = AgentSettings {
@@ -167,8 +168,8 @@ impl Core for Sockets {
         self.node.command(tenant, key, command).await
     }
 
-    async fn query(&self, tenant: TenantId, query: Query) -> Result<Answer, EngineError> {
-        self.node.query(tenant, query).await
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        self.node.query_any(tenant, query).await
     }
 
     fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {

@@ -19,6 +19,7 @@ mod real_nodes;
 mod rights;
 mod strangers;
 mod tenant_files;
+mod toy_channel;
 mod traces;
 mod undecodable;
 mod upgrade;

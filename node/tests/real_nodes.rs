@@ -92,13 +92,18 @@ impl Nodes {
 
     /// The same with this environment for each.
     pub(crate) async fn with_tenant_in(nodes: u64, file: &str, environment: &[(&str, &str)]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
         let environment = environment.iter();
         let environment = environment.map(|(name, value)| ((*name).to_owned(), value.into()));
         let place = NodeSetup {
             environment: environment.collect(),
             ..NodeSetup::default()
         };
+        Self::with_tenant_on(nodes, file, place).await
+    }
+
+    /// Starts nodes that all have the setup `place`, and loads the tenant `file`.
+    pub(crate) async fn with_tenant_on(nodes: u64, file: &str, place: NodeSetup) -> Self {
+        let folder = tempfile::tempdir().unwrap();
         let options = LocalOptions {
             places: (1..=nodes).map(|id| (id, place.clone())).collect(),
             ..options(folder.path(), nodes)

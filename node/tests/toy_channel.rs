@@ -1,0 +1,134 @@
+//! A channel that is defined outside the server receives and sends messages on a real node.
+//!
+//! The `kaiwa` binary does not have this driver. So the node is a second process of this test program, which registers the driver
+//! and then runs the server.
+
+mod pigeon;
+
+use std::path::PathBuf;
+
+use axum::routing::post;
+use axum::{Json, Router};
+use local_cluster::NodeSetup;
+use protocol::token::Role;
+use reqwest::Method;
+use serde_json::{Value, json};
+use server::channels::registry::{Driver, register};
+use server::config::NodeConfig;
+use server::server::{Until, run};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use self::pigeon::PigeonConfig;
+use super::real_nodes::{Nodes, PATIENCE, PLAIN, TENANT, token};
+
+const TEST_NAME: &str = "toy_channel::a_registered_driver_is_validated_receives_and_sends";
+/// The environment variable with the node's configuration file. It is set only in the node's process.
+const NODE_CONFIG: &str = "TOY_NODE_CONFIG";
+
+/// Replaces the command `kaiwa serve --config FILE` with this test.
+fn node_setup() -> NodeSetup {
+    let script = format!(r#"export {NODE_CONFIG}="$3"; exec "$TOY_NODE_PROGRAM" --exact {TEST_NAME} --nocapture"#);
+    let program = std::env::current_exe().unwrap();
+    let mut setup = NodeSetup {
+        launcher: vec!["sh".into(), "-c".into(), script.into()],
+        ..NodeSetup::default()
+    };
+    setup.environment.insert("TOY_NODE_PROGRAM".to_owned(), program.into());
+    // The server expects the stack of a main thread, and a test's thread has less.
+    setup.environment.insert("RUST_MIN_STACK".to_owned(), "8388608".into());
+    setup
+}
+
+async fn run_node(file: PathBuf) {
+    register(Driver::new::<PigeonConfig>("pigeon")).unwrap();
+    let config = NodeConfig::load(&file).unwrap();
+    server::logging::install(&config.log).unwrap();
+    Box::pin(run(config, file, Until { stdin_closes: true })).await.unwrap();
+}
+
+/// Saves the account `loft` with this `driver` table, and returns the status and the response.
+async fn save_account(nodes: &Nodes, driver: Value) -> (u16, Value) {
+    let admin = nodes.cluster.admin_url(1).unwrap();
+    let url = format!("{admin}/v1/admin/tenants/{TENANT}/documents/channel/loft");
+    let request = nodes.http.put(url).bearer_auth(nodes.cluster.admin_key());
+    let account = json!({"channel": "pigeon", "driver": driver});
+    let response = request.json(&account).send().await.unwrap();
+    (response.status().as_u16(), response.json().await.unwrap())
+}
+
+async fn webhook_status(nodes: &Nodes, token: &str, body: &Value) -> u16 {
+    let url = format!("{}/v1/channels/{TENANT}/loft", nodes.cluster.api_url(1).unwrap());
+    let request = nodes.http.post(url).header("x-token", token).json(body);
+    request.send().await.unwrap().status().as_u16()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_registered_driver_is_validated_receives_and_sends() {
+    if let Some(file) = std::env::var_os(NODE_CONFIG) {
+        return run_node(file.into()).await;
+    }
+    let (sender, mut sent) = mpsc::unbounded_channel();
+    let record = move |Json(body): Json<Value>| async move { sender.send(body).unwrap() };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/send", listener.local_addr().unwrap());
+    let router: Router = Router::new().route("/send", post(record));
+    let provider = tokio::spawn(async move { axum::serve(listener, router).await });
+
+    let greeting = "name = \"general\"\ngreeting = \"Thank you for writing.\"";
+    let tenant_file = PLAIN.replace("name = \"general\"", greeting);
+    let nodes = Nodes::with_tenant_on(1, &tenant_file, node_setup()).await;
+    let secret = json!({"value": "coo"});
+    nodes.admin(Method::PUT, "documents/secret/loft", Some(secret)).await;
+
+    let refusals = [
+        (json!({"name": "owl"}), "unknown_driver", "/driver/name", "pigeon"),
+        (json!({"name": "email"}), "invalid_value", "/driver", "use the table"),
+        (
+            json!({"name": "pigeon", "options": {"url": 7}}),
+            "invalid_value",
+            "/driver/options",
+            "url",
+        ),
+        (
+            json!({"name": "pigeon", "options": {"url": url}}),
+            "invalid_value",
+            "/driver/secrets",
+            "token",
+        ),
+    ];
+    for (driver, code, pointer, hint) in refusals {
+        let (status, problem) = save_account(&nodes, driver).await;
+        assert_eq!(status, 422, "{problem}");
+        assert_eq!(problem["code"], code, "{problem}");
+        assert_eq!(problem["errors"][0]["pointer"], pointer, "{problem}");
+        assert!(problem.to_string().contains(hint), "{problem}");
+    }
+    let driver = json!({"name": "pigeon", "options": {"url": url, "max_chars": 12}, "secrets": {"token": "loft"}});
+    let (status, saved) = save_account(&nodes, driver).await;
+    assert_eq!(status, 200, "{saved}");
+
+    let letter = json!({"id": "1", "from": "HANA", "text": "Where is my order?"});
+    assert_eq!(webhook_status(&nodes, "wrong", &letter).await, 401);
+    assert_eq!(webhook_status(&nodes, "coo", &json!({})).await, 400);
+    assert_eq!(webhook_status(&nodes, "coo", &letter).await, 200);
+
+    let boss = token("k", Role::Supervisor, "boss");
+    let (_, page) = nodes.call(Method::GET, "conversations", &boss, None).await;
+    let conversation = &page["conversations"][0];
+    assert_eq!(conversation["customer"], "pigeon:hana", "{page}");
+    let path = format!(
+        "conversations/{}/entries",
+        conversation["conversation"].as_str().unwrap()
+    );
+    let (_, entries) = nodes.call(Method::GET, &path, &boss, None).await;
+    assert!(entries.to_string().contains("Where is my order?"), "{entries}");
+
+    // The queue's greeting is the reply. It is split because of `max_chars`.
+    for text in ["Thank you", "for writing."] {
+        let body = timeout(PATIENCE, sent.recv()).await.unwrap().unwrap();
+        assert_eq!(body, json!({"token": "coo", "to": "hana", "text": text}));
+    }
+    provider.abort();
+}

@@ -33,7 +33,7 @@ impl World {
         let mut queue = QueueSettings::named("support");
         queue.calendar = Some(OFFICE);
         queue.at_closing = AtClosing {
-            then: ClosingAction::Later,
+            then: ClosingAction::Snooze,
             text: "We write to you tomorrow.".to_owned(),
         };
         let mut office = Calendar {

@@ -59,7 +59,7 @@ pub(crate) struct QueuePlan {
     pub auto_accept: bool,
     /// Further keys, as in a tenant file.
     pub order: Option<String>,
-    pub choice: Option<String>,
+    pub assignment_method: Option<String>,
     pub offer_timeout: Option<String>,
 }
 

@@ -65,13 +65,13 @@ await play("administrator", async (scene) => {
   await does("add a queue, warned that nobody serves it", async () => {
     await goes("Queues").then(() => presses("New"));
     await ada.fills(field("/name"), "billing");
-    await ada.replaces(field("/answer_target_ms"), "1m30s");
+    await ada.replaces(field("/sla_threshold_ms"), "1m30s");
     await reviews();
     await ada.sees("billing", ".findings");
     await confirms();
   });
-  const [billing, { answer_target_ms }] = await queue("billing");
-  assert.equal(answer_target_ms, 90000);
+  const [billing, { sla_threshold_ms }] = await queue("billing");
+  assert.equal(sla_threshold_ms, 90000);
   await ada.look(shot("queue"));
 
   await does("add an agent with a skill", async () => {

@@ -67,7 +67,7 @@ await play("bots", async (scene) => {
   const channels = "channels = { web_chat = { concurrent_max = 5 } }";
   const tenant = scene.load(`
     tenant = { name = "Bots" }
-    queue = [{ name = "front", people = "people" }, { name = "people" }, { name = "nobody" }]
+    queue = [{ name = "front", handoff_queue = "people" }, { name = "people" }, { name = "nobody" }]
     agent = [
       { name = "robo", queues = ["front"], attributes = { bot = true }, ${channels} },
       { name = "mia", queues = ["people"], ${channels} },
@@ -75,17 +75,17 @@ await play("bots", async (scene) => {
     ]
     rule = [{ name = "labels", when = "trusted.language == 'ja' && attributes.intent == 'billing'", queues = ["front"] }]
     fallback = { queues = ["nobody"] }
-    bot = [{ name = "robo", flow = "answers", people = "people" }]
+    bot = [{ name = "robo", flow = "answers", handoff_queue = "people" }]
     widget = [{ name = "shop", origins = ["${origin}"], articles = true }]
     llm_provider = [{ name = "ours", url = "${origin}/v1", model = "stand-in" }]
     tag = [{ name = "may leave" }, { name = "press" }]
     [[assistant]]
     name = "ours"
-    model = "ours"
+    llm_provider = "ours"
     detect_language = true
     intents = { billing = "payments and refunds" }
-    labels_within = "20s"
-    angry_priority = 8
+    classification_timeout = "20s"
+    negative_sentiment_priority = 8
     suggestions = true
     summaries = true
     tags = ["may leave", "press"]

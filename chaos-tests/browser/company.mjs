@@ -16,7 +16,7 @@ const SHOP = `
   name = "Company"
   [[queue]]
   name = "front"
-  people = "people"
+  handoff_queue = "people"
   [[queue]]
   name = "people"
   [[agent]]

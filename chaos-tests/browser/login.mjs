@@ -40,7 +40,7 @@ try {
     findAccount: (_, id) => account(id),
   });
   server = provider.listen(Number(new URL(issuer).port), "127.0.0.1");
-  const login = { issuer, client_id: "kaiwa", client_secret: "a secret: 100 %", agent_claim: "name", agents: ["support"], provisioning_key: "the company's directory knows this key" };
+  const login = { issuer, client_id: "kaiwa", client_secret: "a secret: 100 %", agent_claim: "name", agents: ["support"], scim_token: "the company's directory knows this key" };
   await ask(`/v1/admin/tenants/${tenant}/login`, "PUT", login);
   if ((await ask(`/v1/admin/tenants/${tenant}/login`)).client_secret) throw new Error("the secret is shown");
 
@@ -68,7 +68,7 @@ try {
 
   // They leave the company: its directory says so.
   const scim = async (path, method = "GET", body) => {
-    const headers = { authorization: `Bearer ${login.provisioning_key}`, "content-type": "application/scim+json" };
+    const headers = { authorization: `Bearer ${login.scim_token}`, "content-type": "application/scim+json" };
     const answer = await fetch(`${api}/scim/v2/${tenant}/${path}`, { method, headers, body: body && JSON.stringify(body) });
     if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
     return answer.json();

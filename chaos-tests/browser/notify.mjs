@@ -53,9 +53,9 @@ try {
     if (!put.ok) throw new Error(await put.text());
   };
   await document("secret", "vapid", { value: randomBytes(32).toString("base64url") });
-  const account = { key: "vapid", contact: "mailto:web@mugs.example", title: "Mugs", services: [`${push}/notify/`] };
+  const account = { key: "vapid", contact: "mailto:web@mugs.example", title: "Mugs", allowed_endpoints: [`${push}/notify/`] };
   await document("channel", "push", { channel: "web_chat", push: account });
-  await document("widget", "mugs", { origins: [origin], notifies: "push" });
+  await document("widget", "mugs", { origins: [origin], push_channel: "push" });
 
   chrome = await Chrome.start(options.browser);
   const registrations = [];

@@ -23,17 +23,17 @@ const yesterday = (hour, minute = 0) => new Date().setHours(hour - 24, minute, 0
 const mugs = (site) => `
   [tenant]
   name = "Mugs"
-  ${["support", "sales"].map((name) => `[[queue]]\nname = "${name}"\nauto_accept = true\nanswer_target = "1m"\nreopen_window = "1h"`).join("\n")}
+  ${["support", "sales"].map((name) => `[[queue]]\nname = "${name}"\nauto_accept = true\nsla_threshold = "1m"\nreopen_window = "1h"`).join("\n")}
   [[agent]]
   name = "mia"
   queues = ["support"]
   channels = { web_chat = { concurrent_max = 1 } }
-  lease_hold = "1d"
+  disconnect_grace = "1d"
   [[agent]]
   name = "ken"
   queues = ["sales"]
   channels = { web_chat = { concurrent_max = 2 }, sms = { concurrent_max = 1 } }
-  lease_hold = "1d"
+  disconnect_grace = "1d"
   [[agent]]
   name = "sue"
   supervisor = true
@@ -54,12 +54,12 @@ const mugs = (site) => `
   [[survey]]
   name = "at once"
   queues = ["support"]
-  questions = [{ name = "recommend", asks = "nps" }]
+  questions = [{ name = "recommend", type = "nps" }]
   [[survey]]
   name = "next day"
   queues = ["sales"]
-  questions = [{ name = "recommend", asks = "nps" }, { name = "why" }]
-  later = { after = "1d", campaign = "how was it" }
+  questions = [{ name = "recommend", type = "nps" }, { name = "why" }]
+  delayed = { after = "1d", campaign = "how was it" }
 `;
 
 /** What customers and agents do, by REST; and a clock. */

@@ -53,7 +53,7 @@ await play("surveys", async (scene) => {
 
   // Who went while it was asked in the chat is not written to.
   await comes("zoe", 9).then((goes) => goes());
-  scene.load(mugs(site, `later = { after = "1s", campaign = "how was it", site = "${node}" }`));
+  scene.load(mugs(site, `delayed = { after = "1s", campaign = "how was it", base_url = "${node}" }`));
   for (const goes of await Promise.all(CUSTOMERS.map(comes))) await goes();
   await soon("the first is asked", () => texts.length);
   await scene.cluster.kill(leader);

@@ -28,7 +28,7 @@ const mugs = (days, origin) => `
   name = "mia"
   queues = ["front", "wholesale"]
   channels = { web_chat = { concurrent_max = 5 }, pigeon = { concurrent_max = 5 } }
-  lease_hold = "1m"
+  disconnect_grace = "1m"
   [[rule]]
   name = "many, in German"
   when = "attributes.mugs >= 100 && attributes.language == 'de'"
@@ -42,18 +42,18 @@ const mugs = (days, origin) => `
   [[canned_response]]
   name = "the way"
   text = "Our shop"
-  place = "35.6812, 139.7671"
+  location = "35.6812, 139.7671"
   [[widget]]
   name = "always"
   origins = ["*"]
-  shown = "always"
+  visibility = "always"
   color = "#663399"
-  fields = [{ name = "mugs", label = { en = "How many?" }, values = "number" }]
+  fields = [{ name = "mugs", label = { en = "How many?" }, type = "number" }]
   [[widget]]
   name = "staffed"
   origins = ["*"]
-  shown = "staffed"
-  invitations = [
+  visibility = "staffed"
+  proactive_messages = [
     { text = { en = "Another page" }, page = "/other", after_s = 0 },
     { text = { en = "An old friend" }, visits = 3, after_s = 0 },
     { text = { en = "A long look" }, after_s = 600 },

@@ -34,7 +34,7 @@ attributes = {{ bot = true }}
 channels = {{ web_chat = {{ concurrent_max = 50 }}, telegram = {{ concurrent_max = 50 }} }}
 [[bot]]
 name = "{name}"
-people = "{people}"
+handoff_queue = "{people}"
 {more}
 """
 RULE = """
@@ -190,7 +190,7 @@ def by_webhook(cluster, bots, say):
     cluster.ask("POST", "/v1/me/sign-out", {})
     chat.hears("What can I help you with?")
     bots.stop()
-    cluster.load(bots.document(cluster).replace('deadline = "20s"', 'deadline = "1s"'))
+    cluster.load(bots.document(cluster).replace('timeout = "20s"', 'timeout = "1s"'))
     chat.says("refund pls").comes_to("support")
     assert "did not answer within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
     say("the agent asks it back; it dies for good, and people have the conversation after its deadline")

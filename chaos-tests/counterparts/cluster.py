@@ -26,7 +26,7 @@ reopen_window = "1s"            # what is closed is soon over: its answers have 
 [[agent]]
 name = "{agent}"
 queues = ["support"]
-lease_hold = "1h"               # signed in by REST, with no connection that says that they are there
+disconnect_grace = "1h"               # signed in by REST, with no connection that says that they are there
 channels = {{ {channels} }}
 [[rule]]
 name = "all"

@@ -106,13 +106,13 @@ name = "local"
 url = "http://127.0.0.1:{self.port}/v1"
 model = "{MODEL}"
 key = "llama"
-deadline = "4m"
+timeout = "4m"
 [[assistant]]
 name = "ours"
-model = "local"
+llm_provider = "local"
 intents = {{ billing = "payments, invoices, refunds", delivery = "parcels, shipping", account = "login, password, profile" }}
-angry_priority = 8
-labels_within = "1m"
+negative_sentiment_priority = 8
+classification_timeout = "1m"
 suggestions = true
 summaries = true
 translation = true

@@ -27,7 +27,7 @@ def main():
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, Node(given.kaiwa, folder).running() as node:
         tenant, key = node.with_the_demo(), secrets.token_hex(32)
-        login = {"issuer": "https://login.example", "client_id": "kaiwa", "provisioning_key": key}
+        login = {"issuer": "https://login.example", "client_id": "kaiwa", "scim_token": key}
         node.ask("PUT", f"/v1/admin/tenants/{tenant}/login", login)
         base = f"http://127.0.0.1:{node.api}/scim/v2/{tenant}"
         directory = SyncSCIMClient(Client(base_url=base, headers={"Authorization": f"Bearer {key}"}))

@@ -205,15 +205,15 @@ def story(cluster, gateway, say):
 CAMPAIGN = """
 [[customer_field]]
 name = "offers"
-values = "bool"
+type = "bool"
 [[campaign]]
 name = "reminder"
 account = "sms"
 text = "Good day, {{ name }}. Your parcel comes {{ when }}."
-consent = "offers"
+consent_field = "offers"
 time_zone = "UTC"
-from = "00:00"
-until = "23:59"
+start_time = "00:00"
+end_time = "23:59"
 queue = "support"
 per_minute_max = 6000
 """

@@ -27,14 +27,14 @@ TENANT = """
 name = "Shop"
 [[queue]]
 name = "support"
-offers_at_once = 8
+parallel_offers = 8
 offer_timeout = "50s"
-decline_exclude = "1s"
+reoffer_delay = "1s"
 wrap_up = { manual_longest = "10m" }
 reopen_window = "1s"
 [[queue]]
 name = "sales"
-offers_at_once = 8
+parallel_offers = 8
 offer_timeout = "50s"
 idle_pause = "1s"       # for chats: nobody types in a call
 silent_abandon = "1s"
@@ -63,7 +63,7 @@ secret_env = "SECRET"
 def agent(name, queues, at_once=1, more=""):
     phone = "" if name == "aiko" else f'attributes = {{ phone = "{name}" }}'
     channels = ", ".join(f"{channel} = {{ concurrent_max = {at_once} }}" for channel in ("voice", "web_chat"))
-    return f'[[agent]]\nname = "{name}"\nqueues = {json.dumps(queues)}\nlease_hold = "1h"\nchannels = {{ {channels} }}\n{phone}\n{more}\n'
+    return f'[[agent]]\nname = "{name}"\nqueues = {json.dumps(queues)}\ndisconnect_grace = "1h"\nchannels = {{ {channels} }}\n{phone}\n{more}\n'
 
 
 class Line(Edge):
@@ -82,7 +82,7 @@ value = "{SECRET}"
 name = "speech"
 url = "http://127.0.0.1:{self.model.server_port}/v1"
 model = "hums"
-deadline = "60s"
+timeout = "60s"
 [[webrtc]]
 name = "turn"
 servers = ["turn:127.0.0.1:{self.turn}"]

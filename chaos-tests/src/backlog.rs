@@ -57,11 +57,11 @@ weekly = {{ {weekly} }}
 [[queue]]
 name = "pigeons"
 abandon_hold = "2s"
-timeouts_until_away = 0
+auto_away_after_timeouts = 0
 [[queue]]
 name = "after-hours"
 calendar = "office"
-timeouts_until_away = 0
+auto_away_after_timeouts = 0
 [[queue]]
 name = "expiring"
 escalations = [{{ waited = "2s", close = "{CLOSING_RULE_TEXT}" }}]

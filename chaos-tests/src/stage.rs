@@ -84,15 +84,15 @@ offer_timeout = "10s"
 
 [[queue]]
 name = "parallel"
-offers_at_once = 3
+parallel_offers = 3
 offer_timeout = "60s"
 
 [[queue]]
 name = "expiring"
-offers_at_once = 2
+parallel_offers = 2
 offer_timeout = "10s"
-decline_exclude = "1s"
-timeouts_until_away = 0
+reoffer_delay = "1s"
+auto_away_after_timeouts = 0
 
 [[queue]]
 name = "idle"
@@ -107,7 +107,7 @@ silent_abandon = "10s"
 [[queue]]
 name = "returning"
 offer_timeout = "60s"
-return_when_full = "wait_for_owner"
+return_when_full = "wait_for_assignee"
 return_wait = "10s"
 
 [[queue]]
@@ -231,7 +231,7 @@ pub fn tenant_file() -> String {
         };
         let supervisor = matches!(part.role, Role::Supervisor);
         file += &format!(
-            "[[agent]]\nname = \"{name}\"\n{skills}queues = {{ {queues} }}\nlease_hold = \"30s\"\nsupervisor = {supervisor}\n\
+            "[[agent]]\nname = \"{name}\"\n{skills}queues = {{ {queues} }}\ndisconnect_grace = \"30s\"\nsupervisor = {supervisor}\n\
              channels = {{ web_chat = {{ concurrent_max = {room} }} }}\n"
         );
     }

@@ -105,8 +105,8 @@ fn one_queue(agents: &[String], concurrent: u16) -> String {
 name = "general"
 order = "strict_priority" # the default order ranks by age, which hides the known bug `queue_manager::newest_first`
 offer_timeout = "2s"
-decline_exclude = "1s"
-timeouts_until_away = 0
+reoffer_delay = "1s"
+auto_away_after_timeouts = 0
 wrap_up = { timed = "2s" }
 
 [fallback]
@@ -118,7 +118,7 @@ queues = ["general"]
 [[agent]]
 name = "{name}"
 queues = ["general"]
-lease_hold = "20s"
+disconnect_grace = "20s"
 channels = {{ web_chat = {{ concurrent_max = {concurrent} }} }}
 "#
         )

@@ -57,7 +57,7 @@ async fn what_is_hidden_reaches_no_disk() {
 
     let masks = json!({ "changes": [
         { "kind": "redaction_rule", "name": "cards", "document": { "card_numbers": true } },
-        { "kind": "redaction_rule", "name": "customers", "document": { "pattern": r"\bKD-\d+", "instead": "[customer]" } },
+        { "kind": "redaction_rule", "name": "customers", "document": { "pattern": r"\bKD-\d+", "replacement": "[customer]" } },
     ]});
     nodes.admin(Method::POST, "documents", Some(masks)).await;
 

@@ -55,7 +55,7 @@ pub const ESTIMATES_KEPT: usize = 4_096;
 /// Longest wait estimate that is reported, in milliseconds: 24 hours. Estimates assume constant staffing, which does not hold for longer.
 pub const ESTIMATE_MAX_MS: u64 = 24 * 3_600_000;
 /// Agents to whom one conversation is offered at once.
-pub const OFFERS_AT_ONCE_MAX: usize = 8;
+pub const PARALLEL_OFFERS_MAX: usize = 8;
 /// Participants of one conversation beside its customer and its owner, invited ones counted.
 pub const PARTICIPANTS_MAX: usize = 8;
 /// How long an invitation waits where the queue's offers need no answer, in milliseconds.
@@ -93,7 +93,7 @@ pub const REPORT_ROWS_MAX: usize = 100_000;
 /// Resolutions that the state remembers of one tenant, to count who comes back; beyond them the oldest count as not repeated.
 pub const RESOLUTIONS_MAX: usize = 200_000;
 /// First contact resolution: who does not come back within so long was helped, in milliseconds: seven days.
-pub const REPEAT_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
+pub const FCR_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 /// An agent's time is measured over at most so long at once, in milliseconds: a day.
 pub const REPORT_SPAN_MAX_MS: u64 = 24 * 3_600_000;
 /// Rules of one tenant.

@@ -14,7 +14,7 @@ pub use policy::{
     RoutingSettings, WeeklyHours,
 };
 pub use queue::{
-    AgentChoice, AtCap, AtClosing, ClosingAction, CrossQueueTerms, EscalateAction, EscalateWhen, Escalation, NoReply,
+    AssignmentMethod, AtClosing, ClosingAction, CrossQueueTerms, EscalateAction, EscalateWhen, Escalation, NoReply,
     Order, QueueSettings, Relaxation, ReturnWhenFull, Ring, RingOpens, Rings, ShareRule, SkillChange, WhenClosed,
-    WrapUp,
+    WhenFull, WrapUp,
 };

@@ -9,7 +9,7 @@ use routing::command::{Command, Explanation};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId, SkillName};
 use routing::queue_manager::QueueManager;
 use routing::settings::{
-    AgentChoice, AgentSettings, Capacity, ChannelCapacity, Membership, QueueSettings, Requirement, RoutingSettings,
+    AgentSettings, AssignmentMethod, Capacity, ChannelCapacity, Membership, QueueSettings, Requirement, RoutingSettings,
 };
 use routing::view::{Demand, Presence, QueueView, Supply, Views};
 
@@ -161,9 +161,9 @@ fn supply(n: usize, able: &Able) -> Supply {
     }
 }
 
-fn queue(n: u8, choice: AgentChoice) -> QueueView {
+fn queue(n: u8, choice: AssignmentMethod) -> QueueView {
     let mut settings = QueueSettings::named("q");
-    settings.choice = choice;
+    settings.assignment_method = choice;
     QueueView {
         queue: QueueId(n.into()),
         settings: Arc::new(settings),
@@ -173,15 +173,15 @@ fn queue(n: u8, choice: AgentChoice) -> QueueView {
     }
 }
 
-fn choice() -> impl Strategy<Value = AgentChoice> {
+fn choice() -> impl Strategy<Value = AssignmentMethod> {
     prop_oneof![
-        Just(AgentChoice::MostSkilled),
-        Just(AgentChoice::LongestIdle),
-        Just(AgentChoice::FixedOrder)
+        Just(AssignmentMethod::MostSkilled),
+        Just(AssignmentMethod::LongestIdle),
+        Just(AssignmentMethod::FixedOrder)
     ]
 }
 
-fn views(wishes: &[Wish], agents: &[Able], choices: (AgentChoice, AgentChoice), one_channel: bool) -> Views {
+fn views(wishes: &[Wish], agents: &[Able], choices: (AssignmentMethod, AssignmentMethod), one_channel: bool) -> Views {
     Views {
         queues: vec![queue(0, choices.0), queue(1, choices.1)],
         supplies: agents.iter().enumerate().map(|(n, able)| supply(n, able)).collect(),
@@ -247,19 +247,21 @@ impl<'a> Oracle<'a> {
         let mut demands: Vec<&Demand> = views.demands.iter().collect();
         demands.sort_by_key(|d| (std::cmp::Reverse(d.priority), d.since_ms, d.arrival));
         let rows = demands.into_iter().map(|demand| {
-            let choice = views.queues[demand.queue.0 as usize].settings.choice;
+            let choice = views.queues[demand.queue.0 as usize].settings.assignment_method;
             let level = |s: &Supply| {
                 let asked = demand.required.iter().chain(demand.preferred.iter());
                 asked
                     .map(|r| i64::from(*s.settings.skills.get(&r.skill).unwrap_or(&0)))
                     .sum::<i64>()
             };
-            let by_skill = choice == AgentChoice::MostSkilled && demand.only.is_none();
+            let by_skill = choice == AssignmentMethod::MostSkilled && demand.only.is_none();
             let mut able: Vec<&Supply> = views.supplies.iter().filter(|s| world.eligible(demand, s)).collect();
             able.sort_by_key(|s| {
                 let place = match choice {
-                    AgentChoice::MostSkilled => -level(s),
-                    AgentChoice::FixedOrder => s.settings.queues.get(&demand.queue).map_or(0, |m| m.position.into()),
+                    AssignmentMethod::MostSkilled => -level(s),
+                    AssignmentMethod::FixedOrder => {
+                        s.settings.queues.get(&demand.queue).map_or(0, |m| m.position.into())
+                    }
                     _ => 0,
                 };
                 (place, s.idle_since_ms, s.agent)
@@ -388,7 +390,7 @@ fn who_is_alone_is_decided_as_ever() {
         total: 9,
         idle: 1,
     };
-    let choices = (AgentChoice::LongestIdle, AgentChoice::LongestIdle);
+    let choices = (AssignmentMethod::LongestIdle, AssignmentMethod::LongestIdle);
     let lone_wish = views(
         std::slice::from_ref(&wish),
         &[able.clone(), able.clone()],

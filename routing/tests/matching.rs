@@ -13,22 +13,22 @@ use routing::limits::PRIORITIES;
 use routing::queue_manager::{DecisionId, QueueManager, Settled};
 use routing::rejection::Rejection;
 use routing::settings::{
-    AgentChoice, AgentSettings, Capacity, ChannelCapacity, CrossQueue, CrossQueueTerms, Membership, Order,
+    AgentSettings, AssignmentMethod, Capacity, ChannelCapacity, CrossQueue, CrossQueueTerms, Membership, Order,
     QueueSettings, Requirement, Ring, RingOpens, RoutingSettings, Selector, SelectorTest,
 };
 use routing::view::{Demand, Presence, QueueRates, QueueView, Speeds, Supply, Turns, Views};
 
 const CHANNELS: [&str; 3] = ["chat", "email", "voice"];
-const CHOICES: &[AgentChoice] = &[
-    AgentChoice::LongestIdle,
-    AgentChoice::LeastLoaded,
-    AgentChoice::MostSkilled,
-    AgentChoice::LeastSkilled,
-    AgentChoice::RoundRobin,
-    AgentChoice::FixedOrder,
-    AgentChoice::WeightedRandom,
-    AgentChoice::FewestHandledToday,
-    AgentChoice::LeastSlowdown,
+const CHOICES: &[AssignmentMethod] = &[
+    AssignmentMethod::LongestIdle,
+    AssignmentMethod::LeastLoaded,
+    AssignmentMethod::MostSkilled,
+    AssignmentMethod::LeastSkilled,
+    AssignmentMethod::RoundRobin,
+    AssignmentMethod::FixedOrder,
+    AssignmentMethod::WeightedRandom,
+    AssignmentMethod::FewestHandledToday,
+    AssignmentMethod::LeastSlowdown,
 ];
 /// Days as short as these pass within a run.
 const DAY_MS: u64 = 150;
@@ -227,8 +227,8 @@ fn order_of(n: u8) -> Order {
     let by_priority = |base: u32, step: u32| std::array::from_fn(|priority| base + step * priority as u32);
     match n {
         0 | 1 => Order::StrictPriority,
-        2 => Order::LinearAgeing { step_ms: 3 },
-        3 => Order::LinearAgeing { step_ms: 20 },
+        2 => Order::LinearAging { step_ms: 3 },
+        3 => Order::LinearAging { step_ms: 20 },
         4 => Order::AccumulatingPriority {
             rates: by_priority(1_000, 3),
         },
@@ -418,7 +418,7 @@ impl World {
                         CrossQueue::LongestWait,
                         CrossQueue::EarliestDeadline,
                         CrossQueue::FixedQueueRatio,
-                        CrossQueue::GeneralisedCmu,
+                        CrossQueue::GeneralizedCmu,
                     ][usize::from(*policy)],
                     day_starts_ms: (0..40).map(|day| day * DAY_MS).collect(),
                     ..RoutingSettings::default()
@@ -437,8 +437,8 @@ impl World {
                 let queue = QueueId(id(*n));
                 let mut settings = QueueSettings::named("q");
                 settings.order = order_of(*order);
-                settings.choice = CHOICES[usize::from(*choice)];
-                settings.answer_target_ms = u64::from(*target) * 10;
+                settings.assignment_method = CHOICES[usize::from(*choice)];
+                settings.sla_threshold_ms = u64::from(*target) * 10;
                 settings.cross_queue = CrossQueueTerms {
                     weight: (*term).into(),
                     rank: term % 3,

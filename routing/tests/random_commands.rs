@@ -100,7 +100,7 @@ fn queue_settings() -> impl Strategy<Value = (QueueId, QueueSettings)> {
         (relaxations, rings),
     )
         .prop_map(
-            |(id, auto_accept, length_max, timeouts_until_away, no_reply, escalations, wrap_up, offline, late)| {
+            |(id, auto_accept, length_max, auto_away_after_timeouts, no_reply, escalations, wrap_up, offline, late)| {
                 let (mut steps, rings) = late;
                 steps.sort_by_key(|(after_ms, ..)| *after_ms);
                 let relaxations = steps
@@ -111,21 +111,21 @@ fn queue_settings() -> impl Strategy<Value = (QueueId, QueueSettings)> {
                         change,
                     })
                     .collect();
-                let at_cap = if offline {
-                    AtCap::Offline {
+                let when_full = if offline {
+                    WhenFull::Offline {
                         text: "later".to_owned(),
                     }
                 } else {
-                    AtCap::Refuse
+                    WhenFull::Reject
                 };
                 let settings = QueueSettings {
                     auto_accept,
                     length_max,
-                    timeouts_until_away,
+                    auto_away_after_timeouts,
                     no_reply,
                     escalations,
                     wrap_up,
-                    at_cap,
+                    when_full,
                     reopen_window_ms: 60_000,
                     relaxations,
                     rings,
@@ -144,7 +144,7 @@ fn agent_settings() -> impl Strategy<Value = (AgentId, AgentSettings)> {
     let queues = proptest::collection::btree_map(queue(), membership, 1..4);
     let skills = proptest::collection::btree_map(skill(), 1u8..=10, 0..2);
     (agent(), queues, skills, 1u16..4, 1u32..5, any::<bool>(), any::<bool>()).prop_map(
-        |(id, queues, skills, chats, total, may_pull, supervisor)| {
+        |(id, queues, skills, chats, total, can_self_assign, supervisor)| {
             let mut channels = BTreeMap::new();
             let chat = ChannelCapacity {
                 concurrent_max: chats,
@@ -170,9 +170,9 @@ fn agent_settings() -> impl Strategy<Value = (AgentId, AgentSettings)> {
                     interruptible: 0,
                     other_channels: false,
                 },
-                may_pull,
+                can_self_assign,
                 supervisor,
-                lease_hold_ms: 15_000,
+                disconnect_grace_ms: 15_000,
                 rate: None,
                 warm_up_ms: 0,
                 attributes: BTreeMap::new(),

@@ -109,11 +109,11 @@ impl Day {
         day.must(Command::PutCalendar { calendar, given });
         for (queue, name) in QUEUES.into_iter().zip(["support", "billing", "mail"]) {
             let mut settings = QueueSettings::named(name);
-            settings.answer_target_ms = TARGET_MS;
+            settings.sla_threshold_ms = TARGET_MS;
             settings.short_abandon_ms = 5_000;
             settings.abandon_hold_ms = 0;
             settings.offer_timeout_ms = 60_000;
-            settings.decline_exclude_ms = 10_000;
+            settings.reoffer_delay_ms = 10_000;
             settings.reopen_window_ms = HOUR_MS;
             settings.auto_accept = queue == MAIL;
             settings.silent_abandon_ms = if queue == BILLING { 100_000 } else { 0 };
@@ -143,7 +143,7 @@ impl Day {
         for n in 1..=AGENTS {
             let mut settings = AgentSettings {
                 name: format!("agent {n}"),
-                may_pull: n.is_multiple_of(2),
+                can_self_assign: n.is_multiple_of(2),
                 supervisor: n == AGENTS,
                 ..AgentSettings::default()
             };

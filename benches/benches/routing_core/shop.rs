@@ -8,8 +8,8 @@ use routing::event::{AgentItem, AgentItemKind, Event};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
 use routing::queue_manager::{Decision, QueueManager, Settled};
 use routing::settings::{
-    AgentChoice, AgentSettings, AssignmentRate, Capacity, ChannelCapacity, CrossQueue, CrossQueueTerms, Membership,
-    Order, QueueSettings, Requirement, Ring, RingOpens, RoutingSettings, Selector, SelectorTest,
+    AgentSettings, AssignmentMethod, AssignmentRate, Capacity, ChannelCapacity, CrossQueue, CrossQueueTerms,
+    Membership, Order, QueueSettings, Requirement, Ring, RingOpens, RoutingSettings, Selector, SelectorTest,
 };
 use routing::view::{Demand, Presence, QueueRates, QueueView, Speeds, Supply, Views};
 
@@ -82,31 +82,31 @@ pub(crate) fn skill(n: usize) -> SkillName {
 pub(crate) fn queue_settings(n: usize, policies: Policies) -> QueueSettings {
     let mut settings = QueueSettings::named(&format!("queue {n}"));
     if policies == Policies::Mixed {
-        settings.choice = [
-            AgentChoice::LongestIdle,
-            AgentChoice::LeastLoaded,
-            AgentChoice::MostSkilled,
-            AgentChoice::RoundRobin,
+        settings.assignment_method = [
+            AssignmentMethod::LongestIdle,
+            AssignmentMethod::LeastLoaded,
+            AssignmentMethod::MostSkilled,
+            AssignmentMethod::RoundRobin,
         ][n % 4];
         if n.is_multiple_of(3) {
-            settings.order = Order::LinearAgeing { step_ms: 30_000 };
+            settings.order = Order::LinearAging { step_ms: 30_000 };
         }
     }
     if policies == Policies::Everything {
-        settings.choice = [
-            AgentChoice::LongestIdle,
-            AgentChoice::LeastLoaded,
-            AgentChoice::MostSkilled,
-            AgentChoice::RoundRobin,
-            AgentChoice::FixedOrder,
-            AgentChoice::WeightedRandom,
-            AgentChoice::FewestHandledToday,
-            AgentChoice::LeastSlowdown,
-            AgentChoice::LeastSkilled,
+        settings.assignment_method = [
+            AssignmentMethod::LongestIdle,
+            AssignmentMethod::LeastLoaded,
+            AssignmentMethod::MostSkilled,
+            AssignmentMethod::RoundRobin,
+            AssignmentMethod::FixedOrder,
+            AssignmentMethod::WeightedRandom,
+            AssignmentMethod::FewestHandledToday,
+            AssignmentMethod::LeastSlowdown,
+            AssignmentMethod::LeastSkilled,
         ][n % 9];
         settings.order = [
             Order::StrictPriority,
-            Order::LinearAgeing { step_ms: 30_000 },
+            Order::LinearAging { step_ms: 30_000 },
             Order::AccumulatingPriority {
                 rates: [1, 1, 2, 2, 3, 3, 4, 4, 5, 5],
             },
@@ -117,7 +117,7 @@ pub(crate) fn queue_settings(n: usize, policies: Policies) -> QueueSettings {
             },
         ][n / 9 % 4]
             .clone();
-        settings.offers_at_once = if n % 10 == 9 { 2 } else { 1 };
+        settings.parallel_offers = if n % 10 == 9 { 2 } else { 1 };
         let ring = |after_ms| Ring {
             opens: RingOpens::AfterMs(after_ms),
         };
@@ -294,7 +294,7 @@ impl Shop {
             demands: (0..size.waiting).map(|_| shop.newcomer()).collect(),
             routing: Arc::new(if everything {
                 RoutingSettings {
-                    cross_queue: CrossQueue::GeneralisedCmu,
+                    cross_queue: CrossQueue::GeneralizedCmu,
                     batch_max: 16,
                     ..RoutingSettings::default()
                 }

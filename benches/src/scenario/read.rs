@@ -205,7 +205,7 @@ fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mistak
         tenant,
         auto_accept: reader.flag("auto_accept", mistakes).unwrap_or(false),
         order: reader.text("order", mistakes).map(str::to_owned),
-        choice: reader.text("choice", mistakes).map(str::to_owned),
+        assignment_method: reader.text("assignment_method", mistakes).map(str::to_owned),
         offer_timeout: reader.text("offer_timeout", mistakes).map(str::to_owned),
     };
     reader.finish(mistakes);

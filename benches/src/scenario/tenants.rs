@@ -33,7 +33,7 @@ pub(crate) fn tenant_file(scenario: &Scenario, tenant: usize, name: &str, kid: &
         );
         let further = [
             ("order", &queue.order),
-            ("choice", &queue.choice),
+            ("assignment_method", &queue.assignment_method),
             ("offer_timeout", &queue.offer_timeout),
         ];
         for (key, value) in further.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))) {

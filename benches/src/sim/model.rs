@@ -9,8 +9,8 @@ use rand_distr::{Distribution, Exp1};
 use routing::command::{Command, PresenceChange};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId};
 use routing::settings::{
-    AgentChoice, AgentSettings, Capacity, ChannelCapacity, Classification, CrossQueue, CrossQueueTerms, Membership,
-    Order, QueueSettings, RoutingSettings,
+    AgentSettings, AssignmentMethod, Capacity, ChannelCapacity, Classification, CrossQueue, CrossQueueTerms,
+    Membership, Order, QueueSettings, RoutingSettings,
 };
 use routing::simulation::{Arrival, Input, Patience, Service, What, World};
 
@@ -120,11 +120,11 @@ impl Model {
         for (number, terms) in self.queues.iter().enumerate() {
             let settings = QueueSettings {
                 order: Order::StrictPriority,
-                choice: AgentChoice::FixedOrder,
+                assignment_method: AssignmentMethod::FixedOrder,
                 auto_accept: true,
                 reopen_window_ms: 0,
                 short_abandon_ms: 0,
-                answer_target_ms: ticks(self.target),
+                sla_threshold_ms: ticks(self.target),
                 cross_queue: *terms,
                 ..QueueSettings::named(&format!("queue {number}"))
             };

@@ -46,19 +46,19 @@ pub use channel::{
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
-    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandOver, FlowLookUp, FlowOption, FlowStep,
+    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandoff, FlowHttpRequest, FlowOption, FlowStep,
 };
 pub use integration::{Integration, IntegrationLookup, IntegrationNotes, over};
 pub use llm_provider::LlmProvider;
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use retention_rule::RetentionRule;
 pub use secret::Secret;
-pub use survey::{Survey, SurveyAsks, SurveyLater, SurveyQuestion};
+pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
 pub use tag::Tag;
 pub use voice_line::VoiceLine;
 pub use webhook::Webhook;
 pub use webrtc::WebRtc;
-pub use widget::{Invitation, Widget, WidgetField, WidgetFieldType, WidgetShown, WidgetSide};
+pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// Every kind; what names others stands behind them.
 pub const KINDS: [Kind; 20] = [

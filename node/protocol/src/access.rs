@@ -347,7 +347,7 @@ pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
         (Who::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
             Err(Denied::Forbidden("this needs a supervisor"))
         }
-        (Who::Agent { settings, .. }, Pull) if !settings.may_pull => Err(Denied::Forbidden(
+        (Who::Agent { settings, .. }, Pull) if !settings.can_self_assign => Err(Denied::Forbidden(
             "this agent may not take conversations out of a queue",
         )),
         (Who::Agent { .. } | Who::Supervisor { .. }, _) => Ok(()),

@@ -50,11 +50,11 @@ pub struct Login {
     /// comes out.
     #[serde(default)]
     #[schema(min_length = 32, max_length = 2048, format = Password)]
-    pub provisioning_key: Option<String>,
+    pub scim_token: Option<String>,
     /// How long one sign-in lasts, hours.
     #[serde(default = "a_shift")]
     #[schema(minimum = 1, maximum = 168, default = 10)]
-    pub hours: u16,
+    pub session_hours: u16,
 }
 
 fn email() -> String {
@@ -106,12 +106,12 @@ impl Login {
             })
             .or_else(|| {
                 let fits = |key: &String| (SECRET_MIN_BYTES..=LOGIN_TEXT_MAX_BYTES).contains(&key.len());
-                let wrong = self.provisioning_key.as_ref().is_some_and(|key| !fits(key));
-                wrong.then(|| ("provisioning_key", format!("it has {SECRET_MIN_BYTES} bytes or more")))
+                let wrong = self.scim_token.as_ref().is_some_and(|key| !fits(key));
+                wrong.then(|| ("scim_token", format!("it has {SECRET_MIN_BYTES} bytes or more")))
             })
             .or_else(|| {
-                let fits = (1..=168).contains(&self.hours);
-                (!fits).then(|| ("hours", "1 to 168 hours".to_owned()))
+                let fits = (1..=168).contains(&self.session_hours);
+                (!fits).then(|| ("session_hours", "1 to 168 hours".to_owned()))
             })
     }
 }

@@ -258,7 +258,7 @@ impl Queues {
     pub fn of(policy: &routing::settings::Policy) -> Self {
         let rows = policy.queues.iter();
         Self(
-            rows.map(|(id, s)| (*id, (s.name.clone(), s.answer_target_ms)))
+            rows.map(|(id, s)| (*id, (s.name.clone(), s.sla_threshold_ms)))
                 .collect(),
         )
     }

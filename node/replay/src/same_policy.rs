@@ -105,8 +105,8 @@ fn policy() -> Policy {
     let queue = |name: &str| QueueSettings {
         calendar: Some(OFFICE),
         offer_timeout_ms: 20_000,
-        decline_exclude_ms: 60_000,
-        answer_target_ms: 10_000,
+        reoffer_delay_ms: 60_000,
+        sla_threshold_ms: 10_000,
         reopen_window_ms: HOUR_MS,
         ..QueueSettings::named(name)
     };
@@ -156,7 +156,7 @@ fn agents() -> Vec<(AgentId, Arc<AgentSettings>)> {
                 interruptible: 0,
                 other_channels: false,
             },
-            lease_hold_ms: 30_000,
+            disconnect_grace_ms: 30_000,
             ..AgentSettings::default()
         };
         (id, Arc::new(settings))

@@ -36,7 +36,7 @@ fn agent(name: &str, queue: QueueId) -> Arc<AgentSettings> {
             interruptible: 0,
             other_channels: false,
         },
-        lease_hold_ms: 30_000,
+        disconnect_grace_ms: 30_000,
         ..AgentSettings::default()
     })
 }

@@ -231,7 +231,7 @@ async fn opt_out(state: &ApiState, customer: &Identity, account: &str) -> Result
     let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
     let (fields, others): (Vec<_>, Vec<_>) = all
         .filter(|campaign| campaign.account == account)
-        .map(|campaign| campaign.consent)
+        .map(|campaign| campaign.consent_field)
         .partition(Option::is_some);
     if fields.is_empty() {
         return Ok(false);

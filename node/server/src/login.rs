@@ -271,7 +271,7 @@ impl Logins {
         if tokens.id_token.is_none() {
             return Err(LoginError::Provider("it sent no ID token".to_owned()));
         }
-        let until_s = unix_now_s() + u64::from(login.hours) * 3_600;
+        let until_s = unix_now_s() + u64::from(login.session_hours) * 3_600;
         let (subject, role) = self.who(&provider, login, &tokens, Some(&attempt.nonce)).await?;
         let session = tokens.refresh_token.map(|refresh_token| Session {
             refresh_token,

@@ -164,12 +164,12 @@ impl<'a> Helper<'a> {
         let cards = RedactionRule {
             card_numbers: true,
             pattern: None,
-            instead: String::new(),
+            replacement: String::new(),
         };
         let masks: Redactor = all
             .map_err(|_| Problem::internal())?
             .into_iter()
-            .chain(self.set.hide.clone())
+            .chain(self.set.redact.clone())
             .chain([cards])
             .collect();
         pieces.iter_mut().for_each(|piece| masks.hide(piece));
@@ -189,7 +189,7 @@ impl<'a> Helper<'a> {
 
     /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
     async fn spend(&self) -> Result<(), Problem> {
-        let (today, most) = (now_ms() / DAY_MS, self.set.calls_per_day);
+        let (today, most) = (now_ms() / DAY_MS, self.set.requests_per_day);
         let count = |used: &mut Used| {
             if used.day < today {
                 (used.day, used.calls) = (today, 0);
@@ -202,7 +202,7 @@ impl<'a> Helper<'a> {
         }
         metrics::model_call("over_budget");
         let detail = format!(
-            "today's {most} calls of the model are used up: `calls_per_day` of {} allows more",
+            "today's {most} calls of the model are used up: `requests_per_day` of {} allows more",
             self.id
         );
         Err(Problem::unprocessable("budget_used", detail))
@@ -218,7 +218,7 @@ impl<'a> Helper<'a> {
         }: Prompt,
     ) -> Result<Said, Problem> {
         let model: LlmProvider = self
-            .document(self.set.model.as_ref())
+            .document(self.set.llm_provider.as_ref())
             .await?
             .ok_or_else(|| away("none is named"))?;
         let key: Option<Secret> = self.document(model.key.as_ref()).await?;
@@ -265,9 +265,9 @@ async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<
     if let Some(key) = key {
         request = request.bearer_auth(key.value);
     }
-    let answer = request.timeout(Duration::from_millis(model.deadline_ms)).send().await;
+    let answer = request.timeout(Duration::from_millis(model.timeout_ms)).send().await;
     let answer = answer.map_err(|error| match error.is_timeout() {
-        true => format!("no answer within {} ms", model.deadline_ms),
+        true => format!("no answer within {} ms", model.timeout_ms),
         false => short(&error),
     })?;
     // Not its words: some repeat a part of the key.

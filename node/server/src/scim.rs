@@ -117,7 +117,7 @@ async fn with_key(
     let tenant: Option<TenantId> = tenant.and_then(|(_, tenant)| tenant.parse().ok());
     let directory = state.backend.directory();
     let login = tenant.and_then(|tenant| directory.logins.get(&tenant));
-    let key = login.and_then(|login| login.provisioning_key.clone());
+    let key = login.and_then(|login| login.scim_token.clone());
     // Compared as those of administrators are.
     let name = "provisioning".to_owned();
     let known = AdminKeys::new(&Vec::from_iter(key.map(|key| AdminKey { name, key })));
@@ -129,7 +129,7 @@ async fn with_key(
         }
         _ => {
             metrics::auth_failure("provisioning");
-            let detail = "send the tenant's provisioning key: `Authorization: Bearer …`";
+            let detail = "send the tenant's SCIM token: `Authorization: Bearer …`";
             Refusal::new(StatusCode::UNAUTHORIZED, None, detail).into_response()
         }
     }
@@ -158,7 +158,7 @@ async fn abilities(State(state): State<ApiState>, who: Who, headers: HeaderMap) 
         "filter": {"supported": true, "maxResults": PAGE_MAX},
         "changePassword": no, "sort": no, "etag": no,
         "authenticationSchemes": [{
-            "type": "oauthbearertoken", "name": "Provisioning key", "description": "`provisioning_key` of the tenant's login", "primary": true,
+            "type": "oauthbearertoken", "name": "SCIM token", "description": "`scim_token` of the tenant's login", "primary": true,
         }],
         "meta": {"resourceType": "ServiceProviderConfig", "location": format!("{}/ServiceProviderConfig", location(&state, &headers, who.tenant))},
     });

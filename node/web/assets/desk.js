@@ -662,7 +662,7 @@ function actions(known) {
   const puts = (text, minutes, until = {}) =>
     ({ text, does: () => about("schedule", { schedule: { at_ms: Math.round(connection.now()) + minutes * 60000, keep_age: true, ...until } }) });
   const times = () => [...Object.entries(say.later).map(([minutes, text]) => puts(text, Number(minutes))), puts(say.when_back, 24 * 60, { agent: me })];
-  const tags = documents.tag.filter(({ name, document }) => !document.retired || known.tags.includes(name));
+  const tags = documents.tag.filter(({ name, document }) => !document.archived || known.tags.includes(name));
   const tagged = () => tags.map(({ name, document }) =>
     ({ text: name, hint: known.tags.includes(name) ? say.on_it : (document.description ?? ""), does: () => tag(name) }));
   const dispositions = forQueue("disposition", known);
@@ -723,7 +723,7 @@ function answers() {
   const names = { customer: titled(known), agent: myName };
   return forQueue("canned_response", known).map(({ name, document }) => {
     const text = document.text.replace(/\{\{ *(customer|agent) *\}\}/g, (_, who) => names[who]);
-    return { text: name, hint: text, does: () => composer.add(text, document) };
+    return { text: name, hint: text, does: () => composer.add(text, { ...document, place: document.location }) };
   });
 }
 

@@ -77,11 +77,11 @@ export class Person {
   }
 
   /** What is known, to be changed where it stands. */
-  field(name, { values = "text", choices = [] }, value) {
+  field(name, { type = "text", choices = [] }, value) {
     const given = { "aria-label": name, onchange: ({ target }) => this.learn(name, read(target)) };
     const read = ({ type, checked, value: text }) => (type === "checkbox" ? checked : text === "" ? null : type === "number" ? Number(text) : text);
-    if (values === "bool") return make("input", { type: "checkbox", checked: value === true, ...given });
-    if (!choices.length) return make("input", { type: values === "number" ? "number" : "text", value: value ?? "", maxLength: 1000, ...given });
+    if (type === "bool") return make("input", { type: "checkbox", checked: value === true, ...given });
+    if (!choices.length) return make("input", { type: type === "number" ? "number" : "text", value: value ?? "", maxLength: 1000, ...given });
     const options = ["", ...choices].map((choice) => make("option", { value: choice, selected: choice === (value ?? "") }, choice));
     return make("select", given, ...options);
   }

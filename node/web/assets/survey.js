@@ -45,12 +45,12 @@ STYLE.replaceSync(`
 
 const SCALES = { satisfaction: [1, 2, 3, 4, 5], nps: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10] };
 
-function asked({ label, asks = "text", choices = [] }, name, say) {
-  const [text, among] = [own(label, say.code, say[asks]), SCALES[asks] ?? choices];
+function asked({ label, type = "text", choices = [] }, name, say) {
+  const [text, among] = [own(label, say.code, say[type]), SCALES[type] ?? choices];
   if (!among.length) return make("label", {}, text, make("textarea", { name, rows: 2, maxLength: 600 }));
   return make("fieldset", {}, make("legend", {}, text),
     ...among.map((value) => make("label", {}, make("input", { type: "radio", name, value }), String(value))),
-    make("p", { className: "quiet" }, say[`${asks}_ends`] ?? ""));
+    make("p", { className: "quiet" }, say[`${type}_ends`] ?? ""));
 }
 
 /** The form, for a document or a shadow root. `send(answers)` gives what is wrong, or nothing. */
@@ -62,9 +62,9 @@ export function surveyForm(root, questions, language, send) {
   form.onsubmit = async (event) => {
     event.preventDefault();
     const given = new FormData(form);
-    const answers = questions.flatMap(({ name, asks }, at) => {
+    const answers = questions.flatMap(({ name, type }, at) => {
       const value = given.get(`q${at}`);
-      return value?.trim() ? [[name, SCALES[asks] ? Number(value) : value]] : [];
+      return value?.trim() ? [[name, SCALES[type] ? Number(value) : value]] : [];
     });
     wrong.textContent = answers.length ? ((await send(Object.fromEntries(answers))) ?? "") : say.nothing;
     if (!wrong.textContent) form.replaceChildren(make("p", { role: "status" }, say.thanks));

@@ -51,14 +51,14 @@ export function build(say, { title, greeting, fields }) {
 }
 
 /** One question of a form; `name` tells which. */
-function question({ name, label, values = "text", choices = [], required = false }, say) {
+function question({ name, label, type = "text", choices = [], required = false }, say) {
   const text = typeof label === "string" ? label : own(label, say.code, name);
   const types = { email: ["email", "email"], tel: ["tel", "tel"], number: ["number", "off"], text: ["text", "on"] };
-  const [type, autocomplete] = types[values] ?? types.text;
+  const [kind, autocomplete] = types[type] ?? types.text;
   const options = ["", ...choices].map((choice) => make("option", { value: choice }, choice));
   const field = choices.length
     ? make("select", { name, required }, ...options)
-    : make("input", { name, type, autocomplete, required, maxLength: 1000 });
+    : make("input", { name, type: kind, autocomplete, required, maxLength: 1000 });
   return make("label", {}, text, field);
 }
 

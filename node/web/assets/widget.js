@@ -101,7 +101,7 @@ export class Widget {
   build() {
     const { say, sheets, now: { widget } } = this;
     this.host = make("kaiwa-widget", { dir: getComputedStyle(document.documentElement).direction });
-    this.host.dataset.side = widget.side;
+    this.host.dataset.side = widget.position;
     if (widget.color) {
       this.host.style.setProperty("--accent", widget.color);
       this.host.style.setProperty("--accent-ink", inkOn(widget.color));
@@ -318,7 +318,7 @@ export class Widget {
 
   show() {
     const { say, isUp, unread, now: { widget, availability } } = this;
-    const isThere = { always: true, open: availability.open, staffed: availability.open && availability.staffed }[widget.shown];
+    const isThere = { always: true, open: availability.open, staffed: availability.open && availability.staffed }[widget.visibility];
     this.host.hidden = !isThere && !isUp && !this.kept.isOpen;
     this.panel.hidden = !isUp;
     this.host.classList.toggle("up", isUp);
@@ -352,7 +352,7 @@ export class Widget {
       performance.now() - page.sinceMs >= rule.after_s * 1000 &&
       kept.visits >= rule.visits &&
       cart >= rule.cart;
-    const found = (widget.invitations ?? []).find(fits);
+    const found = (widget.proactive_messages ?? []).find(fits);
     if (found) this.invited(own(found.text, this.say.code, ""));
   }
 

@@ -30,7 +30,7 @@ use super::hashing::IdMap;
 use super::index::{Index, SharedChannel};
 use crate::command::Explanation;
 use crate::ids::Millis;
-use crate::settings::AgentChoice;
+use crate::settings::AssignmentMethod;
 
 /// What one level of a skill asked for is worth; a place in the queue's choice is worth 1, and there are at most 64.
 const LEVEL_POINTS: i64 = 64;
@@ -182,7 +182,7 @@ impl Index {
             }
             let spec = &self.specs[self.classes[class].key.spec];
             let queue = spec.key.queue;
-            let by_skill = self.queues[queue as usize].choice == AgentChoice::MostSkilled;
+            let by_skill = self.queues[queue as usize].choice == AssignmentMethod::MostSkilled;
             rows.push(Row {
                 class,
                 slot,

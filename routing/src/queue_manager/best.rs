@@ -8,7 +8,7 @@ use super::slab::NONE;
 use super::slowdown::{self, Slowdown};
 use super::waiting::{Class, Spec};
 use crate::ids::{AgentId, Millis};
-use crate::settings::AgentChoice;
+use crate::settings::AssignmentMethod;
 
 /// Above any sum of levels.
 const SCORE_MAX: u64 = 1 << 20;
@@ -53,21 +53,21 @@ impl Rank {
     }
 
     /// What an explanation shows; higher is better.
-    pub(super) fn score(&self, choice: AgentChoice, now_ms: Millis) -> i64 {
+    pub(super) fn score(&self, choice: AssignmentMethod, now_ms: Millis) -> i64 {
         let score = match choice {
-            AgentChoice::LongestIdle => now_ms.saturating_sub(self.idle_since_ms),
+            AssignmentMethod::LongestIdle => now_ms.saturating_sub(self.idle_since_ms),
             // Free share of the capacity, in millionths.
-            AgentChoice::LeastLoaded => 1_000_000 - 1_000_000 * self.part.min(self.whole) / self.whole,
-            AgentChoice::MostSkilled => SCORE_MAX - self.part,
-            AgentChoice::RoundRobin => 1 - self.part.min(1),
+            AssignmentMethod::LeastLoaded => 1_000_000 - 1_000_000 * self.part.min(self.whole) / self.whole,
+            AssignmentMethod::MostSkilled => SCORE_MAX - self.part,
+            AssignmentMethod::RoundRobin => 1 - self.part.min(1),
             // How far from the front; the place in the draw; how many today; levels.
-            AgentChoice::FixedOrder
-            | AgentChoice::WeightedRandom
-            | AgentChoice::FewestHandledToday
-            | AgentChoice::LeastSkilled => {
+            AssignmentMethod::FixedOrder
+            | AssignmentMethod::WeightedRandom
+            | AssignmentMethod::FewestHandledToday
+            | AssignmentMethod::LeastSkilled => {
                 return -(i64::try_from(self.part).unwrap_or(i64::MAX));
             }
-            AgentChoice::LeastSlowdown => return -slowdown::added_ms(self.part),
+            AssignmentMethod::LeastSlowdown => return -slowdown::added_ms(self.part),
         };
         i64::try_from(score).unwrap_or(i64::MAX)
     }
@@ -134,23 +134,23 @@ impl Index {
         let profile = |pool: u32| self.pools[pool].profile;
         let levels = |pool| u64::from(spec.score(profile(pool)));
         match queue.choice {
-            AgentChoice::LongestIdle => self.by_idle(class, spec, best, |_| 0),
-            AgentChoice::WeightedRandom => {
+            AssignmentMethod::LongestIdle => self.by_idle(class, spec, best, |_| 0),
+            AssignmentMethod::WeightedRandom => {
                 if let Some((_, slot)) = class.order.first() {
                     self.by_draw(class, spec, queue, *slot, best);
                 }
             }
-            AgentChoice::FewestHandledToday => self.by_today(class, spec, best),
-            AgentChoice::LeastSlowdown => self.by_slowdown(class, spec, queue, best),
-            AgentChoice::MostSkilled => self.by_idle(class, spec, best, |pool| SCORE_MAX - levels(pool)),
-            AgentChoice::LeastSkilled => self.by_idle(class, spec, best, levels),
-            AgentChoice::FixedOrder => self.by_idle(class, spec, best, |pool| {
+            AssignmentMethod::FewestHandledToday => self.by_today(class, spec, best),
+            AssignmentMethod::LeastSlowdown => self.by_slowdown(class, spec, queue, best),
+            AssignmentMethod::MostSkilled => self.by_idle(class, spec, best, |pool| SCORE_MAX - levels(pool)),
+            AssignmentMethod::LeastSkilled => self.by_idle(class, spec, best, levels),
+            AssignmentMethod::FixedOrder => self.by_idle(class, spec, best, |pool| {
                 self.profiles[profile(pool)]
                     .membership(queue.id)
                     .map_or(u64::MAX, |m| u64::from(m.tier) << 16 | u64::from(m.position))
             }),
-            AgentChoice::LeastLoaded => self.by_load(class, spec, best),
-            AgentChoice::RoundRobin => self.by_turn(class, spec, queue.last_turn, best),
+            AssignmentMethod::LeastLoaded => self.by_load(class, spec, best),
+            AssignmentMethod::RoundRobin => self.by_turn(class, spec, queue.last_turn, best),
         }
     }
 
@@ -312,16 +312,16 @@ impl Spec {
 }
 
 /// What decides, in words.
-pub(super) fn words(choice: AgentChoice) -> &'static str {
+pub(super) fn words(choice: AssignmentMethod) -> &'static str {
     match choice {
-        AgentChoice::LongestIdle => "longest idle",
-        AgentChoice::LeastLoaded => "least loaded, then longest idle",
-        AgentChoice::MostSkilled => "most skilled, then longest idle",
-        AgentChoice::LeastSkilled => "least skilled, then longest idle",
-        AgentChoice::RoundRobin => "round robin",
-        AgentChoice::FixedOrder => "fixed order, then longest idle",
-        AgentChoice::WeightedRandom => "weighted random",
-        AgentChoice::FewestHandledToday => "fewest handled today, then longest idle",
-        AgentChoice::LeastSlowdown => "least slowdown, then fewest at once, then longest idle",
+        AssignmentMethod::LongestIdle => "longest idle",
+        AssignmentMethod::LeastLoaded => "least loaded, then longest idle",
+        AssignmentMethod::MostSkilled => "most skilled, then longest idle",
+        AssignmentMethod::LeastSkilled => "least skilled, then longest idle",
+        AssignmentMethod::RoundRobin => "round robin",
+        AssignmentMethod::FixedOrder => "fixed order, then longest idle",
+        AssignmentMethod::WeightedRandom => "weighted random",
+        AssignmentMethod::FewestHandledToday => "fewest handled today, then longest idle",
+        AssignmentMethod::LeastSlowdown => "least slowdown, then fewest at once, then longest idle",
     }
 }

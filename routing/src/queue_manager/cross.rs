@@ -8,7 +8,7 @@
 //! - Fixed queue ratio: I. Gurvich, W. Whitt, "Queue-and-idleness-ratio controls in many-server service systems", Mathematics of
 //!   Operations Research 34(2), 2009. The queue i of greatest Qᵢ − pᵢ ΣQ, of all queues of the tenant, among those that somebody
 //!   is free for; Qᵢ counts what may be offered now.
-//! - Generalised cµ: A. Mandelbaum, A. L. Stolyar, "Scheduling flexible servers with convex delay costs: heavy-traffic optimality
+//! - Generalized cµ: A. Mandelbaum, A. L. Stolyar, "Scheduling flexible servers with convex delay costs: heavy-traffic optimality
 //!   of the generalized cµ-rule", Operations Research 52(6), 2004. Greatest C′(wait) × µ with C(wait) = cost × wait² and
 //!   1/µ the observed mean handling time; a queue without an observation counts with the mean of those that have one.
 //!
@@ -81,7 +81,7 @@ impl Index {
                     totals.ratios += i128::from(queue.terms.ratio);
                 }
             }
-            CrossQueue::GeneralisedCmu => {
+            CrossQueue::GeneralizedCmu => {
                 let observed = self.queues.iter().map(|queue| queue.handle_ms).filter(|ms| *ms > 0);
                 let (sum, count) = observed.fold((0, 0), |(sum, count), ms| (sum + u128::from(ms), count + 1));
                 totals.handle_ms = u64::try_from(sum / u128::max(count, 1)).unwrap_or(u64::MAX);
@@ -106,12 +106,12 @@ impl Index {
             CrossQueue::StrictRank => (-i128::from(queue.terms.rank), 1),
             CrossQueue::Weighted => (-(self.start_pass(queue) as i128), 1),
             CrossQueue::LongestWait => (-age(place), 1),
-            CrossQueue::EarliestDeadline => (-i128::from(place.since_ms) - i128::from(queue.answer_target_ms), 1),
+            CrossQueue::EarliestDeadline => (-i128::from(place.since_ms) - i128::from(queue.sla_threshold_ms), 1),
             CrossQueue::FixedQueueRatio => {
                 let share = i128::from(queue.terms.ratio) * totals.waiting;
                 (i128::from(queue.listed) * totals.ratios - share, 1)
             }
-            CrossQueue::GeneralisedCmu => {
+            CrossQueue::GeneralizedCmu => {
                 let wait_ms = now_ms.saturating_sub(place.since_ms).min(SPAN_MAX_MS);
                 let handle_ms = if queue.handle_ms > 0 {
                     queue.handle_ms
@@ -182,6 +182,6 @@ pub(super) fn words(cross: CrossQueue) -> Option<&'static str> {
         CrossQueue::LongestWait => Some("longest wait of all queues"),
         CrossQueue::EarliestDeadline => Some("closest deadline of all queues"),
         CrossQueue::FixedQueueRatio => Some("queue furthest above its ratio"),
-        CrossQueue::GeneralisedCmu => Some("queue where serving saves most"),
+        CrossQueue::GeneralizedCmu => Some("queue where serving saves most"),
     }
 }

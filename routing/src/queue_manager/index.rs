@@ -32,8 +32,8 @@ use super::sharing;
 use super::slab::Slab;
 use super::waiting::{Class, ClassKey, KeptEstimates, Spec, SpecKey, Waiting};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
-use crate::limits::OFFERS_AT_ONCE_MAX;
-use crate::settings::{AgentChoice, CrossQueueTerms, Order, QueueSettings, Rings, RoutingSettings, ShareRule};
+use crate::limits::PARALLEL_OFFERS_MAX;
+use crate::settings::{AssignmentMethod, CrossQueueTerms, Order, QueueSettings, Rings, RoutingSettings, ShareRule};
 use crate::view::{QueueRates, QueueView, Turns};
 
 /// A queue, as matching sees it.
@@ -44,9 +44,9 @@ pub(super) struct Queue {
     pub(super) known: bool,
     /// Targets resolved.
     pub(super) order: Order,
-    pub(super) choice: AgentChoice,
+    pub(super) choice: AssignmentMethod,
     pub(super) terms: CrossQueueTerms,
-    pub(super) answer_target_ms: Millis,
+    pub(super) sla_threshold_ms: Millis,
     /// As observed; 0: not.
     pub(super) handle_ms: Millis,
     /// Offered to so many at once, at least 1; 1 where nobody is asked.
@@ -172,9 +172,9 @@ impl Index {
             id,
             known: false,
             order: Order::default(),
-            choice: AgentChoice::default(),
+            choice: AssignmentMethod::default(),
             terms: CrossQueueTerms::default(),
-            answer_target_ms: 0,
+            sla_threshold_ms: 0,
             handle_ms: 0,
             at_once: 1,
             last_turn: None,
@@ -205,9 +205,9 @@ impl Index {
         let queue = &mut self.queues[handle as usize];
         queue.known = true;
         queue.terms = view.settings.cross_queue;
-        queue.answer_target_ms = view.settings.answer_target_ms;
-        let rechosen = queue.choice != view.settings.choice;
-        queue.choice = view.settings.choice;
+        queue.sla_threshold_ms = view.settings.sla_threshold_ms;
+        let rechosen = queue.choice != view.settings.assignment_method;
+        queue.choice = view.settings.assignment_method;
         queue.rings_unshared = view.settings.rings_always(0);
         queue.shared_rings = view.shared_rings;
         queue.share_rules = sharing::rules(&view.settings);
@@ -220,7 +220,7 @@ impl Index {
                 queue.answer_ms = 0;
                 1
             }
-            false => usize::from(view.settings.offers_at_once).clamp(1, OFFERS_AT_ONCE_MAX),
+            false => usize::from(view.settings.parallel_offers).clamp(1, PARALLEL_OFFERS_MAX),
         };
         if queue.order != order {
             self.put_order(handle, order);
@@ -406,7 +406,7 @@ impl Index {
                 queue.choice,
                 queue.at_once,
                 queue.terms,
-                queue.answer_target_ms,
+                queue.sla_threshold_ms,
                 queue.handle_ms,
                 queue.listed,
                 queue.rings,

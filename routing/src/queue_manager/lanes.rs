@@ -152,7 +152,7 @@ mod tests {
     fn order() -> impl Strategy<Value = Order> {
         prop_oneof![
             Just(Order::StrictPriority),
-            (0..200u64).prop_map(|step_ms| Order::LinearAgeing { step_ms }),
+            (0..200u64).prop_map(|step_ms| Order::LinearAging { step_ms }),
             prop::collection::vec(0..5u32, PRIORITIES).prop_map(|mut rates| {
                 rates.sort_unstable();
                 Order::AccumulatingPriority {

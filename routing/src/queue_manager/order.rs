@@ -1,6 +1,6 @@
 //! The order of a queue.
 //!
-//! Strict priority, linear ageing and deadlines give a key that never changes while a conversation waits: the smaller goes first.
+//! Strict priority, linear aging and deadlines give a key that never changes while a conversation waits: the smaller goes first.
 //! Accumulated priority does change, but only between priorities: within one, the older has more credit for ever. So classes of
 //! such a queue are of one priority each ([`band`]), are kept by age, and only their heads are compared at the moment of a decision
 //! ([`OrderKey::standing`]).
@@ -49,7 +49,7 @@ impl OrderKey {
                 ORDINARY | place.since_ms.saturating_add(target_ms).min(ORDINARY - 1)
             }
             // since − priority × step, shifted by the highest priority so that it stays positive.
-            Order::LinearAgeing { step_ms } => {
+            Order::LinearAging { step_ms } => {
                 ORDINARY
                     | place
                         .since_ms
@@ -109,7 +109,7 @@ pub(super) fn resolved(settings: &QueueSettings) -> Order {
         Order::EarliestDeadline { targets_ms } => {
             let mut targets_ms: [u64; PRIORITIES] = *targets_ms;
             for target_ms in targets_ms.iter_mut().filter(|target_ms| **target_ms == 0) {
-                *target_ms = settings.answer_target_ms;
+                *target_ms = settings.sla_threshold_ms;
             }
             Order::EarliestDeadline { targets_ms }
         }
@@ -130,7 +130,7 @@ pub(super) fn is_common(order: &Order) -> bool {
 /// What the order says in an explanation, when it is not the usual.
 pub(super) fn words(order: &Order) -> Option<&'static str> {
     match order {
-        Order::StrictPriority | Order::LinearAgeing { .. } => None,
+        Order::StrictPriority | Order::LinearAging { .. } => None,
         Order::AccumulatingPriority { .. } => Some("most credit"),
         Order::EarliestDeadline { .. } => Some("closest deadline"),
     }
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_step_of_priority_is_worth_its_age_and_ties_go_to_the_older() {
-        let order = Order::LinearAgeing { step_ms: 100 };
+        let order = Order::LinearAging { step_ms: 100 };
         assert_eq!(
             sorted(&order, vec![place(false, 6, 1_101, 1), place(false, 5, 1_000, 2)]),
             [2, 1]
@@ -202,7 +202,7 @@ mod tests {
     #[test]
     fn deadlines_are_those_of_the_priority_or_else_the_queues() {
         let mut settings = QueueSettings::named("q");
-        settings.answer_target_ms = 500;
+        settings.sla_threshold_ms = 500;
         let mut targets_ms = [0; PRIORITIES];
         targets_ms[9] = 100;
         settings.order = Order::EarliestDeadline { targets_ms };
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_huge_step_does_not_wrap() {
-        let order = Order::LinearAgeing { step_ms: u64::MAX };
+        let order = Order::LinearAging { step_ms: u64::MAX };
         assert_eq!(
             sorted(
                 &order,

@@ -102,9 +102,9 @@ mod tests {
         near(between(&Order::StrictPriority, &place(5, 500_000), 1_000_000));
         assert_eq!(between(&Order::StrictPriority, &place(9, 500_000), 1_000_000), 0);
         // Priority 9 is worth 400 s: it goes before who came 100 s ago for 300 s more.
-        let ageing = Order::LinearAgeing { step_ms: 100_000 };
-        near(between(&ageing, &place(5, 500_000), 100_000));
-        near(between(&ageing, &place(5, 500_000), 1_200_000) / 4);
-        assert_eq!(between(&ageing, &place(5, 100_000), 100_000), 0);
+        let aging = Order::LinearAging { step_ms: 100_000 };
+        near(between(&aging, &place(5, 500_000), 100_000));
+        near(between(&aging, &place(5, 500_000), 1_200_000) / 4);
+        assert_eq!(between(&aging, &place(5, 100_000), 100_000), 0);
     }
 }

@@ -10,7 +10,7 @@ use super::pool::{FreeKey, Pool};
 use super::profile::{Profile, ProfileKey};
 use crate::ids::{AgentId, Channel, Millis};
 use crate::known_bugs;
-use crate::settings::{AgentChoice, AgentSettings};
+use crate::settings::{AgentSettings, AssignmentMethod};
 use crate::view::Supply;
 
 /// Profiles without agents that are kept beyond the number of those with some.
@@ -400,14 +400,14 @@ impl Index {
                 let free = pool.by_idle.iter();
                 free.map(|&(idle, id, agent)| (agents[agent].key, idle, id, agent))
             };
-            let by_load = needs(AgentChoice::LeastLoaded)
+            let by_load = needs(AssignmentMethod::LeastLoaded)
                 .then(|| free().map(|(key, idle, id, a)| (key.used, idle, id, a)).collect());
-            let by_today = needs(AgentChoice::FewestHandledToday)
+            let by_today = needs(AssignmentMethod::FewestHandledToday)
                 .then(|| free().map(|(key, idle, id, a)| (key.today, idle, id, a)).collect());
-            let by_slowdown = needs(AgentChoice::LeastSlowdown)
+            let by_slowdown = needs(AssignmentMethod::LeastSlowdown)
                 .then(|| free().map(|(key, idle, id, a)| (key.slowdown, idle, id, a)).collect());
-            let by_id = needs(AgentChoice::RoundRobin).then(|| free().map(|(_, _, id, a)| (id, a)).collect());
-            let ranked = needs(AgentChoice::WeightedRandom).then(|| free().map(|(_, _, id, a)| (id, a)).collect());
+            let by_id = needs(AssignmentMethod::RoundRobin).then(|| free().map(|(_, _, id, a)| (id, a)).collect());
+            let ranked = needs(AssignmentMethod::WeightedRandom).then(|| free().map(|(_, _, id, a)| (id, a)).collect());
             pool.by_load = by_load;
             pool.by_today = by_today;
             pool.by_slowdown = by_slowdown;

@@ -41,11 +41,11 @@ sums! {
         put_off,
         /// A: had a first word of an agent.
         answered,
-        /// A_T: met that agent after at most the queue's `answer_target_ms`.
+        /// A_T: met that agent after at most the queue's `sla_threshold_ms`.
         answered_within,
         /// B: the customer left before that word.
         abandoned,
-        /// B_T: after at most the queue's `answer_target_ms`.
+        /// B_T: after at most the queue's `sla_threshold_ms`.
         abandoned_within,
         /// s: sooner than the queue's `short_abandon_ms`. Part of `abandoned`.
         short_abandoned,

@@ -191,11 +191,11 @@ pub struct AgentSettings {
     /// How much they can do at once.
     pub capacity: Capacity,
     /// May take a chosen waiting conversation.
-    pub may_pull: bool,
+    pub can_self_assign: bool,
     /// May assign by hand, override, and act on others' conversations.
     pub supervisor: bool,
     /// How long conversations are held for an agent whose connections are gone.
-    pub lease_hold_ms: u64,
+    pub disconnect_grace_ms: u64,
     /// How fast new work may come; offers that come of themselves count, pulls and hand-overs by name do not.
     pub rate: Option<AssignmentRate>,
     /// After a sign-in the room for offers grows from one conversation to all of it over so long (0: at once).

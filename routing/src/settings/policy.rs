@@ -27,13 +27,13 @@ pub enum CrossQueue {
     Weighted,
     /// The one who has waited longest, whatever the queue and priority.
     LongestWait,
-    /// The one whose target is closest: began to wait + the queue's `answer_target_ms`.
+    /// The one whose target is closest: began to wait + the queue's `sla_threshold_ms`.
     EarliestDeadline,
     /// The queue that is furthest above its share of all that wait (Gurvich and Whitt 2009).
     FixedQueueRatio,
     /// The queue where serving now saves most: derivative of the cost of waiting × the observed speed of service
     /// (Mandelbaum and Stolyar 2004).
-    GeneralisedCmu,
+    GeneralizedCmu,
 }
 
 /// What holds for the whole tenant.
@@ -48,7 +48,7 @@ pub struct RoutingSettings {
     /// First moments of the tenant's days, ascending; made from `zone` before the log. After the last one, days of 24 hours.
     pub day_starts_ms: Vec<Millis>,
     /// First contact resolution: who does not come back within so long was helped (0: seven days).
-    pub repeat_window_ms: u64,
+    pub fcr_window_ms: u64,
     /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
     #[serde(default, skip_serializing_if = "document::is_default")]
     pub open_per_channel: u16,

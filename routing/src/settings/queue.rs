@@ -15,7 +15,7 @@ pub enum Order {
     /// The higher priority first, regardless of age. While such customers keep coming, the others never get their turn.
     StrictPriority,
     /// Each step of priority is worth so much age.
-    LinearAgeing {
+    LinearAging {
         /// Age that one step of priority outweighs.
         #[schema(value_type = Duration)]
         step_ms: u64,
@@ -30,7 +30,7 @@ pub enum Order {
     },
     /// Who must be answered first goes first: began to wait + the target of its priority.
     EarliestDeadline {
-        /// By priority 0–9; 0 stands for the queue's `answer_target_ms`.
+        /// By priority 0–9; 0 stands for the queue's `sla_threshold_ms`.
         #[schema(min_items = 10, max_items = 10)]
         targets_ms: [u64; PRIORITIES],
     },
@@ -39,14 +39,14 @@ pub enum Order {
 impl Default for Order {
     /// Important ones go first, and everybody gets their turn: who is nine steps more important was not more than nine minutes later.
     fn default() -> Self {
-        Self::LinearAgeing { step_ms: 60_000 }
+        Self::LinearAging { step_ms: 60_000 }
     }
 }
 
 /// Who gets a conversation, among those who may.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum AgentChoice {
+pub enum AssignmentMethod {
     /// Who has been without new work for longest.
     #[default]
     LongestIdle,
@@ -97,11 +97,11 @@ pub enum WrapUp {
 /// What happens to who comes when the queue is full.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum AtCap {
+pub enum WhenFull {
     /// The conversation is refused (`queue_full`), or goes to the next queue that the command names. Email and messages from
     /// other asynchronous channels are never refused: they wait in the first queue.
     #[default]
-    Refuse,
+    Reject,
     /// The conversation is kept, closed with outcome `offline`, and this text is its first entry.
     Offline {
         /// Said to the customer.
@@ -247,9 +247,9 @@ pub enum ShareRule {
 #[serde(rename_all = "snake_case")]
 pub enum ReturnWhenFull {
     /// It waits, in its old place, for the owner alone for so long, then for anybody.
-    WaitForOwnerMs(u64),
+    WaitForAssigneeMs(u64),
     /// It waits, in its old place, for anybody.
-    Anybody,
+    AnyAgent,
     /// It stays paused until the owner has room, and then goes on by itself.
     StayPaused,
 }
@@ -262,7 +262,7 @@ pub enum WhenClosed {
     /// The next queue that the command names; refused (`queue_closed`) when there is none. Email and messages from other
     /// asynchronous channels are never refused: they wait for the first queue to open.
     #[default]
-    Refuse,
+    Reject,
     /// Kept, closed with outcome `offline`, and this text is its first entry. What is transferred or reopened is refused.
     Offline {
         /// Said to the customer.
@@ -294,7 +294,7 @@ pub enum ClosingAction {
     #[default]
     Serve,
     /// They are put off until the queue opens, and need not stay.
-    Later,
+    Snooze,
     /// They go to another queue, as soon as that one admits them.
     MoveQueue(QueueId),
 }
@@ -311,7 +311,7 @@ pub struct CrossQueueTerms {
     pub rank: u8,
     /// `fixed_queue_ratio`: share of all that wait that should wait here, at least 1 in all.
     pub ratio: u32,
-    /// `generalised_cmu`: cost of waiting: each waiting conversation costs `cost` × wait².
+    /// `generalized_cmu`: cost of waiting: each waiting conversation costs `cost` × wait².
     #[schema(minimum = 1)]
     pub cost: u32,
 }
@@ -349,7 +349,7 @@ pub struct QueueSettings {
     /// In which order its conversations are served.
     pub order: Order,
     /// Who gets a conversation, among those who may.
-    pub choice: AgentChoice,
+    pub assignment_method: AssignmentMethod,
     /// How long an agent may think about an offer.
     #[schema(value_type = Duration)]
     pub offer_timeout_ms: u64,
@@ -357,17 +357,17 @@ pub struct QueueSettings {
     pub auto_accept: bool,
     /// Not offered again to who declined it, or let it time out, for so long.
     #[schema(value_type = Duration)]
-    pub decline_exclude_ms: u64,
+    pub reoffer_delay_ms: u64,
     /// The agent goes away after so many timeouts in a row (0: never).
     #[schema(maximum = 255)]
-    pub timeouts_until_away: u8,
+    pub auto_away_after_timeouts: u8,
     /// Longest length (0: no cap).
     pub length_max: u32,
     /// Nobody is admitted while the oldest has waited longer than this (0: no cap).
     #[schema(value_type = Duration)]
     pub wait_max_ms: u64,
     /// What happens to who comes when it is full.
-    pub at_cap: AtCap,
+    pub when_full: WhenFull,
     /// What happens when an agent does not answer.
     pub no_reply: Option<NoReply>,
     /// What happens to who has waited for long, in order.
@@ -386,10 +386,10 @@ pub struct QueueSettings {
     pub reopen_window_ms: u64,
     /// Service-level target, for the KPIs and for deadlines.
     #[schema(value_type = Duration)]
-    pub answer_target_ms: u64,
+    pub sla_threshold_ms: u64,
     /// Offered to so many at once; the first to accept has it.
     #[schema(minimum = 1, maximum = 8)]
-    pub offers_at_once: u8,
+    pub parallel_offers: u8,
     /// How less is asked for as time passes, in order of time.
     #[schema(max_items = 8)]
     pub relaxations: Vec<Relaxation>,
@@ -420,10 +420,10 @@ pub struct QueueSettings {
     pub at_closing: AtClosing,
     /// Who was told the `offline` text is done with; otherwise they are served once the queue opens or has room.
     #[serde(default, skip_serializing_if = "document::is_default")]
-    pub offline_ends: bool,
+    pub close_when_offline: bool,
     /// Where a customer goes who has had a bot here and wants a person; none: they stay in this queue.
     #[serde(default, skip_serializing_if = "document::is_default")]
-    pub people: Option<QueueId>,
+    pub handoff_queue: Option<QueueId>,
 }
 
 impl Default for QueueSettings {
@@ -439,25 +439,25 @@ impl QueueSettings {
         Self {
             name: name.to_owned(),
             order: Order::default(),
-            choice: AgentChoice::default(),
+            assignment_method: AssignmentMethod::default(),
             offer_timeout_ms: 20_000,
             auto_accept: false,
-            decline_exclude_ms: 60_000,
-            timeouts_until_away: 3,
+            reoffer_delay_ms: 60_000,
+            auto_away_after_timeouts: 3,
             length_max: 0,
             wait_max_ms: 0,
-            at_cap: AtCap::default(),
+            when_full: WhenFull::default(),
             no_reply: None,
             escalations: Vec::new(),
             wrap_up: WrapUp::default(),
             abandon_hold_ms: 60_000,
             short_abandon_ms: 5_000,
             reopen_window_ms: 24 * 3_600_000,
-            answer_target_ms: 30_000,
-            offers_at_once: 1,
+            sla_threshold_ms: 30_000,
+            parallel_offers: 1,
             relaxations: Vec::new(),
             rings: Vec::new(),
-            return_when_full: ReturnWhenFull::WaitForOwnerMs(LAST_AGENT_WAIT_MS),
+            return_when_full: ReturnWhenFull::WaitForAssigneeMs(LAST_AGENT_WAIT_MS),
             idle_pause_ms: 0,
             silent_abandon_ms: 0,
             calendar: None,
@@ -465,8 +465,8 @@ impl QueueSettings {
             cross_queue: CrossQueueTerms::default(),
             greeting: String::new(),
             at_closing: AtClosing::default(),
-            offline_ends: false,
-            people: None,
+            close_when_offline: false,
+            handoff_queue: None,
         }
     }
 

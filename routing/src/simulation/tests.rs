@@ -174,8 +174,8 @@ fn offers_are_declined_ignored_and_accepted() {
     let mut world = world(&[MIA, KEN], |queue| {
         queue.auto_accept = false;
         queue.offer_timeout_ms = 20;
-        queue.timeouts_until_away = 0;
-        queue.decline_exclude_ms = 1_000;
+        queue.auto_away_after_timeouts = 0;
+        queue.reoffer_delay_ms = 1_000;
     });
     let reply = |after_ms, declines: Option<&str>| Reply {
         after_ms,

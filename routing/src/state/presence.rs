@@ -116,7 +116,7 @@ pub(crate) fn lost(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rejecti
         }
         Presence::Suspect { .. } => {}
         was => {
-            let until_ms = d.at_ms.saturating_add(row.settings.lease_hold_ms);
+            let until_ms = d.at_ms.saturating_add(row.settings.disconnect_grace_ms);
             set(
                 d,
                 agent,

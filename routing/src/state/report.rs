@@ -263,7 +263,7 @@ impl Fold<'_> {
     /// The service-level target.
     fn target_ms(&self, queue: Option<QueueId>) -> u64 {
         let queue = queue.and_then(|queue| self.queue(queue));
-        queue.map_or(0, |queue| queue.settings.answer_target_ms)
+        queue.map_or(0, |queue| queue.settings.sla_threshold_ms)
     }
 
     /// Everybody's time up to now, a new day, and the service levels that time has changed.

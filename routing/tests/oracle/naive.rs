@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use routing::ids::{AgentId, Channel, ConversationId, QueueId};
-use routing::settings::{AgentChoice, CrossQueue, Order, RoutingSettings};
+use routing::settings::{AssignmentMethod, CrossQueue, Order, RoutingSettings};
 use routing::view::{Demand, Presence, QueueRates, QueueView, Supply};
 
 /// All that decides.
@@ -115,7 +115,7 @@ impl Naive {
         agents.truncate(if settings.auto_accept {
             1
         } else {
-            usize::from(settings.offers_at_once)
+            usize::from(settings.parallel_offers)
         });
         let last = agents.last()?;
         match demand.only {
@@ -142,26 +142,26 @@ impl Naive {
         };
         let idle = |a: &Supply, b: &Supply| (a.idle_since_ms, a.agent).cmp(&(b.idle_since_ms, b.agent));
         let mut all: Vec<&Supply> = self.candidates(demand).collect();
-        match self.queues[&demand.queue].settings.choice {
-            AgentChoice::LongestIdle => all.sort_by(|a, b| idle(a, b)),
-            AgentChoice::MostSkilled => all.sort_by(|a, b| skill(b).cmp(&skill(a)).then(idle(a, b))),
-            AgentChoice::LeastSkilled => all.sort_by(|a, b| skill(a).cmp(&skill(b)).then(idle(a, b))),
-            AgentChoice::LeastLoaded => all.sort_by(|a, b| {
+        match self.queues[&demand.queue].settings.assignment_method {
+            AssignmentMethod::LongestIdle => all.sort_by(|a, b| idle(a, b)),
+            AssignmentMethod::MostSkilled => all.sort_by(|a, b| skill(b).cmp(&skill(a)).then(idle(a, b))),
+            AssignmentMethod::LeastSkilled => all.sort_by(|a, b| skill(a).cmp(&skill(b)).then(idle(a, b))),
+            AssignmentMethod::LeastLoaded => all.sort_by(|a, b| {
                 let (a_now, b_now) = (self.with_reserved(a), self.with_reserved(b));
                 ratio(&a_now, &b_now).then(idle(a, b))
             }),
-            AgentChoice::RoundRobin => {
+            AssignmentMethod::RoundRobin => {
                 let last = self.turns.get(&demand.queue);
                 all.sort_by_key(|s| (last.is_some_and(|last| s.agent <= *last), s.agent));
             }
-            AgentChoice::FixedOrder => all.sort_by(|a, b| {
+            AssignmentMethod::FixedOrder => all.sort_by(|a, b| {
                 let place = |s: &Supply| {
                     let membership = s.settings.queues.get(&demand.queue);
                     membership.map(|m| (m.tier, m.position))
                 };
                 place(a).cmp(&place(b)).then(idle(a, b))
             }),
-            AgentChoice::WeightedRandom => {
+            AssignmentMethod::WeightedRandom => {
                 let weight = |s: &Supply| s.settings.queues.get(&demand.queue).map_or(1, |m| u64::from(m.weight));
                 let (mut seed, mut drawn) = (seed(demand), Vec::new());
                 while let Some(mut left) = draw(&mut seed, all.iter().map(|s| weight(s)).sum()) {
@@ -174,7 +174,7 @@ impl Naive {
                 }
                 all = drawn;
             }
-            AgentChoice::FewestHandledToday => {
+            AssignmentMethod::FewestHandledToday => {
                 let today_ms = self.routing.day_start_ms(self.now_ms);
                 let today = |s: &Supply| {
                     let on_its_way = self.reserved.iter().filter(|(_, agent, _)| *agent == s.agent);
@@ -183,7 +183,7 @@ impl Naive {
                 };
                 all.sort_by(|a, b| today(a).cmp(&today(b)).then(idle(a, b)));
             }
-            AgentChoice::LeastSlowdown => all.sort_by(|a, b| {
+            AssignmentMethod::LeastSlowdown => all.sort_by(|a, b| {
                 let place = |s: &Supply| (self.slowdown(demand.queue, s), self.at_once(s));
                 place(a).cmp(&place(b)).then(idle(a, b))
             }),
@@ -225,10 +225,10 @@ impl Naive {
             CrossQueue::Weighted => self.start_pass(a.queue).cmp(&self.start_pass(b.queue)),
             CrossQueue::LongestWait => (a.since_ms, a.arrival).cmp(&(b.since_ms, b.arrival)),
             CrossQueue::EarliestDeadline => {
-                (a.since_ms + of_a.answer_target_ms).cmp(&(b.since_ms + of_b.answer_target_ms))
+                (a.since_ms + of_a.sla_threshold_ms).cmp(&(b.since_ms + of_b.sla_threshold_ms))
             }
             CrossQueue::FixedQueueRatio => self.excess(b.queue).cmp(&self.excess(a.queue)),
-            CrossQueue::GeneralisedCmu => {
+            CrossQueue::GeneralizedCmu => {
                 let worth =
                     |d: &Demand, cost: u32| u128::from(cost) * u128::from(self.now_ms.saturating_sub(d.since_ms));
                 let (a_worth, b_worth) = (worth(a, terms_a.cost), worth(b, terms_b.cost));
@@ -330,7 +330,7 @@ pub(crate) fn before(queue: &QueueView, now_ms: u64, a: &Demand, b: &Demand) -> 
     let age = (a.since_ms, a.arrival).cmp(&(b.since_ms, b.arrival));
     match &queue.settings.order {
         Order::StrictPriority => usual,
-        Order::LinearAgeing { step_ms } => {
+        Order::LinearAging { step_ms } => {
             let score = |d: &Demand| i128::from(d.since_ms) - i128::from(d.priority) * i128::from(*step_ms);
             score(a).cmp(&score(b)).then(age)
         }
@@ -340,7 +340,7 @@ pub(crate) fn before(queue: &QueueView, now_ms: u64, a: &Demand, b: &Demand) -> 
         }
         Order::EarliestDeadline { targets_ms } => {
             let deadline = |d: &Demand| match targets_ms[usize::from(d.priority)] {
-                0 => d.since_ms + queue.settings.answer_target_ms,
+                0 => d.since_ms + queue.settings.sla_threshold_ms,
                 target_ms => d.since_ms + target_ms,
             };
             deadline(a).cmp(&deadline(b)).then(age)

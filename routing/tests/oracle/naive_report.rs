@@ -65,7 +65,7 @@ impl NaiveReport {
         let mut touched = BTreeSet::new();
         for event in events {
             match event {
-                Event::Queue(view) => _ = self.targets.insert(view.queue, view.settings.answer_target_ms),
+                Event::Queue(view) => _ = self.targets.insert(view.queue, view.settings.sla_threshold_ms),
                 Event::Supply(supply) => _ = self.supplies.insert(supply.agent, supply.clone()),
                 Event::SupplyEnded { agent } => _ = self.supplies.remove(agent),
                 Event::Conversation(view) => {

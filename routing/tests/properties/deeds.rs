@@ -190,20 +190,20 @@ pub(crate) fn queue_settings(n: u8, shape: u16) -> QueueSettings {
     let bit = |at: u16| shape >> at & 1 == 1;
     let mut s = QueueSettings::named(&format!("q{n}"));
     if bit(0) {
-        s.order = Order::LinearAgeing {
+        s.order = Order::LinearAging {
             step_ms: if bit(1) { 40 } else { 4_000 },
         };
     }
-    s.choice = [
-        AgentChoice::LongestIdle,
-        AgentChoice::LeastLoaded,
-        AgentChoice::MostSkilled,
-        AgentChoice::RoundRobin,
+    s.assignment_method = [
+        AssignmentMethod::LongestIdle,
+        AssignmentMethod::LeastLoaded,
+        AssignmentMethod::MostSkilled,
+        AssignmentMethod::RoundRobin,
     ][usize::from(shape >> 2 & 3)];
     s.auto_accept = shape >> 4 & 3 == 3;
     s.offer_timeout_ms = if bit(6) { 200 } else { 20_000 };
-    s.decline_exclude_ms = if bit(7) { 300 } else { 60_000 };
-    s.timeouts_until_away = (shape >> 8 & 1) as u8 * 2;
+    s.reoffer_delay_ms = if bit(7) { 300 } else { 60_000 };
+    s.auto_away_after_timeouts = (shape >> 8 & 1) as u8 * 2;
     s.length_max = if bit(9) { 6 } else { 0 };
     if bit(10) {
         s.no_reply = Some(NoReply {
@@ -239,7 +239,7 @@ pub(crate) fn queue_settings(n: u8, shape: u16) -> QueueSettings {
     silence_and_return(&mut s, shape.wrapping_mul(30_011) >> 7);
     // Mixed from bits that mean other things too: there are more settings than bits.
     if !s.auto_accept {
-        s.offers_at_once = [1, 1, 2, 3][usize::from((shape >> 3 ^ shape >> 9) & 3)];
+        s.parallel_offers = [1, 1, 2, 3][usize::from((shape >> 3 ^ shape >> 9) & 3)];
     }
     s
 }
@@ -315,9 +315,9 @@ pub(crate) fn agent_settings(n: u8, shape: u16) -> AgentSettings {
             .channels
             .insert(Channel("voice".into()), channel(1, 1, bit(13)));
     }
-    s.may_pull = bit(14);
+    s.can_self_assign = bit(14);
     s.supervisor = bit(15);
-    s.lease_hold_ms = 250;
+    s.disconnect_grace_ms = 250;
     let dice = shape.wrapping_mul(48_271) >> 9;
     s.capacity.interruptible = u32::from(dice & 3);
     if let Some(email) = s.capacity.channels.get_mut(&Channel("email".into())) {
@@ -641,8 +641,8 @@ fn offered(view: ConversationView, n: u8) -> Option<(ConversationId, AgentId, Ep
 
 fn silence_and_return(s: &mut QueueSettings, dice: u16) {
     s.return_when_full = match dice & 3 {
-        0 => ReturnWhenFull::Anybody,
-        1 => ReturnWhenFull::WaitForOwnerMs(200),
+        0 => ReturnWhenFull::AnyAgent,
+        1 => ReturnWhenFull::WaitForAssigneeMs(200),
         _ => ReturnWhenFull::StayPaused,
     };
     s.idle_pause_ms = if dice >> 2 & 1 == 1 { 300 } else { 0 };

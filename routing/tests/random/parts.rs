@@ -116,7 +116,7 @@ pub(super) fn with_hours(
     settings: impl Strategy<Value = (QueueId, QueueSettings)>,
 ) -> impl Strategy<Value = (QueueId, QueueSettings)> {
     let when_closed = prop_oneof![
-        Just(WhenClosed::Refuse),
+        Just(WhenClosed::Reject),
         Just(WhenClosed::Wait),
         Just(WhenClosed::Offline {
             text: "closed".to_owned()

@@ -100,7 +100,7 @@ pub(super) fn whole(names: &Names, policy: &Policy) -> String {
         policy.routing.cross_queue
     )];
     lines.extend(policy.queues.iter().map(|(id, queue)| {
-        let (offer, target) = (trace::time(queue.offer_timeout_ms), trace::time(queue.answer_target_ms));
+        let (offer, target) = (trace::time(queue.offer_timeout_ms), trace::time(queue.sla_threshold_ms));
         format!(
             "queue {} named {} offer={offer} target={target}",
             names.q(*id),

@@ -72,7 +72,7 @@ pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
         Some("longest_wait") => CrossQueue::LongestWait,
         Some("deadline") => CrossQueue::EarliestDeadline,
         Some("ratio") => CrossQueue::FixedQueueRatio,
-        Some("cmu") => CrossQueue::GeneralisedCmu,
+        Some("cmu") => CrossQueue::GeneralizedCmu,
         Some(other) => return Err(format!("no cross-queue policy `{other}`").into()),
     };
     let settings = RoutingSettings {
@@ -80,7 +80,7 @@ pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
         batch_max: words.number("batch", 0)?,
         zone: words.key("zone").unwrap_or_default().to_owned(),
         day_starts_ms: parts(words.key("days")).map(millis).collect::<Fallible<_>>()?,
-        repeat_window_ms: words.duration("repeat", 0)?,
+        fcr_window_ms: words.duration("repeat", 0)?,
         open_per_channel: words.number("open", 0)?,
         ..RoutingSettings::default()
     };
@@ -165,7 +165,7 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     let mut s = QueueSettings::named(words.key("name").unwrap_or(name));
     s.order = Order::StrictPriority;
     if let Some(step) = words.key("ageing") {
-        s.order = Order::LinearAgeing { step_ms: millis(step)? };
+        s.order = Order::LinearAging { step_ms: millis(step)? };
     }
     if let Some(rates) = words.key("credit") {
         let mut by_priority = [0; PRIORITIES];
@@ -177,26 +177,26 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
         fill(targets, &mut targets_ms, millis)?;
         s.order = Order::EarliestDeadline { targets_ms };
     }
-    s.choice = match words.key("choice") {
-        None | Some("longest_idle") => AgentChoice::LongestIdle,
-        Some("least_loaded") => AgentChoice::LeastLoaded,
-        Some("most_skilled") => AgentChoice::MostSkilled,
-        Some("least_skilled") => AgentChoice::LeastSkilled,
-        Some("round_robin") => AgentChoice::RoundRobin,
-        Some("fixed_order") => AgentChoice::FixedOrder,
-        Some("weighted_random") => AgentChoice::WeightedRandom,
-        Some("fewest_today") => AgentChoice::FewestHandledToday,
-        Some("least_slowdown") => AgentChoice::LeastSlowdown,
+    s.assignment_method = match words.key("choice") {
+        None | Some("longest_idle") => AssignmentMethod::LongestIdle,
+        Some("least_loaded") => AssignmentMethod::LeastLoaded,
+        Some("most_skilled") => AssignmentMethod::MostSkilled,
+        Some("least_skilled") => AssignmentMethod::LeastSkilled,
+        Some("round_robin") => AssignmentMethod::RoundRobin,
+        Some("fixed_order") => AssignmentMethod::FixedOrder,
+        Some("weighted_random") => AssignmentMethod::WeightedRandom,
+        Some("fewest_today") => AssignmentMethod::FewestHandledToday,
+        Some("least_slowdown") => AssignmentMethod::LeastSlowdown,
         Some(other) => return Err(format!("no choice `{other}`").into()),
     };
     s.offer_timeout_ms = words.duration("offer", s.offer_timeout_ms)?;
     s.auto_accept = words.flag("auto_accept");
-    s.decline_exclude_ms = words.duration("exclude", s.decline_exclude_ms)?;
-    s.timeouts_until_away = words.number("timeouts", s.timeouts_until_away)?;
+    s.reoffer_delay_ms = words.duration("exclude", s.reoffer_delay_ms)?;
+    s.auto_away_after_timeouts = words.number("timeouts", s.auto_away_after_timeouts)?;
     s.length_max = words.number("length_max", 0)?;
     s.wait_max_ms = words.duration("wait_max", 0)?;
     if let Some(text) = words.key("offline") {
-        s.at_cap = AtCap::Offline { text: text.to_owned() };
+        s.when_full = WhenFull::Offline { text: text.to_owned() };
     }
     if let Some(no_reply) = words.key("no_reply") {
         let (after, exclude) = pair(no_reply, "after@exclude")?;
@@ -222,8 +222,8 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     s.abandon_hold_ms = words.duration("abandon_hold", s.abandon_hold_ms)?;
     s.short_abandon_ms = words.duration("short_abandon", s.short_abandon_ms)?;
     s.reopen_window_ms = words.duration("reopen", s.reopen_window_ms)?;
-    s.answer_target_ms = words.duration("target", s.answer_target_ms)?;
-    s.offers_at_once = words.number("at_once", 1)?;
+    s.sla_threshold_ms = words.duration("target", s.sla_threshold_ms)?;
+    s.parallel_offers = words.number("at_once", 1)?;
     for step in parts(words.key("relax")) {
         s.relaxations.push(relaxation(step)?);
     }
@@ -234,16 +234,16 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     }
     s.return_when_full = match words.key("full") {
         None => s.return_when_full,
-        Some("anybody") => ReturnWhenFull::Anybody,
+        Some("anybody") => ReturnWhenFull::AnyAgent,
         Some("stay") => ReturnWhenFull::StayPaused,
-        Some(wait) => ReturnWhenFull::WaitForOwnerMs(millis(wait)?),
+        Some(wait) => ReturnWhenFull::WaitForAssigneeMs(millis(wait)?),
     };
     s.idle_pause_ms = words.duration("idle_pause", 0)?;
     s.greeting = words.key("greeting").unwrap_or_default().to_owned();
     s.silent_abandon_ms = words.duration("silent", 0)?;
     s.calendar = words.key("calendar").map(|name| names.calendar(name));
     s.when_closed = match words.key("closed") {
-        None | Some("refuse") => WhenClosed::Refuse,
+        None | Some("refuse") => WhenClosed::Reject,
         Some("wait") => WhenClosed::Wait,
         Some(text) => match text.strip_prefix("move@") {
             Some(other) => WhenClosed::MoveQueue(names.queue(other)),
@@ -253,13 +253,13 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     s.at_closing = AtClosing {
         then: match words.key("closing") {
             None | Some("serve") => ClosingAction::Serve,
-            Some("later") => ClosingAction::Later,
+            Some("later") => ClosingAction::Snooze,
             Some(other) => ClosingAction::MoveQueue(names.queue(other)),
         },
         text: words.key("closing_text").unwrap_or_default().to_owned(),
     };
-    s.offline_ends = words.flag("offline_ends");
-    s.people = words.key("people").map(|name| names.queue(name));
+    s.close_when_offline = words.flag("close_when_offline");
+    s.handoff_queue = words.key("people").map(|name| names.queue(name));
     s.cross_queue = CrossQueueTerms {
         weight: words.number("weight", 1)?,
         rank: words.number("rank", 0)?,
@@ -269,7 +269,7 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     Ok(Command::PutQueue { queue, settings: s })
 }
 
-/// `agent mia queues=support skills=billing@7 total=4 chat=3 voice=1x4-alone hold=30s may_pull supervisor`: per channel
+/// `agent mia queues=support skills=billing@7 total=4 chat=3 voice=1x4-alone hold=30s can_self_assign supervisor`: per channel
 /// concurrent x cost, `-alone` for exclusive; the channels are `chat`, `email` and `voice`; without any, three chats.
 pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let name = words.next("agent")?;
@@ -313,9 +313,9 @@ pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
             .map(|text| membership(names, text))
             .collect::<Fallible<_>>()?,
         capacity,
-        may_pull: words.flag("may_pull"),
+        can_self_assign: words.flag("can_self_assign"),
         supervisor: words.flag("supervisor"),
-        lease_hold_ms: words.duration("hold", 30_000)?,
+        disconnect_grace_ms: words.duration("hold", 30_000)?,
         rate: match words.key("rate") {
             Some(text) => {
                 let (max, window) = pair(text, "max@window")?;

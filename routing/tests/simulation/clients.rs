@@ -228,17 +228,17 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
             let n = rng.random_range(0..deeds::QUEUES);
             let mut settings = deeds::queue_settings(n, rng.random());
             settings.order = order(rng);
-            settings.choice = [
-                AgentChoice::FewestHandledToday,
-                AgentChoice::FixedOrder,
-                AgentChoice::WeightedRandom,
-                AgentChoice::LeastSlowdown,
-                AgentChoice::LeastSkilled,
+            settings.assignment_method = [
+                AssignmentMethod::FewestHandledToday,
+                AssignmentMethod::FixedOrder,
+                AssignmentMethod::WeightedRandom,
+                AssignmentMethod::LeastSlowdown,
+                AssignmentMethod::LeastSkilled,
             ][rng.random_range(0..5)];
             if tenant.calendars().any(|(id, ..)| id == calendar) {
                 settings.calendar = Some(calendar);
                 settings.when_closed = match rng.random_range(0..3u8) {
-                    0 => WhenClosed::Refuse,
+                    0 => WhenClosed::Reject,
                     1 => WhenClosed::Wait,
                     _ => WhenClosed::MoveQueue(deeds::queue(n + 1)),
                 };
@@ -254,7 +254,7 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
 fn order(rng: &mut ChaCha8Rng) -> Order {
     match rng.random_range(0..4u8) {
         0 => Order::StrictPriority,
-        1 => Order::LinearAgeing { step_ms: 400 },
+        1 => Order::LinearAging { step_ms: 400 },
         2 => Order::AccumulatingPriority {
             rates: [1, 1, 1, 2, 2, 3, 3, 4, 5, 8],
         },

@@ -17,10 +17,10 @@ pub struct Assistant {
     /// The language of the first message becomes the attribute `language`, for rules. It needs no model.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub detect_language: bool,
-    /// The name of the model that is asked for all that follows.
+    /// The name of the LLM provider for all features below.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
-    pub model: Option<String>,
+    pub llm_provider: Option<String>,
     /// Where the detector does not know the language, the model chooses among these codes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32, example = json!(["en", "fr", "pt"]))]
@@ -32,11 +32,11 @@ pub struct Assistant {
     /// Who writes angrily while they wait, or to a bot, gets at least this priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 9)]
-    pub angry_priority: Option<u8>,
+    pub negative_sentiment_priority: Option<u8>,
     /// A new conversation waits so long for its labels, and is then routed without them.
-    #[serde(default = "labels_within_ms")]
+    #[serde(default = "classification_timeout_ms")]
     #[schema(minimum = 100, maximum = 60_000)]
-    pub labels_within_ms: u64,
+    pub classification_timeout_ms: u64,
     /// It words suggested replies; otherwise they are the text of the best article.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suggestions: bool,
@@ -51,19 +51,19 @@ pub struct Assistant {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub translation: bool,
     /// The tenant's budget: calls of all nodes together, from midnight UTC.
-    #[serde(default = "calls_per_day")]
-    pub calls_per_day: u32,
+    #[serde(default = "requests_per_day")]
+    pub requests_per_day: u32,
     /// What is hidden from the model, beside card numbers and what the tenant's masks hide from everybody.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
-    pub hide: Vec<RedactionRule>,
+    pub redact: Vec<RedactionRule>,
 }
 
-fn labels_within_ms() -> u64 {
+fn classification_timeout_ms() -> u64 {
     2_000
 }
 
-fn calls_per_day() -> u32 {
+fn requests_per_day() -> u32 {
     10_000
 }
 
@@ -72,19 +72,20 @@ impl Document for Assistant {
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
-        let model = self.model.as_deref().map(id_of::<LlmProvider>);
+        let model = self.llm_provider.as_deref().map(id_of::<LlmProvider>);
         let tags = self.tags.iter().map(|name| id_of::<Tag>(name));
         tags.chain(model).map(Needed::Document).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {
-        let labels = !self.intents.is_empty() || !self.languages.is_empty() || self.angry_priority.is_some();
-        if self.model.is_none()
+        let labels =
+            !self.intents.is_empty() || !self.languages.is_empty() || self.negative_sentiment_priority.is_some();
+        if self.llm_provider.is_none()
             && (labels || !self.tags.is_empty() || self.suggestions || self.summaries || self.translation)
         {
             return Some((
-                "model",
-                "all but `detect_language` needs the name of a model".to_owned(),
+                "llm_provider",
+                "all but `detect_language` needs `llm_provider`".to_owned(),
             ));
         }
         if self.languages.iter().any(|code| !crate::language::is_code(code)) {
@@ -97,9 +98,9 @@ impl Document for Assistant {
                 format!("at most {INTENTS_MAX}, of {NAME_MAX_BYTES} bytes each, explained in {MEANING_MAX_BYTES}");
             return Some(("intents", right));
         }
-        self.hide
+        self.redact
             .iter()
             .find_map(RedactionRule::mistake)
-            .map(|(_, why)| ("hide", why))
+            .map(|(_, why)| ("redact", why))
     }
 }

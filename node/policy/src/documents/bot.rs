@@ -23,18 +23,18 @@ pub struct Bot {
     #[schema(max_length = 64)]
     pub secret: Option<String>,
     /// The queue to which it hands over, also when it fails.
-    pub people: QueueId,
+    pub handoff_queue: QueueId,
     /// A conversation goes to people when the bot has no answer within so long.
-    #[serde(default = "deadline_ms")]
+    #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 300_000)]
-    pub deadline_ms: u64,
+    pub timeout_ms: u64,
     /// It closes a conversation in which the customer has not answered for so long.
     #[serde(default = "close_after_ms")]
     #[schema(minimum = 1000, maximum = 2_000_000_000)]
     pub close_after_ms: u64,
 }
 
-fn deadline_ms() -> u64 {
+fn timeout_ms() -> u64 {
     20_000
 }
 
@@ -51,7 +51,7 @@ impl Document for Bot {
             self.secret.as_deref().map(id_of::<Secret>),
         ];
         let named = named.into_iter().flatten().map(Needed::Document);
-        named.chain([Needed::Queue(self.people)]).collect()
+        named.chain([Needed::Queue(self.handoff_queue)]).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

@@ -34,15 +34,15 @@ pub struct Campaign {
     /// account has `false` from then on. Leave it out only for what they have asked for themselves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "wants_offers")]
-    pub consent: Option<String>,
+    pub consent_field: Option<String>,
     /// From this hour on, by the customer's own clock.
     #[serde(default = "nine")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "09:00")]
-    pub from: String,
+    pub start_time: String,
     /// Until this hour.
     #[serde(default = "eight_in_the_evening")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "20:00")]
-    pub until: String,
+    pub end_time: String,
     /// Of customers of whom no other is known: `Asia/Tokyo`.
     #[schema(min_length = 1, max_length = 64, example = "Asia/Tokyo")]
     pub time_zone: String,
@@ -51,7 +51,7 @@ pub struct Campaign {
     /// How many of a hundred are expected to answer: so fast it goes that the free agents of the queue could serve them.
     #[serde(default = "ten")]
     #[schema(minimum = 1, maximum = 100)]
-    pub answers_percent: u8,
+    pub expected_reply_percent: u8,
     /// Never more in a minute.
     #[serde(default = "sixty")]
     #[schema(minimum = 1, maximum = 60000)]
@@ -59,7 +59,7 @@ pub struct Campaign {
     /// For so many hours an answer goes on with the message, and is for `queue`; later it is a new conversation, and the rules say whose.
     #[serde(default = "day")]
     #[schema(minimum = 1, maximum = 168)]
-    pub answers_hours: u16,
+    pub reply_window_hours: u16,
 }
 
 fn nine() -> String {
@@ -82,7 +82,7 @@ impl Document for Campaign {
     const KIND: &'static str = "campaign";
 
     fn needs(&self) -> Vec<Needed> {
-        let consent = self.consent.as_deref().map(id_of::<CustomerField>);
+        let consent = self.consent_field.as_deref().map(id_of::<CustomerField>);
         let account = id_of::<ChannelAccount>(&self.account);
         let documents = consent.into_iter().chain([account]).map(Needed::Document);
         documents.chain([Needed::Queue(self.queue)]).collect()
@@ -97,10 +97,10 @@ impl Document for Campaign {
         if let Err(wrong) = self.waits_ms(&self.time_zone, 0) {
             return Some(("time_zone", wrong));
         }
-        let is_over = self.from >= self.until;
+        let is_over = self.start_time >= self.end_time;
         is_over.then(|| {
             (
-                "until",
+                "end_time",
                 "the day of messages ends after it begins, at 23:59 at the latest".to_owned(),
             )
         })
@@ -141,7 +141,7 @@ impl Campaign {
         let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX));
         let now = now.map_err(|error| error.to_string())?.to_zoned(zone.clone());
         let time = |text: &str| Time::strptime("%H:%M", text).map_err(|error| error.to_string());
-        let (from, until) = (time(&self.from)?, time(&self.until)?);
+        let (from, until) = (time(&self.start_time)?, time(&self.end_time)?);
         if (from..until).contains(&now.time()) {
             return Ok(0);
         }

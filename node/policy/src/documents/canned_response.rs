@@ -32,7 +32,7 @@ pub struct CannedResponse {
     /// A place, by latitude and longitude; the text says what is there. Messengers show it on a map.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "35.6812, 139.7671")]
-    pub place: Option<String>,
+    pub location: Option<String>,
     /// A sticker that goes instead of the text, by channel, as its service knows it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(example = json!({"line": "446 1988"}))]

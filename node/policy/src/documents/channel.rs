@@ -296,7 +296,7 @@ pub struct EmailService {
     pub dkim: Option<Dkim>,
 }
 
-/// Notifications in browsers (Web Push). Widgets whose `notifies` names this account offer them.
+/// Notifications in browsers (Web Push). Widgets whose `push_channel` names this account offer them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PushService {
@@ -316,11 +316,11 @@ pub struct PushService {
     /// The service worker of your pages that has the line `importScripts("https://YOUR-ADDRESS/web/worker.js")`.
     #[serde(default = "worker")]
     #[schema(pattern = "^/", max_length = 200)]
-    pub worker: String,
+    pub service_worker: String,
     /// So begin the addresses of browsers' makers. A browser says where its notifications go, and nothing is sent anywhere else.
     #[serde(default = "makers")]
     #[schema(min_items = 1, max_items = 32)]
-    pub services: Vec<String>,
+    pub allowed_endpoints: Vec<String>,
 }
 
 fn worker() -> String {

@@ -10,7 +10,7 @@ use super::Document;
 pub struct CustomerField {
     /// What values it has.
     #[serde(default)]
-    pub values: FieldType,
+    pub r#type: FieldType,
     /// Only these texts; any, if none is named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 200)]
@@ -38,12 +38,12 @@ impl CustomerField {
     /// What is wrong with a value, if anything.
     pub fn wrong(&self, value: &Value) -> Option<String> {
         let fits = match value {
-            Value::Text(_) => self.values == FieldType::Text,
-            Value::Number(_) | Value::Decimal(_) => self.values == FieldType::Number,
-            Value::Bool(_) => self.values == FieldType::Bool,
+            Value::Text(_) => self.r#type == FieldType::Text,
+            Value::Number(_) | Value::Decimal(_) => self.r#type == FieldType::Number,
+            Value::Bool(_) => self.r#type == FieldType::Bool,
         };
         match value {
-            _ if !fits => Some(match self.values {
+            _ if !fits => Some(match self.r#type {
                 FieldType::Text => "a text is wanted".to_owned(),
                 FieldType::Number => "a number is wanted".to_owned(),
                 FieldType::Bool => "`true` or `false` is wanted".to_owned(),
@@ -61,7 +61,7 @@ impl Document for CustomerField {
     const FOR_STAFF: bool = true;
 
     fn mistake(&self) -> Option<(&'static str, String)> {
-        let wrong = self.values != FieldType::Text && !self.choices.is_empty();
+        let wrong = self.r#type != FieldType::Text && !self.choices.is_empty();
         wrong.then(|| ("choices", "only texts are chosen among".to_owned()))
     }
 }

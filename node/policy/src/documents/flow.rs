@@ -55,10 +55,10 @@ pub struct FlowStep {
     pub article: Option<FlowArticle>,
     /// Asks another system over HTTP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub look_up: Option<FlowLookUp>,
+    pub http_request: Option<FlowHttpRequest>,
     /// Gives the conversation to people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hand_over: Option<FlowHandOver>,
+    pub handoff: Option<FlowHandoff>,
     /// Closes the conversation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<FlowEnd>,
@@ -73,17 +73,17 @@ pub struct FlowStep {
 pub struct FlowAsk {
     /// The attribute that has the answer, as the customer's own word.
     #[schema(example = "order")]
-    pub into: String,
+    pub save_to: String,
     /// What the answer has to be.
     #[serde(default)]
-    pub values: FlowAnswerType,
+    pub r#type: FlowAnswerType,
     /// A regular expression: the answer is what it finds in the message, unless that is a piece of a longer word or address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 1000, example = "[0-9]{5}")]
     pub pattern: Option<String>,
     /// It is not asked when the attribute has a fitting value already, or the first message has the email address or what `pattern` finds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub unless_known: bool,
+    pub skip_if_known: bool,
     /// Said after an answer that does not fit; left out: the question again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub retry: BTreeMap<String, String>,
@@ -112,7 +112,7 @@ pub enum FlowAnswerType {
 pub struct FlowChoose {
     /// The attribute that has the chosen value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub into: Option<String>,
+    pub save_to: Option<String>,
     /// In this order.
     #[schema(min_items = 1, max_items = 12)]
     pub options: Vec<FlowOption>,
@@ -130,7 +130,7 @@ pub struct FlowOption {
     pub label: BTreeMap<String, String>,
     /// Counts for or against the article that was sent last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub helped: Option<bool>,
+    pub helpful: Option<bool>,
     /// The step that follows this answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
@@ -141,13 +141,13 @@ pub struct FlowOption {
 #[serde(deny_unknown_fields)]
 pub struct FlowArticle {
     /// The step that follows when none is found.
-    pub otherwise: String,
+    pub on_no_match: String,
 }
 
 /// A call of another system: expressions, which know `secrets` too. It may be made more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FlowLookUp {
+pub struct FlowHttpRequest {
     /// Where to ask. Attributes and `text` are percent-encoded there.
     #[schema(max_length = 2048, example = "'https://shop.example/orders/' + attributes.order")]
     pub url: String,
@@ -166,13 +166,13 @@ pub struct FlowLookUp {
     pub set: BTreeMap<String, String>,
     /// The step that follows when it fails; left out: the conversation is handed over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub otherwise: Option<String>,
+    pub on_failure: Option<String>,
 }
 
 /// To whom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FlowHandOver {
+pub struct FlowHandoff {
     /// Left out: the bot's queue for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueId>,
@@ -225,13 +225,13 @@ impl Flow {
             step.ask.is_some(),
             step.choose.is_some(),
             step.article.is_some(),
-            step.look_up.is_some(),
-            step.hand_over.is_some(),
+            step.http_request.is_some(),
+            step.handoff.is_some(),
             step.end.is_some(),
         ];
         if does.iter().filter(|it| **it).count() > 1 {
             return Err(
-                "it has at most one of `ask`, `choose`, `article`, `look_up`, `hand_over` and `end`".to_owned(),
+                "it has at most one of `ask`, `choose`, `article`, `http_request`, `handoff` and `end`".to_owned(),
             );
         }
         if (step.ask.is_some() || step.choose.is_some()) && step.say.is_empty() {
@@ -240,8 +240,8 @@ impl Flow {
         let options = step.choose.iter().flat_map(|choose| &choose.options);
         let mut targets = (step.next.iter())
             .chain(options.flat_map(|option| &option.next))
-            .chain(step.article.iter().map(|article| &article.otherwise))
-            .chain(step.look_up.iter().flat_map(|call| &call.otherwise));
+            .chain(step.article.iter().map(|article| &article.on_no_match))
+            .chain(step.http_request.iter().flat_map(|call| &call.on_failure));
         if let Some(target) = targets.find(|name| self.step(name).is_none()) {
             let names = self.steps.iter().filter_map(|step| step.name.as_deref());
             return Err(format!(
@@ -250,9 +250,9 @@ impl Flow {
             ));
         }
         (step.set.keys())
-            .chain(step.ask.iter().map(|ask| &ask.into))
-            .chain(step.choose.iter().flat_map(|choose| &choose.into))
-            .chain(step.look_up.iter().flat_map(|call| call.set.keys()))
+            .chain(step.ask.iter().map(|ask| &ask.save_to))
+            .chain(step.choose.iter().flat_map(|choose| &choose.save_to))
+            .chain(step.http_request.iter().flat_map(|call| call.set.keys()))
             .try_for_each(|name| Self::may_set(name))?;
         if let Some(pattern) = step.ask.as_ref().and_then(|ask| ask.pattern.as_ref()) {
             compiled(pattern).map_err(|error| format!("`pattern`: {}", wrong(&error)))?;
@@ -268,7 +268,7 @@ impl Flow {
             let made = Mapping::new(text, &[&Self::OVER[..], more].concat());
             made.map(drop).map_err(|error| format!("`{text}`: {error}"))
         };
-        if let Some(call) = &step.look_up {
+        if let Some(call) = &step.http_request {
             let mut asked = call.headers.values().chain([&call.url]).chain(&call.body);
             asked.try_for_each(|text| compiles(text, &["secrets"]))?;
             call.set.values().try_for_each(|text| compiles(text, &["answer"]))?;
@@ -283,7 +283,7 @@ impl Document for Flow {
     const KIND: &'static str = "flow";
 
     fn needs(&self) -> Vec<Needed> {
-        let queues = self.steps.iter().filter_map(|step| step.hand_over.as_ref()?.queue);
+        let queues = self.steps.iter().filter_map(|step| step.handoff.as_ref()?.queue);
         let secrets = self
             .secrets
             .values()
@@ -320,7 +320,7 @@ impl FlowAsk {
             None => said.trim().to_owned(),
         };
         let find = |pattern| only(pattern, &folded(&said));
-        match self.values {
+        match self.r#type {
             FlowAnswerType::Text => (!said.is_empty()).then(|| json!(said)),
             FlowAnswerType::Email => find(r"[a-z0-9._%+'-]+@[a-z0-9-]+(\.[a-z0-9-]+)+").map(Value::from),
             FlowAnswerType::Tel => {
@@ -397,7 +397,7 @@ mod tests {
             ("date", "2027-02-30", Value::Null),
             ("text", "  ", Value::Null),
         ] {
-            let ask: FlowAsk = serde_json::from_value(json!({"into": "x", "values": values})).unwrap();
+            let ask: FlowAsk = serde_json::from_value(json!({"save_to": "x", "type": values})).unwrap();
             assert_eq!(ask.answer(said).unwrap_or_default(), answer, "{said}");
         }
     }
@@ -421,11 +421,11 @@ mod tests {
             (json!({"name": "start"}), "same name"),
             (json!({"say": {"en": "Order {order}"}}), "write `{{ order }}`"),
             (
-                json!({"say": {"en": "?"}, "ask": {"into": "x", "retry": {"ja": "{{ x"}}}),
+                json!({"say": {"en": "?"}, "ask": {"save_to": "x", "retry": {"ja": "{{ x"}}}),
                 "invalid template",
             ),
-            (json!({"ask": {"into": "x"}}), "question is missing"),
-            (json!({"end": {}, "hand_over": {}}), "at most one"),
+            (json!({"ask": {"save_to": "x"}}), "question is missing"),
+            (json!({"end": {}, "handoff": {}}), "at most one"),
             (json!({"set": {"tag.vip": "true"}}), "cannot be set"),
             (json!({"set": {"key": "secrets.token"}}), "there is no `secrets`"),
         ] {

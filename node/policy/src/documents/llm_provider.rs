@@ -19,12 +19,12 @@ pub struct LlmProvider {
     #[schema(max_length = 64)]
     pub key: Option<String>,
     /// How long an answer is waited for.
-    #[serde(default = "deadline_ms")]
+    #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 600_000)]
-    pub deadline_ms: u64,
+    pub timeout_ms: u64,
 }
 
-fn deadline_ms() -> u64 {
+fn timeout_ms() -> u64 {
     10_000
 }
 

@@ -26,15 +26,15 @@ pub struct RedactionRule {
     /// What stands where the pattern has found something.
     #[serde(default = "stars", skip_serializing_if = "is_stars")]
     #[schema(max_length = 64, example = "[account]")]
-    pub instead: String,
+    pub replacement: String,
 }
 
 fn stars() -> String {
     "***".to_owned()
 }
 
-fn is_stars(instead: &str) -> bool {
-    instead == stars()
+fn is_stars(replacement: &str) -> bool {
+    replacement == stars()
 }
 
 pub(super) fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
@@ -100,7 +100,7 @@ impl FromIterator<RedactionRule> for Redactor {
             all.card_numbers |= mask.card_numbers;
             // It was tried when it was set.
             let pattern = mask.pattern.and_then(|pattern| compiled(&pattern).ok());
-            all.patterns.extend(pattern.map(|pattern| (pattern, mask.instead)));
+            all.patterns.extend(pattern.map(|pattern| (pattern, mask.replacement)));
         }
         all
     }
@@ -117,8 +117,8 @@ impl Redactor {
         if self.card_numbers {
             hide_cards(text);
         }
-        for (pattern, instead) in &self.patterns {
-            if let std::borrow::Cow::Owned(hidden) = pattern.replace_all(text, NoExpand(instead)) {
+        for (pattern, replacement) in &self.patterns {
+            if let std::borrow::Cow::Owned(hidden) = pattern.replace_all(text, NoExpand(replacement)) {
                 *text = hidden;
             }
         }
@@ -222,11 +222,11 @@ fn hide_cards(text: &mut String) {
 mod tests {
     use super::*;
 
-    fn mask(pattern: &str, instead: &str) -> RedactionRule {
+    fn mask(pattern: &str, replacement: &str) -> RedactionRule {
         RedactionRule {
             card_numbers: false,
             pattern: Some(pattern.to_owned()),
-            instead: instead.to_owned(),
+            replacement: replacement.to_owned(),
         }
     }
 
@@ -241,7 +241,7 @@ mod tests {
         let cards = Redactor::from_iter([RedactionRule {
             card_numbers: true,
             pattern: None,
-            instead: stars(),
+            replacement: stars(),
         }]);
         for (said, kept) in [
             ("4111111111111111", "************1111"),

@@ -13,7 +13,7 @@ use super::Document;
 pub struct RetentionRule {
     /// After so many days they are forgotten, for good. Conversations that are still open are kept until they are over.
     #[schema(minimum = 1, maximum = 36500, example = 90)]
-    pub keep_days: u32,
+    pub retention_days: u32,
     /// Those that begin in these queues; in all, if none is named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]

@@ -20,7 +20,7 @@ pub struct Survey {
     pub queues: Vec<QueueId>,
     /// It is not asked in the chat, but by a message with a link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub later: Option<SurveyLater>,
+    pub delayed: Option<SurveyDelay>,
 }
 
 /// One question of a survey.
@@ -35,7 +35,7 @@ pub struct SurveyQuestion {
     pub label: BTreeMap<String, String>,
     /// What kind of answer it has.
     #[serde(default)]
-    pub asks: SurveyAsks,
+    pub r#type: SurveyQuestionType,
     /// Of a text: only these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
@@ -45,7 +45,7 @@ pub struct SurveyQuestion {
 /// What kind of answer a question has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum SurveyAsks {
+pub enum SurveyQuestionType {
     /// Words.
     #[default]
     Text,
@@ -58,7 +58,7 @@ pub enum SurveyAsks {
 /// How a survey is sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SurveyLater {
+pub struct SurveyDelay {
     /// So long after the end of the conversation; five days at most.
     // The feed, which tells of ends, is kept for seven.
     #[schema(minimum = 0, maximum = 432_000_000)]
@@ -69,14 +69,14 @@ pub struct SurveyLater {
     /// Where customers reach the cluster; the first node's `api_advertise` unless given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 200, pattern = "^https?://[^/ ]+$", example = "https://chat.example")]
-    pub site: Option<String>,
+    pub base_url: Option<String>,
 }
 
 impl Document for Survey {
     const KIND: &'static str = "survey";
 
     fn needs(&self) -> Vec<Needed> {
-        let campaign = self.later.iter().map(|later| id_of::<Campaign>(&later.campaign));
+        let campaign = self.delayed.iter().map(|delay| id_of::<Campaign>(&delay.campaign));
         let queues = self.queues.iter().copied().map(Needed::Queue);
         campaign.map(Needed::Document).chain(queues).collect()
     }
@@ -84,8 +84,8 @@ impl Document for Survey {
     fn mistake(&self) -> Option<(&'static str, String)> {
         let mut names = BTreeSet::new();
         let wrong = self.questions.iter().find_map(|question| {
-            let (name, is_number) = (&question.name, question.asks != SurveyAsks::Text);
-            let alike = self.questions.iter().filter(|other| other.asks == question.asks);
+            let (name, is_number) = (&question.name, question.r#type != SurveyQuestionType::Text);
+            let alike = self.questions.iter().filter(|other| other.r#type == question.r#type);
             if !names.insert(name) {
                 Some(format!("two questions are called `{name}`"))
             } else if is_number && alike.count() > 1 {

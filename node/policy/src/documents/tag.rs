@@ -13,7 +13,7 @@ pub struct Tag {
     pub description: String,
     /// It is on conversations, but put on none any more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub retired: bool,
+    pub archived: bool,
 }
 
 impl Document for Tag {

@@ -15,7 +15,7 @@ pub struct Widget {
     pub origins: Vec<String>,
     /// When its button is there.
     #[serde(default)]
-    pub shown: WidgetShown,
+    pub visibility: WidgetVisibility,
     /// What is written above the chat.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub title: BTreeMap<String, String>,
@@ -32,24 +32,24 @@ pub struct Widget {
     /// When it speaks first, as long as somebody is there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32)]
-    pub invitations: Vec<Invitation>,
+    pub proactive_messages: Vec<ProactiveMessage>,
     /// The colour of its button and of what customers write: `#0b5fb0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^#[0-9a-fA-F]{6}$", example = "#0b5fb0")]
     pub color: Option<String>,
     /// In which corner it is.
     #[serde(default)]
-    pub side: WidgetSide,
+    pub position: WidgetPosition,
     /// The account (a document of the kind `channel`, with `push`) that tells customers of answers when they have left the page, if they want it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
-    pub notifies: Option<String>,
+    pub push_channel: Option<String>,
 }
 
 /// When a widget's button is there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum WidgetShown {
+pub enum WidgetVisibility {
     /// Always: who comes at night leaves a message.
     #[default]
     Always,
@@ -62,7 +62,7 @@ pub enum WidgetShown {
 /// In which corner a widget is; where one writes from right to left, it is the other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum WidgetSide {
+pub enum WidgetPosition {
     /// Below, where lines end.
     #[default]
     End,
@@ -82,7 +82,7 @@ pub struct WidgetField {
     pub label: BTreeMap<String, String>,
     /// What is typed.
     #[serde(default)]
-    pub values: WidgetFieldType,
+    pub r#type: WidgetFieldType,
     /// Only these; any, if none is named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
@@ -110,7 +110,7 @@ pub enum WidgetFieldType {
 /// Something that the widget says by itself, once in a visit, when all of this is so.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Invitation {
+pub struct ProactiveMessage {
     /// What it says.
     #[schema(value_type = BTreeMap<String, String>, example = json!({"en": "Can we help you to choose?"}))]
     pub text: BTreeMap<String, String>,
@@ -134,7 +134,7 @@ impl Document for Widget {
     const KIND: &'static str = "widget";
 
     fn needs(&self) -> Vec<Needed> {
-        let account = self.notifies.as_deref().map(id_of::<ChannelAccount>);
+        let account = self.push_channel.as_deref().map(id_of::<ChannelAccount>);
         account.map(Needed::Document).into_iter().collect()
     }
 

@@ -65,7 +65,7 @@ impl Look<'_> {
                     );
                     self.warning("closed_moves_to_closed", spot(Thing::Queue(*id), "closed_move_to"), why);
                 }
-            } else if settings.calendar.is_none() && settings.when_closed != WhenClosed::Refuse {
+            } else if settings.calendar.is_none() && settings.when_closed != WhenClosed::Reject {
                 let why = "it is never closed: it has no calendar";
                 self.warning("closed_without_calendar", spot(Thing::Queue(*id), "when_closed"), why);
             }

@@ -24,12 +24,12 @@ impl Look<'_> {
 
     fn times(&mut self, id: QueueId, s: &QueueSettings) {
         let at = |key| spot(Thing::Queue(id), key);
-        if s.answer_target_ms > 0 && s.offer_timeout_ms > s.answer_target_ms && !s.auto_accept {
-            let (offer, target) = (s.offer_timeout_ms, s.answer_target_ms);
+        if s.sla_threshold_ms > 0 && s.offer_timeout_ms > s.sla_threshold_ms && !s.auto_accept {
+            let (offer, target) = (s.offer_timeout_ms, s.sla_threshold_ms);
             let why = format!("one offer may take {offer} ms, longer than the answer target of {target} ms");
             self.warning("offer_timeout_beyond_target", at("offer_timeout"), why);
         }
-        if let ReturnWhenFull::WaitForOwnerMs(wait_ms) = s.return_when_full
+        if let ReturnWhenFull::WaitForAssigneeMs(wait_ms) = s.return_when_full
             && s.wait_max_ms > 0
             && wait_ms > s.wait_max_ms
         {
@@ -43,7 +43,7 @@ impl Look<'_> {
             let why = "it is paused before a silent abandonment can be noticed";
             self.warning("silent_abandon_after_idle_pause", at("silent_abandon"), why);
         }
-        if s.short_abandon_ms > s.answer_target_ms && s.answer_target_ms > 0 {
+        if s.short_abandon_ms > s.sla_threshold_ms && s.sla_threshold_ms > 0 {
             let why = "who leaves within the answer target counts as a short abandon: the service level looks better than it is";
             self.warning("short_abandon_beyond_target", at("short_abandon"), why);
         }
@@ -152,9 +152,9 @@ impl Look<'_> {
                 self.warning("ring_without_members", step(Thing::Queue(id), "rings", at), why);
             }
         }
-        if usize::from(s.offers_at_once) > tiers.len() {
-            let why = format!("{} offers at once, and {} agents", s.offers_at_once, tiers.len());
-            self.warning("offers_beyond_agents", spot(Thing::Queue(id), "offers_at_once"), why);
+        if usize::from(s.parallel_offers) > tiers.len() {
+            let why = format!("{} offers at once, and {} agents", s.parallel_offers, tiers.len());
+            self.warning("offers_beyond_agents", spot(Thing::Queue(id), "parallel_offers"), why);
         }
     }
 
@@ -176,7 +176,7 @@ impl Look<'_> {
                 ("weight", is.weight != usual.weight, CrossQueue::Weighted),
                 ("rank", is.rank != usual.rank, CrossQueue::StrictRank),
                 ("ratio", is.ratio != usual.ratio, CrossQueue::FixedQueueRatio),
-                ("cost", is.cost != usual.cost, CrossQueue::GeneralisedCmu),
+                ("cost", is.cost != usual.cost, CrossQueue::GeneralizedCmu),
             ] {
                 if set && cross_queue != asks {
                     let why = format!("its {key} counts for nothing: the choice among queues does not ask for it");

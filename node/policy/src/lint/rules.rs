@@ -100,7 +100,7 @@ impl Look<'_> {
             if !self.agents.is_empty() && !self.agents.contains_key(&preference.agent) {
                 self.error("unknown_agent", here.clone(), "it prefers an agent who is not there");
             }
-            let target_ms = known.first().map_or(0, |id| policy.queues[id].answer_target_ms);
+            let target_ms = known.first().map_or(0, |id| policy.queues[id].sla_threshold_ms);
             if preference.wait_ms > target_ms && target_ms > 0 {
                 let why = format!(
                     "the preferred agent is waited for {} ms, longer than the queue's answer target of {target_ms} ms",

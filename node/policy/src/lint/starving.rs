@@ -21,7 +21,7 @@ impl Look<'_> {
             if settings.order == Order::StrictPriority && !has_relief(*id, settings, *high) {
                 let why = format!(
                     "priority {high} goes before {low} whatever the age: while such customers keep coming, the others never get their \
-                     turn; write order = \"linear_ageing\" with an ageing_step, or let an escalation raise who has waited to priority {high}"
+                     turn; write order = \"linear_aging\" with an aging_step, or let an escalation raise who has waited to priority {high}"
                 );
                 self.warning("priority_may_starve", spot(Thing::Queue(*id), "order"), why);
             }

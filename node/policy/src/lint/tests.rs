@@ -184,7 +184,7 @@ fn customers_who_may_never_get_their_turn() {
     let starves = ["Warning priority_may_starve: queue `q`"];
     let strict = "order = \"strict_priority\"\n";
     assert_eq!(of(strict), starves);
-    assert_eq!(of("order = \"linear_ageing\"\nageing_step = \"30s\""), [""; 0]);
+    assert_eq!(of("order = \"linear_aging\"\naging_step = \"30s\""), [""; 0]);
     let raised = |to: u8| format!("{strict}escalations = [{{ waited = \"2m\", raise_priority = {to} }}]");
     assert_eq!(of(&raised(8)), starves, "9 still goes first");
     assert_eq!(of(&raised(9)), [""; 0]);
@@ -227,7 +227,7 @@ fn customers_who_may_never_get_their_turn() {
 #[test]
 fn times_and_steps_that_do_not_fit() {
     let queue = "[[queue]]\nname = \"q\"\noffer_timeout = \"40s\"\nshort_abandon = \"1m\"\nsilent_abandon = \"10m\"\nidle_pause = \"5m\"\n\
-                 wait_max = \"20s\"\noffers_at_once = 3\nrings = [{ after = \"3m\" }, { after = \"20s\" }]\n\
+                 wait_max = \"20s\"\nparallel_offers = 3\nrings = [{ after = \"3m\" }, { after = \"20s\" }]\n\
                  order = \"accumulating_priority\"\ncredit = { 1 = 3 }\n\
                  relaxations = [{ after = \"2m\", drop = true }]\nweight = 2\n\
                  escalations = [{ waited = \"2m\", close = \"Sorry.\" }, { waited = \"3m\", raise_priority = 9 }]\n";

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use protocol::attribute::{AttributeOrNull, Attributes, attributes_in, attributes_out, without_nulls};
 
 /// How long conversations are held for an agent whose connections are gone, unless set.
-const LEASE_HOLD_DEFAULT_MS: u64 = 30_000;
+const DISCONNECT_GRACE_DEFAULT_MS: u64 = 30_000;
 
 /// An agent. Only the name is needed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -30,12 +30,12 @@ pub struct AgentBody {
     #[serde(deserialize_with = "capacity_with_defaults")]
     pub capacity: Capacity,
     /// May take a chosen waiting conversation.
-    pub may_pull: bool,
+    pub can_self_assign: bool,
     /// May assign by hand, override, and act on others' conversations.
     pub supervisor: bool,
     /// How long conversations are held when all connections are gone.
     #[schema(value_type = Duration)]
-    pub lease_hold_ms: u64,
+    pub disconnect_grace_ms: u64,
     /// How they belong to queues, where it is not the usual; a queue that is only named here is served as well.
     pub memberships: BTreeMap<QueueId, Membership>,
     /// How fast new work may come.
@@ -86,7 +86,7 @@ impl Default for AgentBody {
     fn default() -> Self {
         Self::from(&AgentSettings {
             capacity: Capacity::every_channel(Capacity::DEFAULT_TOTAL),
-            lease_hold_ms: LEASE_HOLD_DEFAULT_MS,
+            disconnect_grace_ms: DISCONNECT_GRACE_DEFAULT_MS,
             ..AgentSettings::default()
         })
     }
@@ -100,9 +100,9 @@ impl From<&AgentSettings> for AgentBody {
             skills: from.skills.clone(),
             queues: from.queues.keys().copied().collect(),
             capacity: from.capacity.clone(),
-            may_pull: from.may_pull,
+            can_self_assign: from.can_self_assign,
             supervisor: from.supervisor,
-            lease_hold_ms: from.lease_hold_ms,
+            disconnect_grace_ms: from.disconnect_grace_ms,
             memberships: memberships.map(|(queue, how)| (*queue, *how)).collect(),
             rate: from.rate,
             warm_up_ms: from.warm_up_ms,
@@ -120,9 +120,9 @@ impl From<AgentBody> for AgentSettings {
             skills: from.skills,
             queues,
             capacity: from.capacity,
-            may_pull: from.may_pull,
+            can_self_assign: from.can_self_assign,
             supervisor: from.supervisor,
-            lease_hold_ms: from.lease_hold_ms,
+            disconnect_grace_ms: from.disconnect_grace_ms,
             rate: from.rate,
             warm_up_ms: from.warm_up_ms,
             attributes: attributes_in(from.attributes),

@@ -26,7 +26,7 @@ pub struct RoutingBody {
     pub zone: String,
     /// First contact resolution: who does not come back within so long was helped (0: seven days).
     #[schema(value_type = Duration)]
-    pub repeat_window_ms: u64,
+    pub fcr_window_ms: u64,
     /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
     #[serde(skip_serializing_if = "routing::document::is_default")]
     #[schema(maximum = 65535)]
@@ -142,7 +142,7 @@ impl From<&RoutingSettings> for RoutingBody {
             cross_queue: from.cross_queue,
             batch_max: from.batch_max,
             zone: from.zone.clone(),
-            repeat_window_ms: from.repeat_window_ms,
+            fcr_window_ms: from.fcr_window_ms,
             open_per_channel: from.open_per_channel,
         }
     }
@@ -155,7 +155,7 @@ impl From<RoutingBody> for RoutingSettings {
             cross_queue: from.cross_queue,
             batch_max: from.batch_max,
             zone: from.zone,
-            repeat_window_ms: from.repeat_window_ms,
+            fcr_window_ms: from.fcr_window_ms,
             open_per_channel: from.open_per_channel,
             ..Self::default()
         }

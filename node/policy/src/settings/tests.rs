@@ -33,7 +33,7 @@ fn the_words_are_those_of_the_documents() {
         "name": "q",
         "relaxations": [{ "after_ms": 1, "change": { "lower_by": 2 } }, { "after_ms": 2, "skill": "x", "change": "drop" }],
         "rings": [{ "opens": { "after_ms": 5 } }, { "opens": { "while": { "service_level_below": 80 } } }],
-        "return_when_full": { "wait_for_owner_ms": 7 },
+        "return_when_full": { "wait_for_assignee_ms": 7 },
         "when_closed": { "offline": { "text": "Later." } },
         "cross_queue": { "weight": 3 },
     }))

@@ -239,7 +239,7 @@ impl Ids<'_> {
         if let ClosingAction::MoveQueue(to) = &mut settings.at_closing.then {
             *to = self.queue(*to);
         }
-        settings.people = settings.people.map(|provisional| self.queue(provisional));
+        settings.handoff_queue = settings.handoff_queue.map(|provisional| self.queue(provisional));
         settings.calendar = settings
             .calendar
             .map(|provisional| self.calendars[provisional.0 as usize - 1]);

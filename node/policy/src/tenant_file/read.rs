@@ -410,12 +410,12 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Puts the value of a variable that `client_secret_env` names where the secret itself would be; `provisioning_key_env` as well.
+/// Puts the value of a variable that `client_secret_env` names where the secret itself would be; `scim_token_env` as well.
 fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, faults: &mut Vec<Fault>) {
     let Some(Raw::Table(login)) = file.get_mut("login").map(|(_, item)| &mut item.value) else {
         return;
     };
-    for secret in ["client_secret", "provisioning_key"] {
+    for secret in ["client_secret", "scim_token"] {
         let Some((line, mut item)) = login.remove(&format!("{secret}_env")) else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! What a file may say shorter than the API: `ageing_step = "30s"` stands for `order = { linear_ageing = { step = "30s" } }`. Whoever writes
+//! What a file may say shorter than the API: `aging_step = "30s"` stands for `order = { linear_aging = { step = "30s" } }`. Whoever writes
 //! the long form is understood as well.
 //!
 //! A short form is a line of a table here: the key, and the path that it stands for.
@@ -12,11 +12,11 @@ use crate::toml_input::{Item, Raw, Table};
 type Forms = &'static [(&'static str, &'static str)];
 
 const QUEUE: Forms = &[
-    ("ageing_step", "order.linear_ageing.step"),
+    ("aging_step", "order.linear_aging.step"),
     ("credit", "order.accumulating_priority.rates"),
     ("targets", "order.earliest_deadline.targets"),
-    ("offline_text", "at_cap.offline.text"),
-    ("return_wait", "return_when_full.wait_for_owner"),
+    ("offline_text", "when_full.offline.text"),
+    ("return_wait", "return_when_full.wait_for_assignee"),
     ("closed_text", "when_closed.offline.text"),
     ("closed_move_to", "when_closed.move_queue"),
     ("closing", "at_closing.then"),
@@ -94,7 +94,7 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
         }
         apply(queue, QUEUE, faults);
         // The owner is waited for as long as is usual.
-        if matches!(queue.get("return_when_full"), Some((_, Item { value: Raw::Text(how), .. })) if how == "wait_for_owner")
+        if matches!(queue.get("return_when_full"), Some((_, Item { value: Raw::Text(how), .. })) if how == "wait_for_assignee")
         {
             queue.remove("return_when_full");
         }

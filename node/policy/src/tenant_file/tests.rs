@@ -1,6 +1,6 @@
 use routing::ids::{AgentId, CalendarId, QueueId};
 use routing::settings::{
-    AgentChoice, AtCap, CrossQueue, EscalateAction, EscalateWhen, Membership, Order, ReturnWhenFull, WrapUp,
+    AssignmentMethod, CrossQueue, EscalateAction, EscalateWhen, Membership, Order, ReturnWhenFull, WhenFull, WrapUp,
 };
 
 use super::*;
@@ -30,11 +30,11 @@ fn the_sample_file_is_read() {
         ),
         (6, 4, 9, 8)
     );
-    assert_eq!(file.queues[1].order, Order::LinearAgeing { step_ms: 30_000 });
-    assert_eq!(file.queues[1].choice, AgentChoice::MostSkilled);
+    assert_eq!(file.queues[1].order, Order::LinearAging { step_ms: 30_000 });
+    assert_eq!(file.queues[1].assignment_method, AssignmentMethod::MostSkilled);
     assert_eq!(file.queues[1].wrap_up, WrapUp::Manual { longest_ms: 120_000 });
     assert_eq!(file.queues[0].escalations[0].when, EscalateWhen::WaitedMs(45_000));
-    assert!(matches!(file.queues[2].at_cap, AtCap::Offline { .. }));
+    assert!(matches!(file.queues[2].when_full, WhenFull::Offline { .. }));
     assert_eq!(file.agents[1].skills[&SkillName("language.ja".to_owned())], 10);
     assert_eq!(file.agents[5].capacity.total, 3);
     assert_eq!(
@@ -165,7 +165,10 @@ fn everything_that_can_be_said_is_read_and_written_back() {
             rates: [1, 1, 1, 1, 1, 1, 1, 1, 4, 8]
         }
     );
-    assert_eq!((main.choice, main.offers_at_once), (AgentChoice::FixedOrder, 3));
+    assert_eq!(
+        (main.assignment_method, main.parallel_offers),
+        (AssignmentMethod::FixedOrder, 3)
+    );
     assert_eq!(
         (main.relaxations.len(), main.rings.len(), main.escalations.len()),
         (3, 5, 4)
@@ -203,7 +206,7 @@ fn everything_that_can_be_said_is_read_and_written_back() {
     assert_eq!((office.weekly.len(), office.exceptions.len()), (5 + 2, 3));
     assert_eq!(
         (file.routing.cross_queue, file.routing.batch_max),
-        (CrossQueue::GeneralisedCmu, 16)
+        (CrossQueue::GeneralizedCmu, 16)
     );
 
     let plan = file.as_it_stands();
@@ -260,15 +263,15 @@ exceptions = [
 name = \"q\"
 order = \"accumulating_priority\"
 credit = { 0 = 4, 9 = 1, 10 = 2 }
-ageing_step = \"1s\"
+aging_step = \"1s\"
 relaxations = [{ after = \"2m\", drop = true }, { after = \"1m\", lower_by = 1, prefer = true }]
 rings = [{ after = \"1m\", while_length_above = 3 }]
 calendar = \"offcie\"
 when_closed = \"offline\"
-offers_at_once = 9
+parallel_offers = 9
 weight = 0
 escalations = [{ waited = \"1m\", close = \"\" }]
-return_when_full = \"anybody\"
+return_when_full = \"any_agent\"
 return_wait = \"3s\"
 [[agent]]
 name = \"a\"
@@ -284,15 +287,15 @@ channels = { voice = { concurrent_max = 1, exclusive = true, interruptible = tru
         "line 11: `calendar[0].exceptions[0].date`: \"2026-02-30\" is not a date",
         "line 12: `calendar[0].exceptions[1].hours`: the text \"22:00-02:00\" are no hours of a day",
         "line 17: `queue[0].credit.10`: no priority",
-        "line 18: `queue[0].ageing_step`: \"accumulating_priority\" has nothing of the kind",
+        "line 18: `queue[0].aging_step`: \"accumulating_priority\" has nothing of the kind",
         "line 19: `queue[0].relaxations[1].lower_by`: one form is wanted; one of `lower_by`, `prefer`, `drop`",
         "line 20: `queue[0].rings[0].after`: one form is wanted",
         "line 21: `queue[0].calendar`: there is no calendar \"offcie\" in this file; declare it as [[calendar]]; did you mean `office`?",
         "line 22: `queue[0].when_closed`: \"offline\" needs more to be said",
-        "line 23: `queue[0].offers_at_once`: the number 9 does not fit; a whole number from 1 to 8 is wanted",
+        "line 23: `queue[0].parallel_offers`: the number 9 does not fit; a whole number from 1 to 8 is wanted",
         "line 24: `queue[0].weight`: the number 0 does not fit",
         "line 25: `queue[0].escalations[0].close`: empty",
-        "line 27: `queue[0].return_wait`: \"anybody\" has nothing of the kind",
+        "line 27: `queue[0].return_wait`: \"any_agent\" has nothing of the kind",
         "line 30: `agent[0].queues.q.tier`: the number 8 does not fit",
         "there is no queue \"r\" in this file",
         "line 31: `agent[0].rate.max`: the number 0 does not fit",
@@ -317,8 +320,8 @@ fn what_can_be_read_and_makes_no_sense_is_refused_too() {
             "`queue[0].offer_timeout`: an offer needs time to be answered",
         ),
         (
-            "auto_accept = true\noffers_at_once = 2",
-            "`queue[0].offers_at_once`: one agent at a time is assigned without asking",
+            "auto_accept = true\nparallel_offers = 2",
+            "`queue[0].parallel_offers`: one agent at a time is assigned without asking",
         ),
         (
             "when_closed = \"move\"\nclosed_move_to = \"q\"",
@@ -342,17 +345,14 @@ fn the_long_form_is_the_same_as_the_short_one() {
         file.queues[0].clone()
     };
     for (short, long) in [
+        ("aging_step = \"30s\"", "order = { linear_aging = { step = \"30s\" } }"),
         (
-            "ageing_step = \"30s\"",
-            "order = { linear_ageing = { step = \"30s\" } }",
+            "order = \"linear_aging\"\naging_step = \"30s\"",
+            "order = { linear_aging = { step_ms = 30000 } }",
         ),
         (
-            "order = \"linear_ageing\"\nageing_step = \"30s\"",
-            "order = { linear_ageing = { step_ms = 30000 } }",
-        ),
-        (
-            "at_cap = \"offline\"\noffline_text = \"Later.\"",
-            "at_cap = { offline = { text = \"Later.\" } }",
+            "when_full = \"offline\"\noffline_text = \"Later.\"",
+            "when_full = { offline = { text = \"Later.\" } }",
         ),
         (
             "escalations = [{ waited = \"1m\", raise_priority = 8 }]",
@@ -388,7 +388,7 @@ name = \"billing\"
 name = \"sales\"
 order = \"agin\"
 offer_timeout = \"20 s\"
-choice = \"longest_idel\"
+assignment_method = \"longest_idel\"
 wrap_up = { timed = \"10s\", manual_longest = \"1m\" }
 escalations = [{ waited = \"1m\" }, { waited = \"1m\", move_to = \"sale\" }]
 lenght_max = 3
@@ -415,9 +415,9 @@ secret = \"short\"
     let expected = [
         "line 2: `tenant.name`: empty",
         "line 6: `skill[1].name`: there is another skill \"billing\"",
-        "line 9: `queue[0].order`: unknown value \"agin\"; known are: strict_priority, linear_ageing,",
+        "line 9: `queue[0].order`: unknown value \"agin\"; known are: strict_priority, linear_aging,",
         "line 10: `queue[0].offer_timeout`: the text \"20 s\" is not a valid duration; a duration is written like \"20s\"",
-        "line 11: `queue[0].choice`: unknown value \"longest_idel\"; did you mean `longest_idle`?",
+        "line 11: `queue[0].assignment_method`: unknown value \"longest_idel\"; did you mean `longest_idle`?",
         "line 12: `queue[0].wrap_up`: one form is wanted; one of `none`, `timed`, `manual`",
         "line 13: `queue[0].escalations[0].action`: missing",
         "line 13: `queue[0].escalations[1].move_to`: there is no queue \"sale\" in this file; declare it as [[queue]]; did you mean `sales`?",

@@ -71,7 +71,7 @@ fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
             let said = document.body.as_deref().map(serde_json::from_str::<RetentionRule>);
             let Some(Ok(said)) = said else { continue };
             let rule = said.number(&document.document.name);
-            let before_ms = now_ms.saturating_sub(Millis::from(said.keep_days) * DAY_MS) / STEP_MS * STEP_MS;
+            let before_ms = now_ms.saturating_sub(Millis::from(said.retention_days) * DAY_MS) / STEP_MS * STEP_MS;
             // The newest that there can be among them.
             let Some(newest_ms) = before_ms.checked_sub(1) else {
                 continue;

@@ -99,7 +99,7 @@ impl Measures {
 
 fn answered(tenant: &str, queue: &QueueSettings, waited_ms: u64) {
     metrics::waited(tenant, &queue.name, "answered", Duration::from_millis(waited_ms));
-    if waited_ms <= queue.answer_target_ms {
+    if waited_ms <= queue.sla_threshold_ms {
         metrics::answered_in_threshold(tenant, &queue.name);
     }
 }

@@ -121,7 +121,10 @@ pub(crate) async fn write_to(
     match waits_ms.map_err(|wrong| Problem::invalid("invalid_value", "/time_zone", wrong))? {
         0 => {}
         wait_ms => {
-            let detail = format!("in {zone} messages leave from {} to {}", campaign.from, campaign.until);
+            let detail = format!(
+                "in {zone} messages leave from {} to {}",
+                campaign.start_time, campaign.end_time
+            );
             return Err(later("outside_hours", detail, wait_ms));
         }
     }
@@ -151,7 +154,7 @@ pub(crate) async fn write_to(
         attributes: start.attributes,
         queue: campaign.queue,
         body: Text::plain(&message.text).into(),
-        answers_ms: u64::from(campaign.answers_hours) * 60 * MINUTE_MS,
+        answers_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
         pace_ms,
     };
     let sent = state.act(identity, key, command).await;
@@ -162,7 +165,9 @@ pub(crate) async fn write_to(
 }
 
 fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
-    let Some(field) = &campaign.consent else { return true };
+    let Some(field) = &campaign.consent_field else {
+        return true;
+    };
     known.is_some_and(|known| known.fields.get(field) == Some(&Value::Bool(true)))
 }
 
@@ -180,7 +185,7 @@ fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
         return Err(later("agents_busy", detail, BUSY_MS));
     }
     let handle_ms = if room.handle_ms == 0 { HANDLE_MS } else { room.handle_ms };
-    let answers = u64::from(campaign.answers_percent);
+    let answers = u64::from(campaign.expected_reply_percent);
     let by_agents = handle_ms * answers / (100 * u64::from(room.free));
     Ok(by_agents.max(MINUTE_MS / u64::from(campaign.per_minute_max)))
 }
@@ -192,7 +197,7 @@ mod tests {
     fn campaign() -> Campaign {
         let said = serde_json::json!({
             "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
-            "answers_percent": 20,
+            "expected_reply_percent": 20,
         });
         serde_json::from_value(said).unwrap()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use policy::documents::{Document, Survey, SurveyAsks, SurveyQuestion};
+use policy::documents::{Document, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity, Who};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
@@ -75,7 +75,7 @@ pub async fn after(
     let all = documents_of(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
         let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
-        let fits = view.answered_at_ms.is_some() && said.later.is_none() && said.is_for(view.queue);
+        let fits = view.answered_at_ms.is_some() && said.delayed.is_none() && said.is_for(view.queue);
         fits.then_some((version.document.name, said))
     });
     let survey = match found {
@@ -165,17 +165,17 @@ fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Verdict
     for (question, answer) in answers {
         let no = |why: &str| Problem::invalid("invalid_value", "/answers", format!("`{question}` {why}"));
         let asked = survey.questions.iter().find(|asked| asked.name == question);
-        let SurveyQuestion { asks, choices, .. } = asked.ok_or_else(|| no("is no question of this survey"))?;
-        match (asks, answer) {
-            (SurveyAsks::Satisfaction, Attribute::Number(given @ 1..=5)) => rating = Some(given as u8),
-            (SurveyAsks::Satisfaction, _) => return Err(no("takes a number from 1 to 5")),
-            (SurveyAsks::Nps, Attribute::Number(given @ 0..=10)) => nps = Some(given as u8),
-            (SurveyAsks::Nps, _) => return Err(no("takes a number from 0 to 10")),
-            (SurveyAsks::Text, Attribute::Text(text)) if choices.is_empty() || choices.contains(&text) => {
+        let SurveyQuestion { r#type, choices, .. } = asked.ok_or_else(|| no("is no question of this survey"))?;
+        match (r#type, answer) {
+            (SurveyQuestionType::Satisfaction, Attribute::Number(given @ 1..=5)) => rating = Some(given as u8),
+            (SurveyQuestionType::Satisfaction, _) => return Err(no("takes a number from 1 to 5")),
+            (SurveyQuestionType::Nps, Attribute::Number(given @ 0..=10)) => nps = Some(given as u8),
+            (SurveyQuestionType::Nps, _) => return Err(no("takes a number from 0 to 10")),
+            (SurveyQuestionType::Text, Attribute::Text(text)) if choices.is_empty() || choices.contains(&text) => {
                 words.insert(question, text);
             }
-            (SurveyAsks::Text, _) if choices.is_empty() => return Err(no("takes a text")),
-            (SurveyAsks::Text, _) => return Err(no(&format!("takes one of: {}", choices.join(", ")))),
+            (SurveyQuestionType::Text, _) if choices.is_empty() => return Err(no("takes a text")),
+            (SurveyQuestionType::Text, _) => return Err(no(&format!("takes one of: {}", choices.join(", ")))),
         }
     }
     let survey = Some(name);

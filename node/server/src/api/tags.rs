@@ -51,7 +51,7 @@ pub(super) async fn known(
     let mut offered = Vec::new();
     for document in documents_of(&*state.backend, tenant, Tag::KIND).await? {
         let tag: Option<Tag> = document.body.and_then(|said| serde_json::from_str(&said).ok());
-        offered.extend(tag.filter(|tag| !tag.retired).map(|_| document.document.name));
+        offered.extend(tag.filter(|tag| !tag.archived).map(|_| document.document.name));
     }
     let set = |(at, tag): (usize, String)| match offered.contains(&tag) {
         true => Ok(tag),

@@ -109,7 +109,7 @@ async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Arc<Widg
         signed: Arc::default(),
     };
     let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
-    let notifications = match &widget.notifies {
+    let notifications = match &widget.push_channel {
         Some(account) => notifications(state, tenant, account).await?,
         None => None,
     };
@@ -133,7 +133,7 @@ async fn notifications(state: &ApiState, tenant: TenantId, account: &str) -> Res
         Some(Ok(key)) => Some(Notifications {
             account: account.to_owned(),
             key,
-            worker: said.worker,
+            worker: said.service_worker,
         }),
         Some(Err(why)) => {
             tracing::warn!(%tenant, account, why, "there are no notifications");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use policy::documents::{Flow, FlowAnswerType, FlowLookUp, FlowStep};
+use policy::documents::{Flow, FlowAnswerType, FlowHttpRequest, FlowStep};
 use policy::language::{is_greeting, pick};
 use routing::features::FlowState;
 use routing::turn::{MESSAGES_MAX, Then};
@@ -102,8 +102,8 @@ impl Run<'_> {
         let names = steps.filter_map(|step| {
             step.ask
                 .as_ref()
-                .map(|ask| &ask.into)
-                .or_else(|| step.choose.as_ref()?.into.as_ref())
+                .map(|ask| &ask.save_to)
+                .or_else(|| step.choose.as_ref()?.save_to.as_ref())
         });
         let answers: BTreeMap<_, _> = names
             .filter_map(|name| self.talk.attributes.get_key_value(name))
@@ -208,14 +208,14 @@ impl Run<'_> {
         }
         self.set(&step.set, &Value::Null)?;
         let next = self.to(step.next.as_ref());
-        if let Some(ask) = step.ask.as_ref().filter(|ask| ask.unless_known) {
+        if let Some(ask) = step.ask.as_ref().filter(|ask| ask.skip_if_known) {
             let [attributes, trusted] = self.talk.known();
             // Any number or text of a first message could mean anything.
-            let is_distinct = self.is_first && (ask.pattern.is_some() || ask.values == FlowAnswerType::Email);
+            let is_distinct = self.is_first && (ask.pattern.is_some() || ask.r#type == FlowAnswerType::Email);
             let told = || ask.answer(&self.talk.text()).filter(|_| is_distinct);
-            if let Some(known) = ask.answer(&written(&attributes[&ask.into])).or_else(told) {
-                if trusted.get(&ask.into).is_none() {
-                    self.talk.set(ask.into.clone(), known)?;
+            if let Some(known) = ask.answer(&written(&attributes[&ask.save_to])).or_else(told) {
+                if trusted.get(&ask.save_to).is_none() {
+                    self.talk.set(ask.save_to.clone(), known)?;
                 }
                 return Ok(next);
             }
@@ -225,20 +225,20 @@ impl Run<'_> {
             return Ok(if self.article().await? {
                 next
             } else {
-                self.to(Some(&article.otherwise))
+                self.to(Some(&article.on_no_match))
             });
         }
-        if let Some(call) = &step.look_up {
+        if let Some(call) = &step.http_request {
             self.look_ups += 1;
             if self.look_ups > LOOK_UPS_MAX {
                 return Err(format!("more than {LOOK_UPS_MAX} look-ups without a question").into());
             }
             return match self.look_up(call).await {
-                Err(Stop::Flow(_)) if call.otherwise.is_some() => Ok(self.to(call.otherwise.as_ref())),
+                Err(Stop::Flow(_)) if call.on_failure.is_some() => Ok(self.to(call.on_failure.as_ref())),
                 done => done.map(|()| next),
             };
         }
-        if let Some(to) = &step.hand_over {
+        if let Some(to) = &step.handoff {
             self.talk.moves.then = Then::HandOver {
                 queue: to.queue.unwrap_or(self.talk.people),
                 agent: to.agent,
@@ -271,17 +271,17 @@ impl Run<'_> {
             && let Some(answer) = said.iter().find_map(|text| ask.answer(text))
         {
             // Not as staff's: other systems must not take an address that anybody can type for a known one.
-            self.talk.set(ask.into.clone(), answer)?;
+            self.talk.set(ask.save_to.clone(), answer)?;
             return Ok(self.to(step.next.as_ref()));
         }
         if let Some(choose) = &step.choose
             && let Some(option) = said.iter().find_map(|text| choose.chosen(text))
         {
-            if let Some(into) = &choose.into {
+            if let Some(into) = &choose.save_to {
                 self.talk.set(into.clone(), json!(option.value))?;
             }
             self.talk.vote = option
-                .helped
+                .helpful
                 .and_then(|helped| Some((self.place.article.take()?, helped)));
             if let Some((_, false)) = self.talk.vote {
                 self.talk.set(UNANSWERED.to_owned(), json!(self.place.question))?;
@@ -316,7 +316,7 @@ impl Run<'_> {
         Ok(self.place.article.is_some())
     }
 
-    async fn look_up(&mut self, call: &FlowLookUp) -> Result<(), Stop> {
+    async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), Stop> {
         let named = &self.flow.secrets;
         let found = secrets_of(self.state, self.talk.tenant, named.values().map(String::as_str))
             .await

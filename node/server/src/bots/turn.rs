@@ -231,7 +231,7 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
         tenant,
         channel: view.channel.0.clone(),
         language: progress.language.clone(),
-        people: bot.people,
+        people: bot.handoff_queue,
         said,
         attributes: (*view.attributes).clone(),
         moves: Moves::default(),
@@ -285,7 +285,7 @@ async fn follow(
     let question = query::Availability {
         channel: view.channel.clone(),
         classification: Box::new(Classification {
-            queues: vec![bot.people],
+            queues: vec![bot.handoff_queue],
             required: view.required.clone(),
             selectors: view.selectors.iter().cloned().chain([Selector::not_a_bot()]).collect(),
             ..Classification::default()
@@ -297,8 +297,8 @@ async fn follow(
         return Ok(Err(format!("the flow `{name}` is gone")));
     };
     // A closed queue may send newcomers to another one, which is open.
-    let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.people);
-    let within = Duration::from_millis(bot.deadline_ms);
+    let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.handoff_queue);
+    let within = Duration::from_millis(bot.timeout_ms);
     let at = flow::run(state, &flow, (open, open && people.staffed), (at, within), talk).await?;
     Ok(at.map(|state| progress.flow = Some(RunningFlow { name, version, state })))
 }

@@ -88,7 +88,7 @@ pub(super) async fn ask(
         talk.moves.then = Then::Close { resolved: true };
     }
     let Some(to) = reply.hand_over else { return Ok(Ok(())) };
-    let (mut queue, mut agent) = (bot.people, None);
+    let (mut queue, mut agent) = (bot.handoff_queue, None);
     if let Some(name) = to.queue {
         let all = state.ask(tenant, query::Queues).await?;
         match all.iter().find(|one| one.settings.name == name) {
@@ -125,11 +125,11 @@ async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Resul
                 why.clone_from(reason);
             }
         });
-    let result = timeout(Duration::from_millis(bot.deadline_ms), retries).await;
+    let result = timeout(Duration::from_millis(bot.timeout_ms), retries).await;
     match result {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(Failure::Permanent(reason))) => Err(reason),
-        _ => Err(format!("the bot did not answer within {} ms: {why}", bot.deadline_ms)),
+        _ => Err(format!("the bot did not answer within {} ms: {why}", bot.timeout_ms)),
     }
 }
 
@@ -138,7 +138,7 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
         .map_err(Failure::Permanent)?
         .post(bot.url.as_deref().unwrap_or_default())
         // Overrides the client's own timeout, which may be shorter.
-        .timeout(Duration::from_millis(bot.deadline_ms))
+        .timeout(Duration::from_millis(bot.timeout_ms))
         .header(CONTENT_TYPE, "application/json");
     let request = secret.and_then(|secret| signed(request, secret, id, body));
     let request = request.ok_or_else(|| Failure::Permanent("the bot's secret is not written `whsec_…`".to_owned()))?;

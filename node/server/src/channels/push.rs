@@ -95,7 +95,7 @@ impl WebPushChannel {
             None => Url::parse(known).is_ok_and(|known| endpoint.as_str().starts_with(known.as_str())),
         };
         let is_plain = endpoint.username().is_empty() && endpoint.password().is_none();
-        is_plain && self.config.services.iter().any(is)
+        is_plain && self.config.allowed_endpoints.iter().any(is)
     }
 
     fn request(&self, to: &PushSubscription, said: &str) -> Result<reqwest::Request, String> {
@@ -149,7 +149,7 @@ impl Channel for WebPushChannel {
         };
         if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
             return SendResult::AddressGone(
-                "their browser's notifications go to nobody who is in `services`".to_owned(),
+                "their browser's notifications go to nobody who is in `allowed_endpoints`".to_owned(),
             );
         }
         let text = match &message.file {

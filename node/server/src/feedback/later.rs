@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyLater, id_of};
+use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyDelay, id_of};
 use routing::command::Command;
 use routing::event::{EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -55,7 +55,7 @@ pub async fn keep(engine: Engine, state: ApiState) {
 
 async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Problem> {
     let survey: Option<Survey> = state.document(tenant, name).await?;
-    let Some((survey, later)) = survey.as_ref().and_then(|it| Some((it, it.later.as_ref()?))) else {
+    let Some((survey, later)) = survey.as_ref().and_then(|it| Some((it, it.delayed.as_ref()?))) else {
         return Ok(());
     };
     let Some(noted) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(name))).await? else {
@@ -96,7 +96,7 @@ async fn sent_later_since(state: &ApiState, tenant: TenantId, name: &str) -> Res
                 .body
                 .as_deref()
                 .and_then(|said| serde_json::from_str::<Survey>(said).ok());
-            since_ms = said.and_then(|said| said.later).and(since_ms.or(Some(one.at_ms)));
+            since_ms = said.and_then(|said| said.delayed).and(since_ms.or(Some(one.at_ms)));
             after = one.version;
         }
         if !is_full(&versions, PAGE) {
@@ -127,7 +127,7 @@ struct Sender<'a> {
     tenant: TenantId,
     name: &'a str,
     survey: &'a Survey,
-    later: &'a SurveyLater,
+    later: &'a SurveyDelay,
     /// Of the checkpoint.
     revision: u64,
     /// The last event that is done with, as the log has it, and as it is.
@@ -197,7 +197,7 @@ impl Sender<'_> {
             survey,
         };
         let first_node = || state.backend.directory().nodes.values().next().cloned();
-        let site = self.later.site.clone().or_else(first_node).unwrap_or_default();
+        let site = self.later.base_url.clone().or_else(first_node).unwrap_or_default();
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
         let mut values = template_values(&self.campaign, &customer, link);
         // Retrying cannot supply a missing value, and would hold up every later customer.

@@ -154,13 +154,13 @@ impl Helper<'_> {
             let values = set.languages.iter().map(String::as_str).chain([OTHER]);
             wanted.push(("language", "the code of its language".to_owned(), values.collect()));
         }
-        wanted.extend(set.angry_priority.map(|_| sentiment()));
+        wanted.extend(set.negative_sentiment_priority.map(|_| sentiment()));
         wanted.retain(|(name, ..)| is_open(start, name));
         if wanted.is_empty() {
             return;
         }
         let asked = self.labels(&start.customer, vec![text], &wanted);
-        let record = match tokio::time::timeout(Duration::from_millis(set.labels_within_ms), asked).await {
+        let record = match tokio::time::timeout(Duration::from_millis(set.classification_timeout_ms), asked).await {
             Ok(Ok((labels, by))) => {
                 let known = labels
                     .iter()
@@ -174,7 +174,7 @@ impl Helper<'_> {
             Ok(Err(problem)) => format!("no: {}", problem.detail),
             Err(_) => {
                 metrics::model_call("failed");
-                format!("no: there was no answer within {} ms", set.labels_within_ms)
+                format!("no: there was no answer within {} ms", set.classification_timeout_ms)
             }
         };
         start.attributes.insert(LABELLED.to_owned(), attribute(&record));
@@ -186,7 +186,7 @@ impl Helper<'_> {
             start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELLED);
         if let Some(priority) = self
             .set
-            .angry_priority
+            .negative_sentiment_priority
             .filter(|priority| is_angry && *priority > given.priority)
         {
             let why = format!("from {} to {priority}: the first message is angry", given.priority);

@@ -47,7 +47,8 @@ pub(crate) async fn follow(
     (read, last): (Option<u64>, u64),
 ) -> Result<u64, Problem> {
     let helper = Helper::find(core, tenant).await?;
-    let Some(helper) = helper.filter(|helper| helper.reviews() || helper.set.angry_priority.is_some()) else {
+    let Some(helper) = helper.filter(|helper| helper.reviews() || helper.set.negative_sentiment_priority.is_some())
+    else {
         return Ok(last);
     };
     let (used, kept) = tally::read::<Used>(core, tenant, &helper.id).await?;
@@ -74,7 +75,7 @@ pub(crate) async fn follow(
             EntryKind::Message {
                 author: Author::Customer,
                 ..
-            } if helper.set.angry_priority.is_some() => {
+            } if helper.set.negative_sentiment_priority.is_some() => {
                 due.entry(entry.conversation).or_default().messages.push(entry);
             }
             _ => {}
@@ -140,7 +141,7 @@ impl Helper<'_> {
             .collect();
         let higher = self
             .set
-            .angry_priority
+            .negative_sentiment_priority
             .filter(|priority| matters && *priority > view.priority);
         let (Some(priority), Some(last)) = (higher, later.last()) else {
             return Ok(false);
@@ -193,7 +194,7 @@ impl Helper<'_> {
         for name in &self.set.tags {
             if let Some(Tag {
                 description,
-                retired: false,
+                archived: false,
             }) = self.document(Some(name)).await?
             {
                 wanted.push((

@@ -28,7 +28,7 @@ pub struct Board {
 #[allow(missing_docs)]
 pub struct QueueNow {
     pub open: bool,
-    pub answer_target_ms: u64,
+    pub sla_threshold_ms: u64,
     pub first: Option<ConversationId>,
     pub counts: BoardCounts,
 }
@@ -107,7 +107,7 @@ pub fn board(tenant: &Tenant, at_ms: Millis) -> Board {
         let available = available.get(&view.queue).copied().unwrap_or_default();
         queues.push(QueueNow {
             open: view.open,
-            answer_target_ms: view.settings.answer_target_ms,
+            sla_threshold_ms: view.settings.sla_threshold_ms,
             first: oldest.first().map(|(_, conversation)| *conversation),
             counts: counts(tenant.queue_counts(view.queue), available, oldest.first()),
         });

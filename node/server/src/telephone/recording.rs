@@ -103,7 +103,7 @@ async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> any
     let mut request = client()
         .map_err(anyhow::Error::msg)?
         .post(model.endpoint("audio/transcriptions"))
-        .timeout(Duration::from_millis(model.deadline_ms))
+        .timeout(Duration::from_millis(model.timeout_ms))
         .header(
             header::CONTENT_TYPE,
             format!("multipart/form-data; boundary={boundary}"),

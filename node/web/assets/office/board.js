@@ -10,7 +10,7 @@ const EVERY_MS = 1000;
 const STATES = ["free", "busy", "away", "draining", "suspect"];
 
 const stateOf = ({ presence, load }) => (presence === "available" ? (load ? "busy" : "free") : presenceOf(presence));
-const isLate = (queue) => queue.longest_wait_ms > queue.answer_target_ms;
+const isLate = (queue) => queue.longest_wait_ms > queue.sla_threshold_ms;
 const isAlone = (queue) => queue.waiting > 0 && !queue.available;
 
 function agentTile() {

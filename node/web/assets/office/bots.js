@@ -92,5 +92,5 @@ export const BOT_KINDS = {
   flow: { title: t("Flows"), doc: "bots.md", first: ["steps"], fresh: () => ({ steps: [{ say: { [language]: "" } }] }), beside: trial },
   bot: { title: t("Bots"), doc: "bots.md", naming: { flow: "flow", secret: "secret" } },
   llm_provider: { title: t("LLM providers"), doc: "models.md", naming: { key: "secret" } },
-  assistant: { title: t("Assistant"), doc: "models.md", naming: { model: "llm_provider" } },
+  assistant: { title: t("Assistant"), doc: "models.md", naming: { llm_provider: "llm_provider" } },
 };

@@ -41,12 +41,12 @@ async function widgetPreview(name) {
   const [address, ...sheets] = await Promise.all([publicAddress(), sheet("/web/kaiwa.css"), sheet("/web/widget.css")]);
   sheets.push(await new CSSStyleSheet().replace(`:host { position: absolute; z-index: 0; width: min(24rem, 100% - 2rem); }
     #panel { position: absolute; inset: auto 0 4.25rem; width: auto; height: 27rem; }`));
-  const draw = ({ title, greeting, fields = [], color, side = "end" }, code) => {
+  const draw = ({ title, greeting, fields = [], color, position = "end" }, code) => {
     const say = words([code]);
     const chat = build(say, { title: own(title, code, say.chat), greeting: own(greeting, code, say.greeting), fields });
     chat.querySelector("#begin").hidden = false;
     chat.onsubmit = (event) => event.preventDefault();
-    const host = make("div", { id: "preview", "data-side": side });
+    const host = make("div", { id: "preview", "data-side": position });
     if (/^#[0-9a-f]{6}$/i.test(color)) {
       host.style.setProperty("--accent", color);
       host.style.setProperty("--accent-ink", inkOn(color));
@@ -114,8 +114,8 @@ export const KINDS = {
   widget: {
     title: t("Widgets"),
     doc: "widget.md",
-    first: ["color", "side", "shown", "origins", "title", "greeting", "fields"],
-    naming: { notifies: "channel" },
+    first: ["color", "position", "visibility", "origins", "title", "greeting", "fields"],
+    naming: { push_channel: "channel" },
     fresh: async () => ({ origins: [await publicAddress()] }),
     beside: widgetPreview,
   },
@@ -123,14 +123,14 @@ export const KINDS = {
   survey: {
     title: t("Surveys"),
     doc: "feedback.md",
-    first: ["questions", "queues", "later"],
+    first: ["questions", "queues", "delayed"],
     naming: { campaign: "campaign" },
-    fresh: () => ({ questions: [{ name: "recommend", asks: "nps" }, { name: "why", asks: "text" }] }),
+    fresh: () => ({ questions: [{ name: "recommend", type: "nps" }, { name: "why", type: "text" }] }),
     beside: () => preview(({ questions }, code) => surveyForm(document, questions, code, () => undefined)),
   },
   voice_line: { title: t("Voice lines"), doc: "telephone.md", naming: { secret: "secret", transcribe_with: "llm_provider" } },
   webrtc: { title: t("Calls in chats"), doc: "calls.md", naming: { secret: "secret" } },
-  campaign: { title: t("Campaigns"), doc: "campaigns.md", naming: { account: "channel", consent: "customer_field" } },
+  campaign: { title: t("Campaigns"), doc: "campaigns.md", naming: { account: "channel", consent_field: "customer_field" } },
   ...BOT_KINDS,
   canned_response: { title: t("Canned responses") },
   tag: { title: t("Tags") },

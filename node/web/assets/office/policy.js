@@ -7,7 +7,7 @@ import { button, buttons, list, panel, plain, popup, quiet, sideBySide, table, t
 import { label, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
 
-export const FIRST = { queue: ["name", "answer_target_ms", "calendar", "choice", "offer_timeout_ms", "auto_accept", "greeting", "order", "when_closed"] };
+export const FIRST = { queue: ["name", "sla_threshold_ms", "calendar", "assignment_method", "offer_timeout_ms", "auto_accept", "greeting", "order", "when_closed"] };
 
 export const draft = {
   policy: null,
@@ -142,8 +142,8 @@ export const queues = {
       return [
         { name: "agents", text: ({ id }) => agents.filter(({ settings }) => settings.queues.includes(id) || settings.memberships?.[id]).length },
         { name: "calendar", text: ({ calendar }) => calendars[calendar]?.name ?? t("Always open") },
-        { name: "choice", text: ({ choice }) => choice && label(choice) },
-        "answer_target_ms",
+        { name: "assignment_method", text: ({ assignment_method: method }) => method && label(method) },
+        "sla_threshold_ms",
       ];
     },
   }),

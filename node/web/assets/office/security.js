@@ -51,7 +51,7 @@ async function showRoles(view) {
     const hidden = (secret) => secret && "…";
     const { value } = edited;
     if (!edited.reportValidity()) return;
-    await call("PUT", of("/login"), value, { shown: { ...value, client_secret: hidden(value.client_secret), provisioning_key: hidden(value.provisioning_key) } });
+    await call("PUT", of("/login"), value, { shown: { ...value, client_secret: hidden(value.client_secret), scim_token: hidden(value.scim_token) } });
     go({}, t("Saved."));
   };
   const end = risky(t("Remove"), t("Sign out everybody who came by this login?"), () => call("DELETE", of("/login")).then(() => go({}, t("Removed."))));

@@ -80,7 +80,7 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
     }
     match at_closing.then {
         ClosingAction::Serve => Ok(()),
-        ClosingAction::Later => deferred_admission::put_by(d, id, queue),
+        ClosingAction::Snooze => deferred_admission::put_by(d, id, queue),
         // The other queue lets in whom it has room for: all at once would be counted as none.
         ClosingAction::MoveQueue(to) => {
             d.conversation_mut(id)?

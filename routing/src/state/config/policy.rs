@@ -118,7 +118,7 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
     )?;
     validate::text("zone", &settings.zone)?;
     validate::text("zones_release", &settings.zones_release)?;
-    validate::duration("repeat_window_ms", settings.repeat_window_ms)?;
+    validate::duration("fcr_window_ms", settings.fcr_window_ms)?;
     days(&settings.day_starts_ms)?;
     let now = d.routing();
     let mut settings = settings.clone();

@@ -232,7 +232,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
         validate::duration("window_ms", rate.window_ms)?;
     }
     validate::duration("warm_up_ms", s.warm_up_ms)?;
-    validate::duration("lease_hold_ms", s.lease_hold_ms)
+    validate::duration("disconnect_grace_ms", s.disconnect_grace_ms)
 }
 
 pub(crate) fn remove_agent(d: &mut Draft<'_>, id: AgentId) -> Result<Receipt, Rejection> {

@@ -4,8 +4,8 @@ use crate::ids::{QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{
-    AtCap, ClosingAction, EscalateAction, EscalateWhen, Order, QueueSettings, ReturnWhenFull, Ring, RingOpens,
-    ShareRule, SkillChange, WhenClosed, WrapUp,
+    ClosingAction, EscalateAction, EscalateWhen, Order, QueueSettings, ReturnWhenFull, Ring, RingOpens, ShareRule,
+    SkillChange, WhenClosed, WhenFull, WrapUp,
 };
 use crate::state::validate::{self, AllKnown, Known};
 
@@ -19,14 +19,14 @@ pub(crate) fn check(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<()
             "an offer needs time to be answered",
         ));
     }
-    let at_once = usize::from(s.offers_at_once);
+    let at_once = usize::from(s.parallel_offers);
     if at_once == 0 {
-        return Err(validate::invalid("offers_at_once", "0: the least is 1"));
+        return Err(validate::invalid("parallel_offers", "0: the least is 1"));
     }
-    validate::at_most("offers_at_once", at_once, limits::OFFERS_AT_ONCE_MAX)?;
+    validate::at_most("parallel_offers", at_once, limits::PARALLEL_OFFERS_MAX)?;
     if at_once > 1 && s.auto_accept {
         return Err(validate::invalid(
-            "offers_at_once",
+            "parallel_offers",
             "one agent at a time is assigned without asking",
         ));
     }
@@ -44,8 +44,8 @@ pub(crate) fn check(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<()
     if let ClosingAction::MoveQueue(to) = s.at_closing.then {
         moves(d, id, "at_closing", to)?;
     }
-    if let Some(to) = s.people {
-        moves(d, id, "people", to)?;
+    if let Some(to) = s.handoff_queue {
+        moves(d, id, "handoff_queue", to)?;
     }
     cross_queue(s)?;
     escalations(d, id, s)
@@ -75,7 +75,7 @@ pub(crate) fn leads_to(s: &QueueSettings) -> impl Iterator<Item = QueueId> {
         ClosingAction::MoveQueue(to) => Some(to),
         _ => None,
     };
-    escalations.chain(closed).chain(closing).chain(s.people)
+    escalations.chain(closed).chain(closing).chain(s.handoff_queue)
 }
 
 /// Skills that it names.
@@ -91,12 +91,12 @@ pub(crate) fn skills(s: &QueueSettings) -> impl Iterator<Item = &SkillName> {
 fn durations(s: &QueueSettings) -> Result<(), Rejection> {
     let mut all = vec![
         ("offer_timeout_ms", s.offer_timeout_ms),
-        ("decline_exclude_ms", s.decline_exclude_ms),
+        ("reoffer_delay_ms", s.reoffer_delay_ms),
         ("wait_max_ms", s.wait_max_ms),
         ("abandon_hold_ms", s.abandon_hold_ms),
         ("short_abandon_ms", s.short_abandon_ms),
         ("reopen_window_ms", s.reopen_window_ms),
-        ("answer_target_ms", s.answer_target_ms),
+        ("sla_threshold_ms", s.sla_threshold_ms),
         ("idle_pause_ms", s.idle_pause_ms),
         ("silent_abandon_ms", s.silent_abandon_ms),
     ];
@@ -108,7 +108,7 @@ fn durations(s: &QueueSettings) -> Result<(), Rejection> {
         } => all.extend([("length_ms", length_ms), ("extension_max_ms", extension_max_ms)]),
         WrapUp::Manual { longest_ms } => all.push(("longest_ms", longest_ms)),
     }
-    if let ReturnWhenFull::WaitForOwnerMs(ms) = s.return_when_full {
+    if let ReturnWhenFull::WaitForAssigneeMs(ms) = s.return_when_full {
         all.push(("return_when_full", ms));
     }
     if let Some(no_reply) = &s.no_reply {
@@ -123,7 +123,7 @@ fn durations(s: &QueueSettings) -> Result<(), Rejection> {
 fn order(order: &Order) -> Result<(), Rejection> {
     match order {
         Order::StrictPriority => Ok(()),
-        Order::LinearAgeing { step_ms } => validate::duration("step_ms", *step_ms),
+        Order::LinearAging { step_ms } => validate::duration("step_ms", *step_ms),
         Order::AccumulatingPriority { rates } => {
             if rates.iter().all(|rate| *rate == 0) {
                 return Err(validate::invalid("rates", "at least one must be above 0"));
@@ -143,7 +143,7 @@ fn order(order: &Order) -> Result<(), Rejection> {
 }
 
 fn texts(s: &QueueSettings) -> Result<(), Rejection> {
-    if let AtCap::Offline { text } = &s.at_cap {
+    if let WhenFull::Offline { text } = &s.when_full {
         validate::at_most("offline text", text.len(), limits::BODY_MAX_BYTES)?;
     }
     if let WhenClosed::Offline { text } = &s.when_closed {

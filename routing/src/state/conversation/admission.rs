@@ -1,7 +1,7 @@
 //! Admission to queues by length cap and business hours. It is exact, because the state counts each queue and the log orders arrivals.
 //!
 //! A queue that is closed or full admits no new conversation. The first of a command's queues that is neither takes it. If there is none,
-//! the first queue whose setting is not a rejection decides: `when_closed` for a closed queue, `at_cap` for a full one. A conversation that
+//! the first queue whose setting is not a rejection decides: `when_closed` for a closed queue, `when_full` for a full one. A conversation that
 //! is moved because its queue is closed is checked against the next queue in the same way, at most [`limits::ADMISSION_QUEUES_MAX`] times.
 //!
 //! A message from an asynchronous channel is never rejected, because its sender is not connected. If no queue admits it, it waits in the
@@ -10,7 +10,7 @@
 use crate::ids::QueueId;
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::{AtCap, WhenClosed};
+use crate::settings::{WhenClosed, WhenFull};
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
 
@@ -65,7 +65,7 @@ pub(crate) fn instead(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejectio
 /// The same for a customer who comes back to it: they are taken offline like others.
 pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
-        Some(Place::Offline { queue: of, .. }) if d.queue(of)?.settings.offline_ends => not_admitted(d, queue),
+        Some(Place::Offline { queue: of, .. }) if d.queue(of)?.settings.close_when_offline => not_admitted(d, queue),
         Some(place) => Ok(place),
         None => not_admitted(d, queue),
     }
@@ -90,9 +90,9 @@ fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Place>, Rejec
         })
     };
     let may_wait = row.open || row.settings.when_closed == WhenClosed::Wait;
-    Ok(match (&row.settings.when_closed, &row.settings.at_cap) {
+    Ok(match (&row.settings.when_closed, &row.settings.when_full) {
         _ if may_wait && has_room(d, queue) => Some(Place::Queue(queue)),
-        (_, AtCap::Offline { text }) if may_wait => offline(text),
+        (_, WhenFull::Offline { text }) if may_wait => offline(text),
         _ if may_wait => None,
         (WhenClosed::Offline { text }, _) => offline(text),
         (WhenClosed::MoveQueue(to), _) if hops > 0 => at(d, *to, hops - 1)?,

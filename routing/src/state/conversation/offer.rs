@@ -17,7 +17,7 @@ use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
 use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::{AgentChoice, CrossQueue};
+use crate::settings::{AssignmentMethod, CrossQueue};
 use crate::state::draft::{Draft, must_be_here};
 use crate::state::rows::agent::{Agent, presence_word};
 use crate::state::rows::conversation::{Alarm, Conversation, OfferTerms, Stage};
@@ -47,7 +47,7 @@ pub(crate) fn offer_to_many(
     explanation: &Explanation,
 ) -> Result<Receipt, Rejection> {
     validate::explanation(explanation)?;
-    validate::at_most("number of agents", agents.len(), limits::OFFERS_AT_ONCE_MAX)?;
+    validate::at_most("number of agents", agents.len(), limits::PARALLEL_OFFERS_MAX)?;
     let twice = |(at, agent): (usize, &AgentId)| agents[..at].contains(agent);
     if agents.is_empty() || agents.iter().enumerate().any(twice) {
         return Err(validate::invalid("agents", "name at least one, and each once"));
@@ -104,8 +104,8 @@ fn make(
     row.notes.explanation = Some(Arc::new(explanation.clone()));
     row.offers.terms = OfferTerms {
         policy_version,
-        exclude_ms: of.settings.decline_exclude_ms,
-        timeouts_until_away: of.settings.timeouts_until_away,
+        exclude_ms: of.settings.reoffer_delay_ms,
+        auto_away_after_timeouts: of.settings.auto_away_after_timeouts,
     };
     let receipt = Receipt {
         epoch: Some(epoch),
@@ -155,7 +155,7 @@ fn had_turn(
     let weighted = d.kept().routing.cross_queue == CrossQueue::Weighted;
     let turn = OfferTurn {
         queue,
-        agent: last.filter(|_| of.settings.choice == AgentChoice::RoundRobin),
+        agent: last.filter(|_| of.settings.assignment_method == AssignmentMethod::RoundRobin),
         weight: weighted.then_some(of.settings.cross_queue.weight),
         expedited: d.conversation(id)?.expedited,
     };
@@ -508,7 +508,7 @@ pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Res
         keep_from(d, id, agent, terms.exclude_ms)?;
         let who = d.agent_mut(agent)?;
         who.timeouts_in_a_row = who.timeouts_in_a_row.saturating_add(1);
-        let often = terms.timeouts_until_away > 0 && who.timeouts_in_a_row >= terms.timeouts_until_away;
+        let often = terms.auto_away_after_timeouts > 0 && who.timeouts_in_a_row >= terms.auto_away_after_timeouts;
         if often && who.presence == Presence::Available {
             who.timeouts_in_a_row = 0;
             presence::set(d, agent, Presence::Away(presence::OFFER_TIMEOUTS.to_owned()))?;
@@ -522,7 +522,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
     let row = d.conversation(id)?;
     let who = d.agent(agent)?;
     must_be_here(who)?;
-    if !(who.settings.may_pull || who.settings.supervisor) {
+    if !(who.settings.can_self_assign || who.settings.supervisor) {
         return Err(Rejection::NotPermitted {
             why: "the agent may not pull".to_owned(),
         });

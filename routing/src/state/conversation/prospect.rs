@@ -32,7 +32,7 @@ impl State {
         let (queue, text) = match admission::place(&draft, queues) {
             Ok(Place::Queue(queue)) => (Some(queue), None),
             Ok(Place::Offline { queue, text, .. }) => {
-                let ended = draft.queue(queue).is_ok_and(|row| row.settings.offline_ends);
+                let ended = draft.queue(queue).is_ok_and(|row| row.settings.close_when_offline);
                 (Some(queue).filter(|_| !ended), Some(text))
             }
             Err(_) => (None, None),

@@ -32,7 +32,7 @@ pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
             d.conversation_mut(id)?.returns = true;
             return Ok(());
         }
-        ReturnWhenFull::WaitForOwnerMs(wait_ms) if !gone => wait_ms,
+        ReturnWhenFull::WaitForAssigneeMs(wait_ms) if !gone => wait_ms,
         _ => 0,
     };
     d.entry(id, EntryKind::Resumed)?;

@@ -133,7 +133,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
             wait(d, id)?;
         }
         Place::Offline { queue, text, kept_ms } => {
-            let served_later = !d.queue(queue)?.settings.offline_ends;
+            let served_later = !d.queue(queue)?.settings.close_when_offline;
             d.tell(Event::Started {
                 conversation: id,
                 customer,

@@ -73,7 +73,7 @@ pub(crate) fn transfer(
     let (Some(from), Some(old_queue)) = (stage.agent(), d.conversation(id)?.queue) else {
         return Err(validate::wrong_state(d.conversation(id)?, "assigned"));
     };
-    let exclude_ms = d.queue(old_queue)?.settings.decline_exclude_ms;
+    let exclude_ms = d.queue(old_queue)?.settings.reoffer_delay_ms;
     match *target {
         // The customer is already talking to this agent, so there is nothing to offer or wait for.
         TransferTarget::Agent { agent, .. } if participants::is_in_conference(d, id, agent)? => {

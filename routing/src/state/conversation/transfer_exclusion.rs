@@ -1,6 +1,6 @@
 //! When the agent who transferred a conversation can be offered it again.
 //!
-//! A transfer excludes its sender for `decline_exclude_ms`, so that colleagues get the conversation first. The exclusion ends early as
+//! A transfer excludes its sender for `reoffer_delay_ms`, so that colleagues get the conversation first. The exclusion ends early as
 //! soon as no other agent is eligible, whether that is so at the transfer or becomes so later.
 //!
 //! An agent is eligible here if they are available and meet the conversation's queue, ring, channel, skill and attribute requirements.

@@ -30,7 +30,7 @@ pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rej
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
     let (has_bot, people) = (
         stage.agent().is_some_and(is_bot) || row.offers.also_offered.iter().any(|agent| is_bot(*agent)),
-        row.queue.and_then(|queue| d.queue(queue).ok()?.settings.people),
+        row.queue.and_then(|queue| d.queue(queue).ok()?.settings.handoff_queue),
     );
     only_people(d, id)?;
     match stage {

@@ -98,8 +98,8 @@ impl Report {
 
 impl Fold<'_> {
     fn window_ms(&self) -> u64 {
-        match self.routing.repeat_window_ms {
-            0 => limits::REPEAT_WINDOW_MS,
+        match self.routing.fcr_window_ms {
+            0 => limits::FCR_WINDOW_MS,
             given => given,
         }
     }

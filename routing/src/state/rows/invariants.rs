@@ -59,7 +59,7 @@ impl Tenant {
                 row.offers.also_offered
             )
         })?;
-        bounded("offers at once", offered.len(), limits::OFFERS_AT_ONCE_MAX)?;
+        bounded("offers at once", offered.len(), limits::PARALLEL_OFFERS_MAX)?;
         for agent in &row.offers.also_offered {
             let available = self.kept.agents.get(agent);
             let available = available.is_some_and(|who| who.presence == Presence::Available);

@@ -40,7 +40,7 @@ pub async fn get(State(state): State<ApiState>, _: Administrator, At(tenant): At
         .ok_or_else(no_login)?;
     Ok(axum::Json(Login {
         client_secret: None,
-        provisioning_key: None,
+        scim_token: None,
         ..login
     }))
 }

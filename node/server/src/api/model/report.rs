@@ -97,11 +97,11 @@ pub struct ReportRow {
     pub put_off: u64,
     /// A: had a first word of an agent.
     pub answered: u64,
-    /// A_T: met that agent after at most the queue's `answer_target_ms`.
+    /// A_T: met that agent after at most the queue's `sla_threshold_ms`.
     pub answered_within: u64,
     /// B: the customer left before that word.
     pub abandoned: u64,
-    /// B_T: after at most the queue's `answer_target_ms`.
+    /// B_T: after at most the queue's `sla_threshold_ms`.
     pub abandoned_within: u64,
     /// s: sooner than the queue's `short_abandon_ms`. Part of `abandoned`.
     pub short_abandoned: u64,

@@ -50,7 +50,7 @@ pub struct BoardQueue {
     /// By its calendar.
     pub open: bool,
     /// Within so long its customers are to be answered.
-    pub answer_target_ms: u64,
+    pub sla_threshold_ms: u64,
     /// Who has waited longest.
     pub first: Option<ConversationId>,
     /// At this moment.
@@ -93,7 +93,7 @@ impl BoardBody {
             id: lately.queue,
             name: lately.name,
             open: queue.open,
-            answer_target_ms: queue.answer_target_ms,
+            sla_threshold_ms: queue.sla_threshold_ms,
             first: queue.first,
             now: queue.counts,
             lately: (&lately.figures).into(),

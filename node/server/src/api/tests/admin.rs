@@ -65,15 +65,15 @@ async fn nothing_without_an_api_key() {
 async fn settings_go_in_and_come_out() {
     let rig = Rig::new().await;
     let queue = json!({
-        "name": "sales", "order": {"linear_ageing": {"step_ms": 60000}}, "choice": "least_loaded",
-        "offer_timeout_ms": 15000, "auto_accept": false, "decline_exclude_ms": 1000, "timeouts_until_away": 2,
-        "length_max": 10, "wait_max_ms": 60000, "at_cap": {"offline": {"text": "We are full."}},
+        "name": "sales", "order": {"linear_aging": {"step_ms": 60000}}, "assignment_method": "least_loaded",
+        "offer_timeout_ms": 15000, "auto_accept": false, "reoffer_delay_ms": 1000, "auto_away_after_timeouts": 2,
+        "length_max": 10, "wait_max_ms": 60000, "when_full": {"offline": {"text": "We are full."}},
         "no_reply": {"after_ms": 60000, "exclude_ms": 60000},
         "escalations": [{"when": {"waited_ms": 30000}, "action": {"raise_priority": 8}},
                         {"when": {"longer_than": 5}, "action": {"move_queue": QUEUE}}],
         "wrap_up": {"timed": {"length_ms": 30000, "extension_max_ms": 60000}},
-        "abandon_hold_ms": 60000, "short_abandon_ms": 5000, "reopen_window_ms": 3600000, "answer_target_ms": 30000,
-        "offers_at_once": 2, "relaxations": [{"after_ms": 20000, "skill": null, "change": {"lower_by": 2}}],
+        "abandon_hold_ms": 60000, "short_abandon_ms": 5000, "reopen_window_ms": 3600000, "sla_threshold_ms": 30000,
+        "parallel_offers": 2, "relaxations": [{"after_ms": 20000, "skill": null, "change": {"lower_by": 2}}],
         "rings": [{"opens": {"after_ms": 30000}}, {"opens": {"while": {"longest_wait_above_ms": 60000}}}],
         "return_when_full": "stay_paused", "idle_pause_ms": 600000, "silent_abandon_ms": 300000, "calendar": null,
         "greeting": "Good day.",
@@ -94,11 +94,11 @@ async fn settings_go_in_and_come_out() {
         json!({"language.ja": "Japanese"})
     );
     let agent = json!({
-        "name": "carl", "skills": {"language.ja": 7}, "queues": [QUEUE], "may_pull": true, "supervisor": false,
+        "name": "carl", "skills": {"language.ja": 7}, "queues": [QUEUE], "can_self_assign": true, "supervisor": false,
         "capacity": {"total": 4, "interruptible": 6, "channels": {
             "web_chat": {"concurrent_max": 3, "cost": 1, "exclusive": false, "interruptible": false},
             "email": {"concurrent_max": 3, "cost": 2, "exclusive": false, "interruptible": true}}},
-        "lease_hold_ms": 20000, "memberships": {QUEUE.to_string(): {"tier": 1, "position": 2, "weight": 3}},
+        "disconnect_grace_ms": 20000, "memberships": {QUEUE.to_string(): {"tier": 1, "position": 2, "weight": 3}},
         "rate": {"max": 3, "window_ms": 60000}, "warm_up_ms": 900000,
         "attributes": {"site": "osaka", "years": 5, "licensed": true},
     });
@@ -171,9 +171,9 @@ async fn only_the_name_of_a_queue_is_needed() {
             "/wrap_up/manual/more",
         ),
         (
-            json!({"name": "x", "timeouts_until_away": 300}),
+            json!({"name": "x", "auto_away_after_timeouts": 300}),
             "invalid_value",
-            "/timeouts_until_away",
+            "/auto_away_after_timeouts",
         ),
         (json!({"name": "x", "colour": 1}), "unknown_field", "/colour"),
     ] {

@@ -156,11 +156,11 @@ async fn a_shop_shows_orders_and_takes_notes() {
 async fn nobody_is_written_to_who_does_not_want_it() {
     let rig = Rig::new().await;
     rig.with_pigeons().await;
-    rig.document("customer_field", "offers", json!({"values": "bool"}))
+    rig.document("customer_field", "offers", json!({"type": "bool"}))
         .await
         .ok();
     let campaign = json!({
-        "account": "pigeon", "text": "Good day, {{ name }}.", "consent": "offers", "time_zone": "UTC", "from": "00:00", "until": "23:59",
+        "account": "pigeon", "text": "Good day, {{ name }}.", "consent_field": "offers", "time_zone": "UTC", "start_time": "00:00", "end_time": "23:59",
         "queue": QUEUE, "per_minute_max": 60000,
     });
     rig.document("campaign", "october", campaign).await.ok();

@@ -9,7 +9,7 @@ async fn rig() -> Rig {
     let rig = Rig::new().await;
     let fields = json!({ "changes": [
         { "kind": "customer_field", "name": "plan", "document": { "choices": ["free", "gold"] } },
-        { "kind": "customer_field", "name": "orders", "document": { "values": "number" } },
+        { "kind": "customer_field", "name": "orders", "document": { "type": "number" } },
     ]});
     let path = format!("/v1/admin/tenants/{OURS}/documents");
     rig.admin("POST", &path, Some(fields)).await.ok();

@@ -40,7 +40,7 @@ async fn model(rig: &Rig, answers: &'static [&'static str]) -> Arc<Mutex<Vec<Str
         rig,
         "llm_provider",
         "ours",
-        json!({ "url": url, "model": "tiny", "deadline_ms": 60_000 }),
+        json!({ "url": url, "model": "tiny", "timeout_ms": 60_000 }),
     )
     .await;
     asked
@@ -70,8 +70,8 @@ async fn labels_are_checked_masked_recorded_and_within_the_budget() {
     .await;
     put(&rig, "redaction_rule", "iban", json!({ "pattern": "DE[0-9]+" })).await;
     let assistant = json!({
-        "model": "ours", "detect_language": true, "intents": { "billing": "money" }, "angry_priority": 8,
-        "calls_per_day": 3, "labels_within_ms": 60_000, "hide": [{ "pattern": "Tanaka" }],
+        "llm_provider": "ours", "detect_language": true, "intents": { "billing": "money" }, "negative_sentiment_priority": 8,
+        "requests_per_day": 3, "classification_timeout_ms": 60_000, "redact": [{ "pattern": "Tanaka" }],
     });
     put(&rig, "assistant", "ours", assistant).await;
     let (today, text) = (day(), "Tanakaです。DE777 か 4111 1111 1111 1111 に返金して");
@@ -107,7 +107,8 @@ async fn labels_are_checked_masked_recorded_and_within_the_budget() {
 async fn one_customer_does_not_use_up_the_budget_of_all() {
     let rig = Rig::new().await;
     let asked = model(&rig, &["{}"; 60]).await;
-    let assistant = json!({ "model": "ours", "angry_priority": 8, "labels_within_ms": 60_000 });
+    let assistant =
+        json!({ "llm_provider": "ours", "negative_sentiment_priority": 8, "classification_timeout_ms": 60_000 });
     put(&rig, "assistant", "ours", assistant).await;
     let today = day();
     for who in ["tireless"; 52].into_iter().chain(["another"]) {
@@ -127,7 +128,7 @@ async fn a_mask_for_whole_messages_holds_within_a_transcript() {
         json!({ "title": { "en": "Refunds" }, "text": { "en": "Soon" } }),
     )
     .await;
-    let assistant = json!({ "model": "ours", "suggestions": true, "hide": [{ "pattern": "^[0-9]{4}$" }] });
+    let assistant = json!({ "llm_provider": "ours", "suggestions": true, "redact": [{ "pattern": "^[0-9]{4}$" }] });
     put(&rig, "assistant", "ours", assistant).await;
     let begun = begin(&rig, "ann", "refund pls").await;
     let path = format!("/v1/conversations/{}", begun["conversation"].as_str().unwrap());
@@ -154,7 +155,7 @@ async fn nobody_waits_for_a_model_that_hangs() {
         &rig,
         "assistant",
         "ours",
-        json!({ "model": "ours", "angry_priority": 8, "labels_within_ms": 100 }),
+        json!({ "llm_provider": "ours", "negative_sentiment_priority": 8, "classification_timeout_ms": 100 }),
     )
     .await;
     let begun = begin(&rig, "ann", "Hello").await;
@@ -226,7 +227,7 @@ async fn tried(rig: &Rig, steps: &Value, said: &[&str]) -> Value {
 #[tokio::test]
 async fn a_flow_keeps_nobody_for_ever_and_gives_nothing_away() {
     let rig = Rig::new().await;
-    let ask = |values| json!([{ "say": { "en": "?" }, "ask": { "into": "x", "values": values } }, { "say": { "en": "{{ x }}!" }, "end": {} }]);
+    let ask = |values| json!([{ "say": { "en": "?" }, "ask": { "save_to": "x", "type": values } }, { "say": { "en": "{{ x }}!" }, "end": {} }]);
     assert_eq!(
         tried(&rig, &ask("text"), &["", "{{ risk }}"]).await["say"],
         json!(["{{ risk }}!"])
@@ -244,7 +245,7 @@ async fn a_flow_keeps_nobody_for_ever_and_gives_nothing_away() {
             "without a question",
         ),
         (
-            json!([{ "name": "a", "look_up": { "url": "'nowhere'", "otherwise": "a" } }]),
+            json!([{ "name": "a", "http_request": { "url": "'nowhere'", "on_failure": "a" } }]),
             &[""],
             "look-ups",
         ),

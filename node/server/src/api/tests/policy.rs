@@ -136,7 +136,7 @@ async fn a_policy_too_large_for_one_command_is_refused_and_can_be_saved_in_parts
     for (seed, id) in (1..).zip(&ids) {
         let mut queue = whole["queues"][&QUEUE.to_string()].clone();
         queue["name"] = json!(format!("large-{id}"));
-        queue["at_cap"] = json!({ "offline": { "text": noise(seed, 30 << 10) } });
+        queue["when_full"] = json!({ "offline": { "text": noise(seed, 30 << 10) } });
         policy["queues"][id] = queue;
     }
     let before = rig.node.rows_hash();

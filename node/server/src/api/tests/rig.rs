@@ -584,7 +584,7 @@ impl Rig {
                     other_channels: false,
                 },
                 supervisor: agent == SUE,
-                lease_hold_ms: 30_000,
+                disconnect_grace_ms: 30_000,
                 ..AgentSettings::default()
             };
             self.run(tenant, Command::PutAgent { agent, settings });

@@ -17,7 +17,7 @@ async fn staff_puts_on_conversations_what_there_is() {
     for (name, said) in [
         ("press", json!({ "description": "Somebody from the press asks." })),
         ("vip", json!({})),
-        ("old", json!({ "retired": true })),
+        ("old", json!({ "archived": true })),
     ] {
         let path = format!("/v1/admin/tenants/{OURS}/documents/tag/{name}");
         rig.admin("PUT", &path, Some(said)).await.ok();

@@ -192,7 +192,7 @@ async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
     set(
         &rig,
         "documents/llm_provider/speech",
-        json!({"url": url, "model": "m", "deadline_ms": 60_000}),
+        json!({"url": url, "model": "m", "timeout_ms": 60_000}),
     )
     .await;
     let mut records = line("main");

@@ -125,7 +125,7 @@ impl World {
                     interruptible: 0,
                     other_channels: false,
                 },
-                lease_hold_ms: 30_000,
+                disconnect_grace_ms: 30_000,
                 ..AgentSettings::default()
             },
         }));
@@ -134,7 +134,7 @@ impl World {
             settings: AgentSettings {
                 name: "boss".to_owned(),
                 supervisor: true,
-                lease_hold_ms: 30_000,
+                disconnect_grace_ms: 30_000,
                 ..AgentSettings::default()
             },
         });

@@ -64,7 +64,7 @@ pub(crate) struct Offers {
 pub(crate) struct OfferTerms {
     pub policy_version: u64,
     pub exclude_ms: u64,
-    pub timeouts_until_away: u8,
+    pub auto_away_after_timeouts: u8,
 }
 
 /// How far each has read, why it went to its agent, and what they made of it.

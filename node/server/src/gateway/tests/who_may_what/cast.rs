@@ -91,7 +91,7 @@ pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
         let settings = AgentSettings {
             name: name.to_owned(),
             queues: Membership::plain(queues),
-            may_pull: true,
+            can_self_assign: true,
             ..AgentSettings::clone(&aiko.settings)
         };
         let agent = AgentId(number);

@@ -44,7 +44,7 @@ impl World {
             covered_until_ms: 10 * CLOSES_MS,
             ..Calendar::default()
         };
-        (office.settings.name, office.settings.zone) = ("office".to_owned(), "UTC".to_owned());
+        (office.settings.name, office.settings.time_zone) = ("office".to_owned(), "UTC".to_owned());
         let mut bot = AgentSettings {
             name: "bot".to_owned(),
             queues: [(Q, Membership::default())].into(),

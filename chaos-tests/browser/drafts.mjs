@@ -9,7 +9,7 @@ const tenant = (origin, isOpen) => `
   name = "Mugs"
   [[calendar]]
   name = "rarely"
-  zone = "UTC"
+  time_zone = "UTC"
   weekly = { ${["sun", "mon", "tue", "wed", "thu", "fri", "sat"][(new Date().getUTCDay() + 3) % 7]} = "09:00-17:00" }
   [[queue]]
   name = "support"

@@ -13,7 +13,7 @@ const mugs = (days, origin) => `
   name = "Mugs"
   [[calendar]]
   name = "office"
-  zone = "UTC"
+  time_zone = "UTC"
   weekly = { ${days} = "00:00-24:00" }
   [[queue]]
   name = "front"

@@ -56,7 +56,7 @@ name = "stun"
 servers = ["stun:127.0.0.1:9"]
 [[calendar]]
 name = "later"
-zone = "UTC"
+time_zone = "UTC"
 weekly = { DAY = "09:00-10:00" }
 [[queue]]
 name = "closed"

@@ -52,7 +52,7 @@ channels = {{ web_chat = {{ concurrent_max = 64 }}, pigeon = {{ concurrent_max =
         r#"
 [[calendar]]
 name = "office"
-zone = "UTC"
+time_zone = "UTC"
 weekly = {{ {weekly} }}
 [[queue]]
 name = "pigeons"

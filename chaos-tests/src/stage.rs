@@ -215,7 +215,7 @@ pub fn tenant_file() -> String {
     const DAYS: [&str; 7] = ["thu", "fri", "sat", "sun", "mon", "tue", "wed"]; // the epoch began on a Thursday
     let day = DAYS[(unix_now_s() as usize / 86_400 + 3) % 7];
     let mut file = format!(
-        "[[calendar]]\nname = \"another_day\"\nzone = \"UTC\"\nweekly = {{ {day} = \"10:00-11:00\" }}\n{QUEUES}"
+        "[[calendar]]\nname = \"another_day\"\ntime_zone = \"UTC\"\nweekly = {{ {day} = \"10:00-11:00\" }}\n{QUEUES}"
     );
     for (kind, queue, gold) in KINDS {
         let required = if gold { "required = { gold = 5 }\n" } else { "" };

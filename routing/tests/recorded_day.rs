@@ -97,7 +97,7 @@ impl Day {
         };
         let settings = CalendarSettings {
             name: "office".to_owned(),
-            zone: "UTC".to_owned(),
+            time_zone: "UTC".to_owned(),
             ..CalendarSettings::default()
         };
         let given = Calendar {

@@ -114,7 +114,7 @@ impl ExceptionDate {
 /// Whether it could be made; every reason why not that is found.
 pub fn check(settings: &CalendarSettings) -> Vec<CalendarError> {
     let mut wrong = Vec::new();
-    wrong.extend(zone(&settings.zone).err());
+    wrong.extend(zone(&settings.time_zone).err());
     let counts = [
         ("weekly hours", settings.weekly.len(), WEEKLY_HOURS_MAX),
         ("exceptions", settings.exceptions.len(), EXCEPTIONS_MAX),
@@ -203,10 +203,10 @@ pub fn prepare(policy: &mut Policy, in_force: Option<&Policy>, now_ms: Millis) -
         let name = calendar.settings.name.clone();
         *calendar = made(&calendar.settings, now_ms).map_err(|error| (name, error))?;
     }
-    let same_zone = in_force.is_some_and(|there| there.routing.zone == policy.routing.zone);
+    let same_zone = in_force.is_some_and(|there| there.routing.time_zone == policy.routing.time_zone);
     policy.routing.day_starts_ms = match same_zone {
         true => Vec::new(),
-        false => day_starts(&policy.routing.zone, now_ms).map_err(|error| ("routing".to_owned(), error))?,
+        false => day_starts(&policy.routing.time_zone, now_ms).map_err(|error| ("routing".to_owned(), error))?,
     };
     Ok(())
 }
@@ -236,7 +236,7 @@ fn hours(
     if let Some(error) = check(settings).into_iter().next() {
         return Err(error);
     }
-    let zone = zone_by(zones, &settings.zone)?;
+    let zone = zone_by(zones, &settings.time_zone)?;
     let (mut day, last) = (date(&zone, from_ms)?, date(&zone, now_ms + CALENDAR_DAYS * DAY_MS)?);
     let exceptions: Vec<(ExceptionDate, &CalendarException)> = settings
         .exceptions

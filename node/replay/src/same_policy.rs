@@ -113,7 +113,7 @@ fn policy() -> Policy {
     // Closed for the last ten minutes.
     let settings = CalendarSettings {
         name: "office".to_owned(),
-        zone: "UTC".to_owned(),
+        time_zone: "UTC".to_owned(),
         weekly: vec![WeeklyHours {
             weekday: 4,
             from_minute: 8 * 60,

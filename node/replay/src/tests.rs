@@ -221,7 +221,7 @@ fn opening_hours_are_those_of_the_period() {
     // The trace begins on Thursday the 1st of January 1970 at 09:10 in Tokyo.
     let office = CalendarSettings {
         name: "office".to_owned(),
-        zone: "Asia/Tokyo".to_owned(),
+        time_zone: "Asia/Tokyo".to_owned(),
         weekly: vec![WeeklyHours {
             weekday: 4,
             from_minute: 9 * 60,

@@ -44,8 +44,8 @@ pub struct RoutingSettings {
     /// Up to so many conversations and free agents that meet at once are matched together (0 and 1: one by one).
     pub batch_max: u8,
     /// IANA name of the zone of the tenant's day; empty: UTC.
-    pub zone: String,
-    /// First moments of the tenant's days, ascending; made from `zone` before the log. After the last one, days of 24 hours.
+    pub time_zone: String,
+    /// First moments of the tenant's days, ascending; made from `time_zone` before the log. After the last one, days of 24 hours.
     pub day_starts_ms: Vec<Millis>,
     /// First contact resolution: who does not come back within so long was helped (0: seven days).
     pub fcr_window_ms: u64,
@@ -94,7 +94,7 @@ pub struct CalendarSettings {
     /// Name, unique within the tenant.
     pub name: String,
     /// IANA name of the time zone (`Asia/Tokyo`).
-    pub zone: String,
+    pub time_zone: String,
     /// Every week.
     pub weekly: Vec<WeeklyHours>,
     /// Holidays and other exceptions; they stand in the place of the weekly hours of their day.

@@ -286,7 +286,7 @@ pub(super) fn setting() -> impl Strategy<Value = Command> {
     prop_oneof![
         4 => (calendar(), hours(), until()).prop_map(|(calendar, hours, covered_until_ms)| {
             let name = format!("calendar {calendar}");
-            let settings = CalendarSettings { name, zone: "UTC".to_owned(), ..CalendarSettings::default() };
+            let settings = CalendarSettings { name, time_zone: "UTC".to_owned(), ..CalendarSettings::default() };
             Command::PutCalendar { calendar, given: Calendar { settings, hours, covered_until_ms, ..Calendar::default() } }
         }),
         1 => calendar().prop_map(|calendar| Command::RemoveCalendar { calendar }),

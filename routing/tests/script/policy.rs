@@ -112,7 +112,7 @@ pub(super) fn whole(names: &Names, policy: &Policy) -> String {
         format!(
             "calendar {} in {} with {} hours",
             names.k(*id),
-            settings.zone,
+            settings.time_zone,
             hours.len()
         )
     }));

@@ -78,7 +78,7 @@ pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
     let settings = RoutingSettings {
         cross_queue,
         batch_max: words.number("batch", 0)?,
-        zone: words.key("zone").unwrap_or_default().to_owned(),
+        time_zone: words.key("zone").unwrap_or_default().to_owned(),
         day_starts_ms: parts(words.key("days")).map(millis).collect::<Fallible<_>>()?,
         fcr_window_ms: words.duration("repeat", 0)?,
         open_per_channel: words.number("open", 0)?,
@@ -106,7 +106,7 @@ pub(super) fn calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
     let given = Calendar {
         settings: CalendarSettings {
             name: name.to_owned(),
-            zone: words.key("zone").unwrap_or("UTC").to_owned(),
+            time_zone: words.key("zone").unwrap_or("UTC").to_owned(),
             weekly: Vec::new(),
             exceptions: Vec::new(),
         },

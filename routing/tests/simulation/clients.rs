@@ -280,7 +280,7 @@ fn hours(calendar: CalendarId, at_ms: Millis, rng: &mut ChaCha8Rng) -> Calendar 
     Calendar {
         settings: CalendarSettings {
             name: format!("calendar {calendar}"),
-            zone: "UTC".to_owned(),
+            time_zone: "UTC".to_owned(),
             ..CalendarSettings::default()
         },
         covered_until_ms: from_ms,

@@ -18,7 +18,7 @@ fn weekly(weekdays: std::ops::RangeInclusive<u8>, from: u16, to: u16) -> Vec<Wee
 fn calendar(zone: &str, weekly: Vec<WeeklyHours>) -> CalendarSettings {
     CalendarSettings {
         name: "office".to_owned(),
-        zone: zone.to_owned(),
+        time_zone: zone.to_owned(),
         weekly,
         exceptions: Vec::new(),
     }

@@ -90,8 +90,8 @@ fn circles_of_moves() {
     };
     let text = format!("{}{}{}{FALLBACK}", queue("q", "b"), queue("b", "c"), queue("c", "b"));
     assert_eq!(said(&text), ["Error escalation_loop: queue `b`"]);
-    let calendar = "[[calendar]]\nname = \"k\"\nzone = \"UTC\"\nweekly = { mon = \"09:00-10:00\" }\n\
-                    [[calendar]]\nname = \"l\"\nzone = \"UTC\"\nweekly = { tue = \"09:00-10:00\" }\n";
+    let calendar = "[[calendar]]\nname = \"k\"\ntime_zone = \"UTC\"\nweekly = { mon = \"09:00-10:00\" }\n\
+                    [[calendar]]\nname = \"l\"\ntime_zone = \"UTC\"\nweekly = { tue = \"09:00-10:00\" }\n";
     let closed = |name: &str, to: &str, calendar: &str| {
         format!(
             "[[queue]]\nname = \"{name}\"\ncalendar = \"{calendar}\"\nwhen_closed = \"move\"\nclosed_move_to = \"{to}\"\n"
@@ -109,7 +109,8 @@ fn circles_of_moves() {
 
 #[test]
 fn business_hours() {
-    let calendar = |name: &str, more: &str| format!("[[calendar]]\nname = \"{name}\"\nzone = \"Asia/Tokyo\"\n{more}\n");
+    let calendar =
+        |name: &str, more: &str| format!("[[calendar]]\nname = \"{name}\"\ntime_zone = \"Asia/Tokyo\"\n{more}\n");
     let with = "[[queue]]\nname = \"b\"\ncalendar = \"k\"\nescalations = [{ longer_than = 3, move_to = \"q\" }]\n";
     let open = "weekly = { mon-fri = \"09:00-18:00\" }\n";
     let fallback = "[fallback]\nqueues = [\"b\"]\n";
@@ -146,7 +147,7 @@ fn business_hours() {
 fn minutes_that_nobody_meant_to_close() {
     let lost = |weekly: &str, exception: &str| {
         let calendar = format!(
-            "[[calendar]]\nname = \"k\"\nzone = \"UTC\"\nweekly = {{ {weekly} }}\n\
+            "[[calendar]]\nname = \"k\"\ntime_zone = \"UTC\"\nweekly = {{ {weekly} }}\n\
              exceptions = [{{ date = \"12-24\", hours = {exception} }}]\n"
         );
         let text = format!("[tenant]\nname = \"t\"\n{calendar}{QUEUE}calendar = \"k\"\n{FALLBACK}");

@@ -23,7 +23,7 @@ pub struct RoutingBody {
     pub batch_max: u8,
     /// IANA zone of the tenant's day; empty: UTC.
     #[schema(example = "Asia/Tokyo")]
-    pub zone: String,
+    pub time_zone: String,
     /// First contact resolution: who does not come back within so long was helped (0: seven days).
     #[schema(value_type = Duration)]
     pub fcr_window_ms: u64,
@@ -42,7 +42,7 @@ pub struct CalendarBody {
     pub name: String,
     /// IANA name of the time zone.
     #[schema(example = "Asia/Tokyo")]
-    pub zone: String,
+    pub time_zone: String,
     /// Every week.
     #[serde(default)]
     pub weekly: Vec<WeeklyHours>,
@@ -91,7 +91,7 @@ impl From<&CalendarSettings> for CalendarBody {
         });
         Self {
             name: from.name.clone(),
-            zone: from.zone.clone(),
+            time_zone: from.time_zone.clone(),
             weekly: from.weekly.clone(),
             exceptions: exceptions.collect(),
         }
@@ -111,7 +111,7 @@ impl From<CalendarBody> for CalendarSettings {
         });
         Self {
             name: from.name,
-            zone: from.zone,
+            time_zone: from.time_zone,
             weekly: from.weekly,
             exceptions: exceptions.collect(),
         }
@@ -141,7 +141,7 @@ impl From<&RoutingSettings> for RoutingBody {
         Self {
             cross_queue: from.cross_queue,
             batch_max: from.batch_max,
-            zone: from.zone.clone(),
+            time_zone: from.time_zone.clone(),
             fcr_window_ms: from.fcr_window_ms,
             open_per_channel: from.open_per_channel,
         }
@@ -154,7 +154,7 @@ impl From<RoutingBody> for RoutingSettings {
         Self {
             cross_queue: from.cross_queue,
             batch_max: from.batch_max,
-            zone: from.zone,
+            time_zone: from.time_zone,
             fcr_window_ms: from.fcr_window_ms,
             open_per_channel: from.open_per_channel,
             ..Self::default()

@@ -314,7 +314,7 @@ impl<'a> Reading<'a> {
     }
 
     fn zone(&mut self, of: &Item) {
-        let zone = of.at(["zone"]);
+        let zone = of.at(["time_zone"]);
         if let Raw::Text(name) = &zone.value
             && let Err(error) = calendars::zone(name)
         {

@@ -32,7 +32,7 @@ impl fmt::Display for TenantFile {
                 f,
                 "  calendar {:<19} {}, {} exceptions",
                 calendar.name,
-                calendar.zone,
+                calendar.time_zone,
                 calendar.exceptions.len()
             )?;
         }

@@ -52,7 +52,7 @@ fn the_sample_file_is_read() {
 fn what_was_called_otherwise_keeps_its_id() {
     let text = "[tenant]\nname = \"t\"\n\
                 [[queue]]\nname = \"help\"\nwas = \"support\"\ncalendar = \"desk\"\n\
-                [[calendar]]\nname = \"desk\"\nzone = \"UTC\"\nwas = \"office\"\n\
+                [[calendar]]\nname = \"desk\"\ntime_zone = \"UTC\"\nwas = \"office\"\n\
                 [[agent]]\nname = \"hana\"\nwas = \"hanna\"\nqueues = [\"help\"]\n\
                 channels = { web_chat = { concurrent_max = 1 } }\n";
     let file = TenantFile::parse("t", text, NONE).unwrap();
@@ -250,10 +250,10 @@ fn mistakes_in_what_is_new_have_their_lines_too() {
 name = \"t\"
 [routing]
 cross_queue = \"wieghted\"
-zone = \"Asia/Tokio\"
+time_zone = \"Asia/Tokio\"
 [[calendar]]
 name = \"office\"
-zone = \"Asia/Tokyo\"
+time_zone = \"Asia/Tokyo\"
 weekly = { mon-fri = \"9-18\", tue = \"10:00-11:00\" , son = \"10:00-11:00\" }
 exceptions = [
   { date = \"2026-02-30\" },
@@ -281,7 +281,7 @@ channels = { voice = { concurrent_max = 1, exclusive = true, interruptible = tru
 ";
     let expected = [
         "line 4: `routing.cross_queue`: unknown value \"wieghted\"; did you mean `weighted`?",
-        "line 5: `routing.zone`: there is no time zone \"Asia/Tokio\"",
+        "line 5: `routing.time_zone`: there is no time zone \"Asia/Tokio\"",
         "line 9: `calendar[0].weekly.mon-fri`: the text \"9-18\" are no hours of a day",
         "line 9: `calendar[0].weekly.son`: no day of the week",
         "line 11: `calendar[0].exceptions[0].date`: \"2026-02-30\" is not a date",

@@ -143,7 +143,7 @@ fn hours_in_words(calendar: &CalendarSettings) -> Map<String, Value> {
         json!({"date": day.date, "name": day.name, "hours": hours})
     });
     let exceptions: Vec<Value> = exceptions.collect();
-    fields(&json!({"name": calendar.name, "zone": calendar.zone, "weekly": weekly, "exceptions": exceptions}))
+    fields(&json!({"name": calendar.name, "time_zone": calendar.time_zone, "weekly": weekly, "exceptions": exceptions}))
 }
 
 /// Whose keys are names that people chose.

@@ -87,13 +87,13 @@ fn of_calendar(
 }
 
 fn of_days(zones: &TimeZones, routing: &RoutingSettings, now_ms: Millis) -> Result<Option<Command>, CalendarError> {
-    if routing.zone.is_empty() {
+    if routing.time_zone.is_empty() {
         return Ok(None);
     }
     let made = routing.zones_release.as_str();
     if made < zones.release() {
         let settings = RoutingSettings {
-            day_starts_ms: calendars::days(zones, &routing.zone, now_ms, now_ms)?,
+            day_starts_ms: calendars::days(zones, &routing.time_zone, now_ms, now_ms)?,
             zones_release: zones.release().to_owned(),
             ..routing.clone()
         };
@@ -103,7 +103,7 @@ fn of_days(zones: &TimeZones, routing: &RoutingSettings, now_ms: Millis) -> Resu
     if made > zones.release() {
         return Ok(None);
     }
-    let more = calendars::more_days(zones, &routing.zone, &routing.day_starts_ms, now_ms)?;
+    let more = calendars::more_days(zones, &routing.time_zone, &routing.day_starts_ms, now_ms)?;
     Ok(more.map(|starts_ms| Command::ExtendDays { starts_ms }))
 }
 
@@ -144,7 +144,7 @@ mod tests {
         );
         let settings = CalendarSettings {
             name: "office".to_owned(),
-            zone: zone.to_owned(),
+            time_zone: zone.to_owned(),
             weekly: vec![WeeklyHours {
                 weekday: 1,
                 from_minute: 540,
@@ -161,10 +161,10 @@ mod tests {
                 given,
             },
         );
-        let zone = zone.to_owned();
-        let day_starts_ms = calendars::day_starts(&zone, now_ms).unwrap();
+        let time_zone = zone.to_owned();
+        let day_starts_ms = calendars::day_starts(&time_zone, now_ms).unwrap();
         let settings = RoutingSettings {
-            zone,
+            time_zone,
             day_starts_ms,
             ..RoutingSettings::default()
         };

@@ -206,7 +206,7 @@ const WRITTEN = {
 function optionsOf({ schema, name, known }) {
   if (schema.enum) return schema.enum.filter((word) => word !== null).map((word) => [word, label(word)]);
   if (name === "weekday") return [1, 2, 3, 4, 5, 6, 7].map((day) => [day, weekday(day, "short")]);
-  if (name === "zone" || name === "time_zone") return [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone, zone]);
+  if (name === "time_zone") return [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone, zone]);
   return schema.type === "string" && known[schema.named === "SkillName" ? "skill" : (/^\^(\w+)_\[/.exec(schema.pattern)?.[1] ?? name)];
 }
 

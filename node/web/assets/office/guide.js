@@ -20,7 +20,7 @@ async function makeCluster({ root, go, command }, node) {
 
 function questions() {
   const ask = (text, name, more) => make("label", {}, text, make("input", { name, required: true, maxLength: 64, ...more }));
-  const times = Object.assign(buttons(ask(t("From"), "from", { type: "time", value: "09:00" }), ask(t("To"), "to", { type: "time", value: "17:00" }), quiet(officeHours("").zone)), { hidden: true });
+  const times = Object.assign(buttons(ask(t("From"), "from", { type: "time", value: "09:00" }), ask(t("To"), "to", { type: "time", value: "17:00" }), quiet(officeHours("").time_zone)), { hidden: true });
   const days = select("days", [["", t("Always open")], [5, t("Monday to Friday")], [6, t("Monday to Saturday")], [7, t("Every day")]], "", (chosen) => (times.hidden = !chosen));
   return make("form", { className: "stack", onsubmit: (event) => event.preventDefault() },
     ask(t("What is your company called?"), "company"),

@@ -9,7 +9,7 @@ const WEEK = [1, 2, 3, 4, 5, 6, 7];
 /** The first `days` of the week, in this browser's zone. */
 export const officeHours = (name, days = 5, hours = { from_minute: 9 * 60, to_minute: 17 * 60 }) => ({
   name,
-  zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+  time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
   weekly: WEEK.slice(0, days).map((day) => ({ weekday: day, ...hours })),
 });
 

@@ -157,9 +157,9 @@ export const hours = {
     part: "calendars",
     prefix: "cal",
     schema: "CalendarBody",
-    first: ["name", "zone", "weekly", "exceptions"],
+    first: ["name", "time_zone", "weekly", "exceptions"],
     fresh: () => officeHours(""),
-    columns: (policy) => [plain("zone"), { name: "queues", text: ({ id }) => named(policy.queues).filter(({ calendar }) => calendar === id).map(({ name }) => name).join(", ") }],
+    columns: (policy) => [plain("time_zone"), { name: "queues", text: ({ id }) => named(policy.queues).filter(({ calendar }) => calendar === id).map(({ name }) => name).join(", ") }],
     beside: calendarView,
   }),
 };

@@ -381,7 +381,7 @@ const ja = {
   "Level": "レベル",
   "Attributes": "属性",
   "Trusted": "署名済みの属性",
-  "Zone": "タイムゾーン",
+  "Time zone": "タイムゾーン",
   "Weekly": "毎週",
   "Weekday": "曜日",
   "Exceptions": "例外日",

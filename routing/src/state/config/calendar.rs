@@ -214,7 +214,7 @@ fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
 fn check(given: &Calendar) -> Result<(), Rejection> {
     let s = &given.settings;
     validate::name("name", &s.name)?;
-    validate::name("zone", &s.zone)?;
+    validate::name("time_zone", &s.time_zone)?;
     validate::text("zones_release", &given.zones_release)?;
     validate::at_most("number of weekly hours", s.weekly.len(), limits::WEEKLY_HOURS_MAX)?;
     s.weekly.iter().try_for_each(weekly)?;

@@ -51,7 +51,7 @@ pub(crate) fn activate(
     calendar::names_differ(d)?;
     put::rules(d, &policy.rules, policy.fallback.as_ref())?;
     let now = d.routing();
-    if policy.routing.day_starts_ms.is_empty() && policy.routing.zone == now.zone {
+    if policy.routing.day_starts_ms.is_empty() && policy.routing.time_zone == now.time_zone {
         let day_starts_ms = now.day_starts_ms.clone();
         put_routing(
             d,
@@ -116,7 +116,7 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
         usize::from(settings.batch_max),
         usize::from(limits::BATCH_MAX),
     )?;
-    validate::text("zone", &settings.zone)?;
+    validate::text("time_zone", &settings.time_zone)?;
     validate::text("zones_release", &settings.zones_release)?;
     validate::duration("fcr_window_ms", settings.fcr_window_ms)?;
     days(&settings.day_starts_ms)?;
@@ -124,7 +124,7 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
     let mut settings = settings.clone();
     if settings.zones_release.is_empty() {
         // The same days were made by the same rules.
-        if settings.zone == now.zone && settings.day_starts_ms == now.day_starts_ms {
+        if settings.time_zone == now.time_zone && settings.day_starts_ms == now.day_starts_ms {
             settings.zones_release.clone_from(&now.zones_release);
         }
     } else if without_days(&settings) != without_days(&now) {
@@ -239,7 +239,7 @@ fn replaced(kept: &Kept, changes: &Changes) -> Replaced {
 
 fn without_days(settings: &RoutingSettings) -> RoutingSettings {
     RoutingSettings {
-        zone: settings.zone.clone(),
+        time_zone: settings.time_zone.clone(),
         day_starts_ms: Vec::new(),
         zones_release: String::new(),
         ..*settings
@@ -325,7 +325,7 @@ fn take_back(policy: &mut Policy, replaced: &Replaced) {
         put(&mut policy.calendars, id, before.as_ref().map(unmade));
     }
     if let Some(before) = &replaced.routing {
-        let same_zone = before.zone == policy.routing.zone;
+        let same_zone = before.time_zone == policy.routing.time_zone;
         let now = std::mem::take(&mut policy.routing);
         policy.routing = before.clone();
         if same_zone {

@@ -148,7 +148,7 @@ fn calendar(zone: &str, open_ms: Millis) -> Command {
         covered_until_ms: open_ms,
         ..Calendar::default()
     };
-    given.settings.zone = zone.to_owned();
+    given.settings.time_zone = zone.to_owned();
     Command::PutCalendar {
         calendar: CalendarId(1),
         given,

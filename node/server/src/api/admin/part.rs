@@ -98,10 +98,10 @@ impl Part {
             }
             Self::Routing(mut settings) => {
                 // Days that are the same keep what the state knows of them.
-                settings.day_starts_ms = if settings.zone == before.routing.zone {
+                settings.day_starts_ms = if settings.time_zone == before.routing.time_zone {
                     before.routing.day_starts_ms.clone()
                 } else {
-                    day_starts(&settings.zone, now_ms)?
+                    day_starts(&settings.time_zone, now_ms)?
                 };
                 Command::PutRouting { settings }
             }

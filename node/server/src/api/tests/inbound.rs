@@ -126,7 +126,7 @@ async fn messages_are_queued_where_a_live_chat_is_refused() {
     both_are_queued(&rig, "bob").await;
 
     let calendar = routing::ids::CalendarId(7);
-    let never_open = json!({"name": "never", "zone": "UTC", "weekly": []});
+    let never_open = json!({"name": "never", "time_zone": "UTC", "weekly": []});
     put(&rig, &format!("calendars/{calendar}?force=true"), never_open).await;
     put(&rig, &queue, json!({"name": "support", "calendar": calendar})).await;
     assert_eq!(chat_refusal(&rig).await, "queue_closed");

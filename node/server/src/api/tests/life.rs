@@ -324,7 +324,7 @@ async fn a_customer_asks_whether_anybody_is_there_before_they_write() {
     // The log of these tests is in 1970, long before the first hours of a calendar that is made today.
     let path = |rest: &str| format!("/v1/admin/tenants/{OURS}/{rest}");
     let calendar = "cal_00000000000000000000000000000001";
-    let office = json!({"name": "office", "zone": "Asia/Tokyo",
+    let office = json!({"name": "office", "time_zone": "Asia/Tokyo",
         "weekly": [{"weekday": 1, "from_minute": 540, "to_minute": 1080}]});
     rig.admin("PUT", &path(&format!("calendars/{calendar}")), Some(office))
         .await

@@ -144,7 +144,7 @@ async fn a_calendar_goes_in_alone_and_comes_out() {
     let rig = Rig::new().await;
     let at = path(&format!("calendars/{OFFICE}"));
     assert_eq!(rig.admin("GET", &at, None).await.problem(), (404, "unknown_calendar"));
-    let office = json!({ "name": "office", "zone": "Asia/Tokyo",
+    let office = json!({ "name": "office", "time_zone": "Asia/Tokyo",
         "weekly": [{ "weekday": 1, "from_minute": 540, "to_minute": 1080 }],
         "exceptions": [{ "date": "01-01", "name": "New Year", "hours": [] }] });
     let saved = rig.admin("PUT", &at, Some(office.clone())).await.ok();
@@ -202,7 +202,7 @@ async fn what_holds_for_all_goes_in_alone_and_comes_out() {
     let at = path("routing");
     let mut routing = rig.admin("GET", &at, None).await.ok();
     assert_eq!(routing["cross_queue"], "priority_then_age");
-    routing["zone"] = json!("Europe/Berlin");
+    routing["time_zone"] = json!("Europe/Berlin");
     routing["batch_max"] = json!(16);
     let saved = rig.admin("PUT", &at, Some(routing.clone())).await.ok();
     assert_eq!(codes(&saved), Vec::<&str>::new());
@@ -220,6 +220,8 @@ async fn what_holds_for_all_goes_in_alone_and_comes_out() {
         .await;
     assert_eq!(nobodys.problem(), (422, "policy_refused"));
     assert_eq!(nobodys.json["errors"][0]["pointer"], "/cross_queue");
-    let nowhere = rig.admin("PUT", &at, Some(json!({ "zone": "Europe/Atlantis" }))).await;
+    let nowhere = rig
+        .admin("PUT", &at, Some(json!({ "time_zone": "Europe/Atlantis" })))
+        .await;
     assert_eq!(nowhere.problem(), (422, "policy_refused"));
 }

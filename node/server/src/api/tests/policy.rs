@@ -31,7 +31,7 @@ async fn a_policy_is_looked_at_saved_and_taken_back() {
     let mut new = old.clone();
     new["queues"][&queue]["offer_timeout_ms"] = json!(25_000);
     new["calendars"]["cal_00000000000000000000000000000001"] = json!({
-        "name": "office", "zone": "Asia/Tokyo", "weekly": [{"weekday": 1, "from_minute": 540, "to_minute": 1080}],
+        "name": "office", "time_zone": "Asia/Tokyo", "weekly": [{"weekday": 1, "from_minute": 540, "to_minute": 1080}],
     });
     let name = old["queues"][&queue]["name"].as_str().unwrap().to_owned();
     let changed = format!("queues.{name}.offer_timeout_ms");

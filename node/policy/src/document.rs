@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
+use crate::renames;
 use crate::toml_input::{Item, Raw, duration_ms, suggestion};
 
 mod tree;
@@ -346,7 +347,7 @@ impl<'a> Reader<'a> {
 
     fn unknown_word<'b>(&mut self, item: &Item, given: &str, words: impl Iterator<Item = &'b str>) -> Value {
         let words: Vec<&str> = words.collect();
-        let right = suggestion(given, words.iter().copied());
+        let right = correction(given, &words);
         let wrong = format!(
             "unknown value {}",
             item.value.describe().trim_start_matches("the text ")
@@ -419,7 +420,7 @@ impl<'a> Reader<'a> {
                 (None, None) => {
                     let known = properties.into_iter().flatten().map(|(name, _)| name.as_str());
                     let known: Vec<&str> = known.collect();
-                    let right = suggestion(key, known.iter().copied());
+                    let right = correction(key, &known);
                     self.fault(given, "unknown_field", format!("unknown field `{key}`"), right);
                     continue;
                 }
@@ -486,7 +487,8 @@ impl<'a> Reader<'a> {
                         Map::from_iter([(name.clone(), value)]).into()
                     }
                     None => {
-                        let right = names_of(&forms);
+                        let renamed = renames::hint(key, forms.iter().filter_map(|form| variant(form)));
+                        let right = renamed.unwrap_or_else(|| names_of(&forms));
                         self.fault(inner, "unknown_value", format!("unknown value {key:?}"), right)
                     }
                 }
@@ -549,6 +551,11 @@ impl<'a> Reader<'a> {
             },
         }
     }
+}
+
+/// Returns the advice for an unknown name: its new name if it was renamed, otherwise the nearest known name.
+pub(crate) fn correction(given: &str, known: &[&str]) -> String {
+    renames::hint(given, known.iter().copied()).unwrap_or_else(|| suggestion(given, known.iter().copied()))
 }
 
 fn words(form: &Value) -> impl Iterator<Item = &str> {

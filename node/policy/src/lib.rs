@@ -9,6 +9,7 @@ pub mod language;
 pub mod limits;
 pub mod lint;
 pub mod mapping;
+pub mod renames;
 pub mod rules;
 pub mod settings;
 pub mod tenant_file;

@@ -215,7 +215,8 @@ impl<'a> Reading<'a> {
             let known = parts().find(|(part, _)| part == key);
             match (known, &item.value) {
                 (None, _) => {
-                    let right = suggestion(key, parts().map(|(part, _)| part));
+                    let names: Vec<&str> = parts().map(|(part, _)| part).collect();
+                    let right = document::correction(key, &names);
                     self.faults
                         .push(item.fault("unknown_field", format!("unknown field `{key}`"), right));
                 }

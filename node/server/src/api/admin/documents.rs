@@ -183,10 +183,11 @@ pub(in crate::api) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Resu
             .filter(|kind| is_theirs(kind))
             .map(|kind| kind.word)
             .collect();
-        let words = words.join(", ");
+        let advice = policy::renames::hint(kind, words.iter().copied());
+        let advice = advice.unwrap_or_else(|| format!("there are {}", words.join(", ")));
         Problem::not_found(
             "unknown_kind",
-            format!("there are no documents of the kind `{kind}`; there are {words}"),
+            format!("there are no documents of the kind `{kind}`; {advice}"),
         )
     })
 }

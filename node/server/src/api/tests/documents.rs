@@ -94,6 +94,10 @@ async fn several_documents_change_together_or_not_at_all() {
         "{}",
         unknown.text
     );
+    let renamed = rig.admin("GET", &path("/macro"), None).await;
+    assert_eq!(renamed.problem(), (404, "unknown_kind"));
+    let hint = "`macro` was renamed to `canned_response`";
+    assert!(renamed.text.contains(hint), "{}", renamed.text);
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ use super::input::{Asked, At};
 use super::model::conversation::ReceiptBody;
 use super::problem::Problem;
 use super::{ApiState, Reply};
+use crate::channels::registry;
 use crate::limits::ENTRIES_PAGE_MAX;
 use crate::query::{self, is_full};
 use protocol::access::{Action, Identity};
@@ -217,7 +218,7 @@ pub async fn set_push_subscription(
     on.permitted(Action::SetPushSubscription).await?;
     if let Some(PushSubscription { account, .. }) = &subscription {
         let found: Option<ChannelAccount> = state.document(on.identity.tenant, account).await?;
-        if found.is_none_or(|found| found.push.is_none()) {
+        if found.is_none_or(|found| !registry::capabilities(&found).is_notification_only()) {
             let detail = format!("there is no channel account `{account}` that sends push notifications");
             return Err(Problem::not_found("unknown_channel", detail).at("/subscription/account"));
         }

@@ -19,6 +19,8 @@ use crate::api::ApiState;
 use crate::api::caller::{Administrator, RequestKey};
 use crate::api::campaigns::{Recipient, write_to};
 use crate::api::problem::Problem;
+use crate::channels::channel::AddressKind;
+use crate::channels::registry;
 use crate::engine::Engine;
 use crate::query::{self, is_full};
 use crate::wall_clock::now_ms;
@@ -185,7 +187,8 @@ impl Sender<'_> {
         let account = &self.campaign.account;
         let account: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
         let (customer, _) = systems::customer(state, tenant, &view).await?;
-        let by_mail = customer["email"].as_str().filter(|_| account.email.is_some());
+        let is_email = registry::capabilities(&account).address_kind == AddressKind::Email;
+        let by_mail = customer["email"].as_str().filter(|_| is_email);
         let address = customer["addresses"][&account.channel].as_str().or(by_mail);
         let Some(address) = address.filter(|address| !address.is_empty()) else {
             return Ok(None);

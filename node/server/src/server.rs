@@ -28,7 +28,7 @@ use crate::articles::Articles;
 use crate::auth::{AdminKeys, Verifier};
 use crate::bots;
 use crate::certificate::{BETWEEN_NODES, FOR_CLIENTS, Watched};
-use crate::channels::letterbox::Boxes;
+use crate::channels::letterbox::MailboxCache;
 use crate::channels::{Channels, imap, lmtp};
 use crate::config::NodeConfig;
 use crate::directory::{DirectoryCommand, SharedDirectory};
@@ -168,7 +168,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         track_time(engine, https)
     });
     workers.spawn_with("config_reload", reloader, reload::on_hangup);
-    let boxes = Arc::new(Boxes::default());
+    let boxes = Arc::new(MailboxCache::default());
     workers.spawn_with(
         "imap",
         (engine.clone(), state.clone(), boxes.clone()),

@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::cache::ResourceCache;
-use crate::channels::request::{Answered, Request, Unanswered, expression};
+use crate::channels::request::{HttpResponse, Request, RequestError, expression};
 use crate::channels::secrets_of;
 use crate::query;
 use protocol::attribute::origin::for_rules;
@@ -188,12 +188,12 @@ impl System {
         Problem::new(StatusCode::BAD_GATEWAY, "system_away", detail)
     }
 
-    async fn call(&self, request: &Request, over: &[(&str, &Value)]) -> Result<Answered, Problem> {
+    async fn call(&self, request: &Request, over: &[(&str, &Value)]) -> Result<HttpResponse, Problem> {
         let Ok(_turn) = self.turns.try_acquire() else {
             return Err(self.away("it has not answered those who asked before"));
         };
         let answer = request.call(over).await;
-        let answer = answer.map_err(|why: Unanswered| self.away(&why.why()))?;
+        let answer = answer.map_err(|why: RequestError| self.away(&why.why()))?;
         match answer.status {
             200..300 => Ok(answer),
             _ => Err(self.away(&answer.brief())),

@@ -19,7 +19,7 @@ use super::turn::Talk;
 use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::articles::{self, UNANSWERED};
-use crate::channels::request::{Request, Unanswered, expression};
+use crate::channels::request::{Request, RequestError, expression};
 use crate::channels::secrets_of;
 
 /// Between two answers of the customer; more is a loop.
@@ -336,7 +336,7 @@ impl Run<'_> {
         let answer = timeout_at(self.deadline, request.call(&over)).await;
         let answer = answer
             .map_err(|_| "the look-up was not answered in time".to_owned())?
-            .map_err(Unanswered::why)?;
+            .map_err(RequestError::why)?;
         match answer.status {
             200..300 => Ok(self.set(&call.set, &answer.said)?),
             status => Err(format!("the look-up was answered with status {status}").into()),

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::letterbox::{Boxes, Intake, TenantMailbox, take};
+use super::letterbox::{Intake, MailboxCache, TenantMailbox, take};
 use super::mail::{header_of, untagged};
 use crate::api::ApiState;
 use crate::engine::Engine;
@@ -35,7 +35,7 @@ const AGE_MAX_S: u64 = 7 * 24 * 3_600;
 const TO: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
 
 /// Looks after the mailboxes of tenants whose shard this node leads, until the process ends.
-pub(crate) async fn keep(engine: Engine, state: ApiState, boxes: Arc<Boxes>) {
+pub(crate) async fn keep(engine: Engine, state: ApiState, boxes: Arc<MailboxCache>) {
     let mut troubles: HashMap<String, String> = HashMap::new();
     loop {
         sleep(LOOK_EVERY).await;

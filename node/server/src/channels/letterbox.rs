@@ -28,11 +28,11 @@ pub(crate) struct TenantMailbox {
 
 pub(crate) type ByAddress = Arc<HashMap<String, TenantMailbox>>;
 
-/// Which mailboxes there are.
+/// A cache of all tenants' mailboxes.
 #[derive(Default)]
-pub(crate) struct Boxes(TtlCache<(), ByAddress>);
+pub(crate) struct MailboxCache(TtlCache<(), ByAddress>);
 
-impl Boxes {
+impl MailboxCache {
     /// Returns the mailboxes by address, at most [`crate::limits::CACHE_TTL`] out of date, or `None` if the cluster is unavailable.
     pub(crate) async fn all(&self, state: &ApiState) -> Option<ByAddress> {
         self.0.get_or_load((), Self::load(state)).await.ok()

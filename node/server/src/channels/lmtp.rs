@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::letterbox::{Boxes, Intake, TenantMailbox, take};
+use super::letterbox::{Intake, MailboxCache, TenantMailbox, take};
 use super::mail::untagged;
 use crate::api::ApiState;
 use crate::limits::{MAIL_CONNECTIONS_MAX, MAIL_MAX_BYTES, MAIL_RECIPIENTS_MAX};
@@ -20,7 +20,7 @@ const SESSION_MAX: Duration = Duration::from_secs(1_800);
 const LINE_MAX: usize = 4_096;
 
 /// Takes mail until the process ends.
-pub(crate) async fn serve(listener: Arc<TcpListener>, state: ApiState, boxes: Arc<Boxes>) {
+pub(crate) async fn serve(listener: Arc<TcpListener>, state: ApiState, boxes: Arc<MailboxCache>) {
     let places = Arc::new(Semaphore::new(MAIL_CONNECTIONS_MAX));
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
         let Ok((socket, from)) = listener.accept().await else {
@@ -46,7 +46,7 @@ pub(crate) async fn serve(listener: Arc<TcpListener>, state: ApiState, boxes: Ar
 
 struct Session {
     state: ApiState,
-    boxes: Arc<Boxes>,
+    boxes: Arc<MailboxCache>,
     sender: Option<String>,
     /// With the mailbox, and the address as it was given.
     to: Vec<(TenantMailbox, String)>,

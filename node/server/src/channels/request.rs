@@ -49,8 +49,8 @@ pub(crate) struct Request {
     how: RequestEncoding,
 }
 
-/// What came back.
-pub(crate) struct Answered {
+/// The response to a [`Request`].
+pub(crate) struct HttpResponse {
     pub status: u16,
     /// How long it asks to be left alone, in milliseconds.
     pub retry_after_ms: u64,
@@ -58,19 +58,19 @@ pub(crate) struct Answered {
     pub said: Value,
 }
 
-/// Why nothing came back.
-pub(crate) enum Unanswered {
-    /// The document makes no call of it.
-    Wrong(String),
-    /// Nothing has left.
-    Away(String),
-    /// It may have been heard.
-    Silent(String),
+/// Why a [`Request`] got no response.
+pub(crate) enum RequestError {
+    /// The expressions do not produce a request.
+    Invalid(String),
+    /// The request was not sent, so it is safe to retry.
+    NotSent(String),
+    /// The request may have arrived.
+    NoResponse(String),
 }
 
-impl Unanswered {
+impl RequestError {
     pub(crate) fn why(self) -> String {
-        let (Self::Wrong(why) | Self::Away(why) | Self::Silent(why)) = self;
+        let (Self::Invalid(why) | Self::NotSent(why) | Self::NoResponse(why)) = self;
         why
     }
 }
@@ -129,10 +129,10 @@ impl Request {
         Ok((url, body))
     }
 
-    pub(crate) async fn call(&self, over: &Over<'_>) -> Result<Answered, Unanswered> {
+    pub(crate) async fn call(&self, over: &Over<'_>) -> Result<HttpResponse, RequestError> {
         let made = self.made(over);
-        let (url, body) = made.map_err(|why| Unanswered::Wrong(format!("the document: {why}")))?;
-        let http = client().map_err(Unanswered::Away)?;
+        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the document: {why}")))?;
+        let http = client().map_err(RequestError::NotSent)?;
         let fields = || -> Vec<(&str, String)> {
             let all = body.as_object().into_iter().flatten();
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -146,8 +146,8 @@ impl Request {
         };
         let answer = self.with_headers(request, over).send().await;
         let answer = answer.map_err(|error| match error.is_connect() || error.is_builder() {
-            true => Unanswered::Away(short(&error)),
-            false => Unanswered::Silent(short(&error)),
+            true => RequestError::NotSent(short(&error)),
+            false => RequestError::NoResponse(short(&error)),
         })?;
         let status = answer.status().as_u16();
         let retry_s = answer
@@ -157,7 +157,7 @@ impl Request {
         // One that breaks off has been given all the same.
         let text = at_most(answer, ANSWER_MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
-        Ok(Answered {
+        Ok(HttpResponse {
             status,
             retry_after_ms: retry_s.unwrap_or(0).min(LEFT_ALONE_MAX_S) * 1_000,
             said: serde_json::from_str(&text).unwrap_or_else(|_| json!(text)),
@@ -175,7 +175,7 @@ impl Request {
     }
 }
 
-impl Answered {
+impl HttpResponse {
     /// In words, for people.
     pub(crate) fn brief(&self) -> String {
         let said = match &self.said {

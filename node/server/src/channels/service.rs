@@ -23,7 +23,7 @@ use super::channel::{
     RemoteFile, SendResult, WebhookError, WebhookPayload, WebhookRequest,
 };
 use super::message::{InboundMessage, OutboundMessage};
-use super::request::{Request, Unanswered, at_most, client, expression, short};
+use super::request::{Request, RequestError, at_most, client, expression, short};
 use super::{Account, normalize_email};
 
 /// A picture or a file that comes with a message, in bytes.
@@ -381,11 +381,11 @@ impl Channel for HttpChannel {
         over.push(("secrets", &self.secrets));
         let answer = match self.request.call(&over).await {
             Ok(answer) => answer,
-            Err(Unanswered::Wrong(why)) => return SendResult::Rejected(why),
+            Err(RequestError::Invalid(why)) => return SendResult::Rejected(why),
             // Nothing has left: the same may be tried again.
-            Err(Unanswered::Away(why)) => return SendResult::Retry(why, 0),
-            Err(Unanswered::Silent(why)) if self.idempotent => return SendResult::Retry(why, 0),
-            Err(Unanswered::Silent(why)) => return SendResult::Unknown(why),
+            Err(RequestError::NotSent(why)) => return SendResult::Retry(why, 0),
+            Err(RequestError::NoResponse(why)) if self.idempotent => return SendResult::Retry(why, 0),
+            Err(RequestError::NoResponse(why)) => return SendResult::Unknown(why),
         };
         let key = json!(message.idempotency_key());
         let over = [("answer", &answer.said), ("key", &key)];

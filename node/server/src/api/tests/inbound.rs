@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::rig::{AIKO, OURS, QUEUE, Rig, customer, supervisor};
-use crate::channels::letterbox::{Boxes, Intake, TenantMailbox, take};
+use crate::channels::letterbox::{Intake, MailboxCache, TenantMailbox, take};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/{rest}")
@@ -43,7 +43,7 @@ fn mailbox() -> Value {
 
 #[tokio::test]
 async fn a_new_mailbox_is_known_at_once() {
-    let (rig, boxes) = (Rig::new().await, Boxes::default());
+    let (rig, boxes) = (Rig::new().await, MailboxCache::default());
     assert!(boxes.all(&rig.state).await.unwrap().is_empty());
     let account = json!({"channel": "email", "email": mailbox()});
     put(&rig, "documents/channel/mailbox", account).await;

@@ -53,7 +53,7 @@ pub struct Assistant {
     /// The tenant's budget: calls of all nodes together, from midnight UTC.
     #[serde(default = "requests_per_day")]
     pub requests_per_day: u32,
-    /// What is hidden from the model, beside card numbers and what the tenant's masks hide from everybody.
+    /// Rules that redact text before it is sent to the model, in addition to card numbers and the tenant's redaction rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub redact: Vec<RedactionRule>,

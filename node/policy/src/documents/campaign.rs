@@ -35,11 +35,11 @@ pub struct Campaign {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "wants_offers")]
     pub consent_field: Option<String>,
-    /// From this hour on, by the customer's own clock.
+    /// Start of the daily sending hours, in the customer's time zone.
     #[serde(default = "nine")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "09:00")]
     pub start_time: String,
-    /// Until this hour.
+    /// End of the daily sending hours.
     #[serde(default = "eight_in_the_evening")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "20:00")]
     pub end_time: String,

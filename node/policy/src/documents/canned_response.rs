@@ -14,7 +14,7 @@ use super::Document;
 static PLACEHOLDER: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
 
-/// A canned answer: what agents say often, and choose by its name. They may change it before they send it.
+/// A saved reply that agents pick by name. They can edit it before they send it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CannedResponse {
@@ -29,7 +29,7 @@ pub struct CannedResponse {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 12, example = json!(["Yes", "No"]))]
     pub choices: Vec<String>,
-    /// A place, by latitude and longitude; the text says what is there. Messengers show it on a map.
+    /// A location as latitude and longitude. Messaging apps show it on a map, with the text as its description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "35.6812, 139.7671")]
     pub location: Option<String>,

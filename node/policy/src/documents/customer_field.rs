@@ -8,7 +8,7 @@ use super::Document;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CustomerField {
-    /// What values it has.
+    /// The type of its values.
     #[serde(default)]
     pub r#type: FieldType,
     /// Only these texts; any, if none is named.

@@ -56,7 +56,7 @@ pub struct FlowStep {
     /// Asks another system over HTTP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_request: Option<FlowHttpRequest>,
-    /// Gives the conversation to people.
+    /// Hands the conversation off to human agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handoff: Option<FlowHandoff>,
     /// Closes the conversation.
@@ -158,7 +158,7 @@ pub struct FlowHttpRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub body: Option<String>,
-    /// How it goes.
+    /// How the body is encoded.
     #[serde(default)]
     pub encoding: RequestEncoding,
     /// Attributes for staff, and expressions for their values, over `answer` and not over `secrets`.
@@ -169,11 +169,11 @@ pub struct FlowHttpRequest {
     pub on_failure: Option<String>,
 }
 
-/// To whom.
+/// The target of a handoff.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowHandoff {
-    /// Left out: the bot's queue for people.
+    /// Defaults to the bot's `handoff_queue`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueId>,
     /// Who is offered it first, if they are available.

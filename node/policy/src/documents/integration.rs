@@ -7,15 +7,15 @@ use utoipa::ToSchema;
 use super::{Document, RequestEncoding, Secret, id_of};
 use crate::mapping::Mapping;
 
-/// A system of yours that knows customers: a shop, bookings, a CRM. What it shows of a customer stands beside their conversation, and agents write notes
-/// into it. Texts marked as expressions are CEL.
+/// An integration with an external system, such as a shop or a CRM. Its records about the customer appear beside the conversation, and agents can
+/// write notes to it. Expressions are CEL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Integration {
     /// Documents of the kind `secret`, by the names that expressions know: `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
-    /// What is asked of it when a conversation is looked at.
+    /// The request that is sent when an agent opens a conversation.
     pub lookup: IntegrationLookup,
     /// How a note is written into it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,7 +40,7 @@ pub struct IntegrationLookup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 4096)]
     pub body: Option<String>,
-    /// How it goes.
+    /// How the body is encoded.
     #[serde(default)]
     pub encoding: RequestEncoding,
     /// Over `answer`, too: a list of maps with `title`, and `text` and `link` where there are any.
@@ -65,7 +65,7 @@ pub struct IntegrationNotes {
     /// A map.
     #[schema(max_length = 4096)]
     pub body: String,
-    /// How it goes.
+    /// How the body is encoded.
     #[serde(default)]
     pub encoding: RequestEncoding,
     /// Over `answer`, which is that to the note here: whether it was taken; left out: when the system answers 2xx.

@@ -4,7 +4,7 @@ use utoipa::ToSchema;
 
 use super::{Document, Secret, id_of};
 
-/// A model behind an OpenAI-compatible API, on your own machines or somebody else's. It is asked only for what other documents name it for.
+/// A language model behind an OpenAI-compatible API. It is called only for features that name it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LlmProvider {

@@ -12,7 +12,7 @@ const CARD_DIGITS: std::ops::RangeInclusive<usize> = 13..=19;
 /// So many stay, at the end: people tell their cards apart by them.
 const CARD_DIGITS_SHOWN: usize = 4;
 
-/// Something that is hidden in what people write, before anything of it is kept: numbers of payment cards, or whatever a pattern finds.
+/// A rule that redacts payment card numbers, or matches of a pattern, before messages are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RedactionRule {
@@ -23,7 +23,7 @@ pub struct RedactionRule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 1000, example = r"\bDE\d{20}\b")]
     pub pattern: Option<String>,
-    /// What stands where the pattern has found something.
+    /// The text that replaces each match.
     #[serde(default = "stars", skip_serializing_if = "is_stars")]
     #[schema(max_length = 64, example = "[account]")]
     pub replacement: String,
@@ -86,7 +86,7 @@ impl Document for RedactionRule {
     }
 }
 
-/// All masks of a tenant, ready for use.
+/// A tenant's compiled redaction rules.
 #[derive(Debug, Default)]
 pub struct Redactor {
     card_numbers: bool,

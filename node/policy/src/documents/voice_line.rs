@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use super::{Document, LlmProvider, Secret, id_of};
 
-/// A telephone line: the calls that one `kaiwa bridge` holds. They are conversations of the channel `voice`.
+/// A voice line: the calls that one `kaiwa bridge` holds. They are conversations of the channel `voice`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VoiceLine {
@@ -29,7 +29,7 @@ pub struct VoiceLine {
     /// What callers and agents say to each other is kept as files of the conversation. Callers are told so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub record: bool,
-    /// The name of the model that writes a transcript of each recording.
+    /// The name of the LLM provider that writes a transcript of each recording.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub transcribe_with: Option<String>,

@@ -80,7 +80,7 @@ pub struct WidgetField {
     /// The question; the name, if there is none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub label: BTreeMap<String, String>,
-    /// What is typed.
+    /// The input type.
     #[serde(default)]
     pub r#type: WidgetFieldType,
     /// Only these; any, if none is named.

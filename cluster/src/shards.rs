@@ -580,6 +580,15 @@ impl Shards {
         Err(ReadError::NoLeader(shard))
     }
 
+    /// Waits until the local replica has applied the entry at `index` and its rows are readable, and returns the applied index.
+    ///
+    /// Returns `None` if no replica is open on this node, or if it closes. Unlike [`Self::read_barrier`], it asks no other node.
+    pub async fn wait_until_applied(&self, shard: ShardId, index: u64) -> Option<u64> {
+        let mut mark = self.inner.replica(shard)?.mark.subscribe();
+        let applied = mark.wait_for(|mark| mark.index >= index).await.ok()?;
+        Some(applied.index)
+    }
+
     /// Changes with every leader or term; `None` when there is no such shard. Goes on while no replica is open here: who leads is then
     /// learned from the others.
     pub fn leadership(&self, shard: ShardId) -> Option<watch::Receiver<Leadership>> {

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::command::Principal;
 use crate::ids::{Millis, QueueId};
 
+/// The kind of the resource that makes the cluster run the agent of the same name.
+pub const BOT_KIND: &str = "bot";
+
 /// Which document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DocumentId {

@@ -1,170 +1,203 @@
-//! Bots that the cluster runs, and the work that models do unasked.
+//! Bots that the cluster runs.
 //!
-//! The node that leads a tenant's shard looks at what its bots hold, and has a task for each conversation in which something has happened
-//! ([`turn`]). It keeps nothing that matters: where a bot is in a conversation is written with what it says ([`routing::turn`]), so the next leader
-//! looks at everything once and goes on. A bot that fails costs its conversation a hand-over, and never a shard its leader.
+//! Each bot is a subscription on the shard's leader. It signs the bot's agent in, and submits a [`turn`] to the actor of each of
+//! the bot's conversations that has changed. It needs no checkpoint: a turn stores the bot's position together with its messages
+//! ([`routing::turn`]), so a new leader examines each conversation once and continues.
 
 pub mod flow;
 pub mod turn;
 mod webhook;
 
-use std::collections::{HashMap, HashSet};
-use std::time::{Duration, Instant};
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
 
-use futures::FutureExt;
-use policy::documents::{Assistant, Bot, Document, id_of};
+use async_trait::async_trait;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use policy::documents::{Bot, Document};
 use routing::command::{Command, PresenceChange};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::state::Tenant;
 use routing::view::Presence;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::actors::effect::Effects;
+use crate::actors::sink::{Changes, PerTenant, Sink, Subscription};
+use crate::actors::supervisor::LeaderContext;
 use crate::api::ApiState;
-use crate::api::problem::Problem;
-use crate::engine::Engine;
-use crate::models;
+use crate::workers::RestartPolicy;
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Most clusters have neither bots nor models.
-const LOOK_IDLE_EVERY: Duration = Duration::from_millis(500);
-/// After the cluster could not be asked.
+/// The delay before a failed turn or a change of presence is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Tasks of one tenant; a new leader may find thousands of conversations to look at.
-const AT_ONCE: usize = 256;
+/// The number of concurrent turns per tenant. A new leader may find thousands of conversations to examine.
+const CONCURRENT_TURNS_MAX: usize = 256;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Work {
-    SignIn(AgentId),
-    SignOut(AgentId),
-    Conversation(AgentId, ConversationId),
-    Feed,
+/// The sink for bots.
+pub(crate) struct Bots {
+    state: ApiState,
+    permits: PerTenant<Semaphore>,
 }
 
-/// Up to which entry, or item of the feed, a task has come; and when it is due again though nothing happens.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Done {
-    pub until: u64,
-    pub again: Option<Instant>,
-}
-
-impl Done {
-    pub(crate) fn until(until: u64) -> Self {
-        Self { until, again: None }
-    }
-
-    /// Whatever happens, not before so long.
-    fn pause(pause: Duration) -> Self {
-        Self {
-            until: u64::MAX,
-            again: Some(Instant::now() + pause),
-        }
+impl Bots {
+    pub(crate) fn new(state: ApiState) -> Self {
+        let permits = PerTenant::default();
+        Self { state, permits }
     }
 }
 
-#[derive(Default)]
-struct Job {
-    task: Option<AbortOnDropHandle<Result<Done, Problem>>>,
-    done: Option<Done>,
+#[async_trait]
+impl Sink for Bots {
+    fn kind(&self) -> &'static str {
+        Bot::KIND
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let tenant = subscription.tenant;
+        let host = BotHost {
+            state: self.state.clone(),
+            leader: subscription.leader.clone(),
+            effects: subscription.effects.clone(),
+            permits: self
+                .permits
+                .get_or_create(tenant, || Semaphore::new(CONCURRENT_TURNS_MAX)),
+            tenant,
+        };
+        host.run(subscription).await;
+        Ok(())
+    }
 }
 
-/// Whether the cluster runs this agent, who then needs no connection.
-pub(crate) fn is_hosted(tenant: &Tenant, agent: AgentId) -> bool {
-    let settings = tenant.agent(agent).map(|view| view.settings);
-    settings.is_some_and(|settings| settings.is_bot() && tenant.document(&id_of::<Bot>(&settings.name)).is_some())
+/// Runs one bot.
+struct BotHost {
+    state: ApiState,
+    leader: Arc<LeaderContext>,
+    effects: Effects,
+    permits: Arc<Semaphore>,
+    tenant: TenantId,
 }
 
-/// All that there may be to do, with how far each has to come. `hosted`: the bots of the last look, to be signed out when their documents go.
-fn wanted(engine: &Engine, hosted: &mut HashMap<TenantId, HashSet<AgentId>>) -> HashMap<(TenantId, Work), u64> {
-    let (mut all, mut before, directory) = (HashMap::new(), std::mem::take(hosted), engine.directory());
-    for state in engine.led_states() {
-        for (id, tenant) in state.read().tenants() {
-            if tenant.documents(Assistant::KIND, "").next().is_some() {
-                all.insert((id, Work::Feed), tenant.feed().1);
+impl BotHost {
+    async fn run(&self, subscription: &mut Subscription) {
+        let name = subscription.resource.name.clone();
+        // The agent that the resource names, and the same unless it is disabled.
+        let (mut hosted, mut active) = (None, None);
+        let mut wakers: HashMap<ConversationId, watch::Sender<()>> = HashMap::new();
+        let mut conversations = FuturesUnordered::new();
+        let mut changes = Changes::default();
+        let mut presence_retry_at = Instant::now();
+        loop {
+            self.find_agent(&name, &mut hosted);
+            if subscription.is_stopping() {
+                // Turns in flight finish in their actors, and the next run's turns queue behind them.
+                return;
             }
-            let named = tenant
-                .documents(Bot::KIND, "")
-                .filter_map(|(bot, _)| tenant.agent_named(&bot.name));
-            let mut bots = before.remove(&id).unwrap_or_default();
-            bots.extend(named.filter(|bot| is_hosted(tenant, *bot)));
-            for bot in bots {
-                let Some(view) = tenant.agent(bot) else { continue };
-                if is_hosted(tenant, bot) && !directory.is_disabled(id, bot) {
-                    all.extend((view.presence != Presence::Available).then_some(((id, Work::SignIn(bot)), 0)));
-                    let held = tenant.conversations_of_agent(bot);
-                    all.extend(
-                        held.filter_map(|one| Some(((id, Work::Conversation(bot, one)), tenant.last_seq(one)?))),
-                    );
-                } else if view.presence == Presence::Offline {
-                    continue;
-                } else {
-                    all.insert((id, Work::SignOut(bot)), 0);
+            let enabled = hosted.filter(|bot| !self.state.backend.directory().is_disabled(self.tenant, *bot));
+            if active != enabled {
+                active = enabled;
+                wakers.clear();
+                conversations.clear();
+                changes.overflowed = true;
+            }
+            let presence_change = hosted.and_then(|bot| self.presence_change(bot, active.is_some()));
+            let is_presence_wrong = presence_change.is_some();
+            if let Some(command) = presence_change.filter(|_| presence_retry_at <= Instant::now()) {
+                self.leader.propose(self.tenant, command);
+                presence_retry_at = Instant::now() + RETRY_AFTER;
+            }
+            let Changes {
+                conversations: mut changed,
+                overflowed,
+            } = std::mem::take(&mut changes);
+            if let Some(bot) = active {
+                if overflowed {
+                    changed.extend(wakers.keys().copied());
+                    self.read(|tenant| changed.extend(tenant.conversations_of_agent(bot)));
                 }
-                hosted.entry(id).or_default().insert(bot);
+                for id in changed {
+                    match wakers.entry(id) {
+                        Entry::Occupied(waker) => waker.get().send_replace(()),
+                        Entry::Vacant(slot) if self.holds(bot, id) => {
+                            let woken = slot.insert(watch::Sender::new(())).subscribe();
+                            conversations.push(self.serve(bot, id, woken));
+                        }
+                        Entry::Vacant(_) => {}
+                    }
+                }
+            }
+            tokio::select! {
+                Some(released) = conversations.next() => {
+                    wakers.remove(&released);
+                }
+                next = subscription.changed() => changes = next.unwrap_or_default(),
+                () = sleep_until(presence_retry_at), if is_presence_wrong => {}
             }
         }
     }
-    all
-}
 
-/// Until the process ends.
-pub(crate) async fn keep(engine: Engine, state: ApiState) {
-    let mut jobs: HashMap<(TenantId, Work), Job> = HashMap::new();
-    let mut hosted = HashMap::new();
-    loop {
-        let is_idle = jobs.is_empty() && hosted.is_empty();
-        tokio::time::sleep(if is_idle { LOOK_IDLE_EVERY } else { LOOK_EVERY }).await;
-        let wanted = wanted(&engine, &mut hosted);
-        let mut running: HashMap<TenantId, usize> = HashMap::new();
-        jobs.retain(|(tenant, work), job| {
-            if let Some(ended) = job.task.as_mut().and_then(FutureExt::now_or_never) {
-                let ended = ended.unwrap_or_else(|_| Err(Problem::internal()));
-                job.task = None;
-                job.done = Some(ended.unwrap_or_else(|problem| {
-                    tracing::debug!(%tenant, ?work, code = problem.code, "it is tried again");
-                    Done::pause(RETRY_AFTER)
-                }));
-            }
-            *running.entry(*tenant).or_default() += usize::from(job.task.is_some());
-            // One that has just handed its conversation over still counts what it did. The feed is the next leader's.
-            wanted.contains_key(&(*tenant, *work)) || (job.task.is_some() && *work != Work::Feed)
-        });
-        let now = Instant::now();
-        for ((tenant, work), until) in wanted {
-            let (job, running) = (
-                jobs.entry((tenant, work)).or_default(),
-                running.entry(tenant).or_default(),
-            );
-            let is_due = job
-                .done
-                .is_none_or(|done| done.until < until || done.again.is_some_and(|at| at <= now));
-            if is_due && job.task.is_none() && *running < AT_ONCE {
-                *running += 1;
-                let read = job.done.filter(|done| done.again.is_none()).map(|done| done.until);
-                job.task = Some(AbortOnDropHandle::new(tokio::spawn(run(
-                    state.clone(),
-                    tenant,
-                    work,
-                    (read, until),
-                ))));
-            }
+    fn read<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Option<T> {
+        self.leader.state.read().tenant(self.tenant).map(read)
+    }
+
+    fn holds(&self, bot: AgentId, conversation: ConversationId) -> bool {
+        self.read(|tenant| tenant.involves(bot, conversation)) == Some(true)
+    }
+
+    /// Updates `hosted` to the bot called `name`, and signs out an agent that the cluster no longer runs.
+    fn find_agent(&self, name: &str, hosted: &mut Option<AgentId>) {
+        let found = self.read(|tenant| tenant.agent_named(name).filter(|agent| tenant.is_hosted_bot(*agent)));
+        let previous = std::mem::replace(hosted, found.flatten());
+        let former = previous
+            .filter(|agent| previous != *hosted && self.read(|tenant| tenant.is_hosted_bot(*agent)) == Some(false));
+        if let Some(sign_out) = former.and_then(|agent| self.presence_change(agent, false)) {
+            self.leader.propose(self.tenant, sign_out);
         }
     }
-}
 
-async fn run(state: ApiState, tenant: TenantId, work: Work, feed: (Option<u64>, u64)) -> Result<Done, Problem> {
-    let command = match work {
-        Work::Conversation(bot, conversation) => return turn::serve(&state, tenant, bot, conversation).await,
-        Work::Feed => {
-            return models::watch::follow(&*state.backend, tenant, feed)
-                .await
-                .map(Done::until);
+    /// Returns the command that makes the agent available or offline, unless it already is.
+    fn presence_change(&self, agent: AgentId, available: bool) -> Option<Command> {
+        let view = self.read(|tenant| tenant.agent(agent)).flatten()?;
+        if available {
+            let presence = PresenceChange::Available;
+            (view.presence != Presence::Available).then_some(Command::SignIn { agent, presence })
+        } else {
+            (view.presence != Presence::Offline).then_some(Command::SignOut { agent })
         }
-        Work::SignIn(agent) => Command::SignIn {
-            agent,
-            presence: PresenceChange::Available,
-        },
-        Work::SignOut(agent) => Command::SignOut { agent },
-    };
-    state.backend.command(tenant, None, command).await?;
-    Ok(Done::pause(RETRY_AFTER))
+    }
+
+    /// Submits a turn after each change and at each deadline, for as long as the bot holds the conversation. Returns its ID.
+    async fn serve(
+        &self,
+        bot: AgentId,
+        conversation: ConversationId,
+        mut woken: watch::Receiver<()>,
+    ) -> ConversationId {
+        let (tenant, mut failures) = (self.tenant, RestartPolicy::default());
+        while self.holds(bot, conversation) {
+            let permit = self.permits.acquire().await;
+            woken.mark_unchanged();
+            let state = self.state.clone();
+            let take_turn = move || {
+                let state = state.clone();
+                async move { turn::serve(&state, tenant, bot, conversation).await }
+            };
+            let result = self.effects.perform(conversation, take_turn).await;
+            drop(permit);
+            if result.is_ok() {
+                failures = RestartPolicy::default();
+            }
+            match result {
+                Ok(Ok(Some(due_in))) => _ = timeout(due_in, woken.changed()).await,
+                Ok(Ok(None)) => _ = woken.changed().await,
+                Ok(Err(problem)) => {
+                    tracing::debug!(%tenant, %conversation, code = problem.code, "a bot's turn will be retried");
+                    sleep(RETRY_AFTER).await;
+                }
+                Err(_) => sleep(failures.failed(Duration::ZERO)).await,
+            }
+        }
+        conversation
+    }
 }

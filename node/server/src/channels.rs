@@ -4,6 +4,7 @@
 //! ([`receive`]). The leader of the tenant's shard sends outbound messages ([`out`]).
 
 pub mod channel;
+pub(crate) mod delivery;
 pub(crate) mod imap;
 pub(crate) mod letterbox;
 pub(crate) mod lmtp;

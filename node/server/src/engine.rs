@@ -56,6 +56,8 @@ pub(crate) mod why;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Between two reads of the directory for the sake of what is not in it.
 const DIRECTORY_READ_PAUSE: Duration = Duration::from_millis(500);
+/// The delay between an applied entry and the wakeup of a feed reader.
+const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// How long one try may take; a command with a key is then tried again, elsewhere if leadership moved.
 const TRY_DEADLINE: Duration = Duration::from_secs(3);
 
@@ -250,29 +252,26 @@ impl Engine {
         })
     }
 
-    /// The documents of a kind, by tenant and name, in the shards that this node believes to lead.
-    pub fn documents_led(&self, kind: &str) -> Vec<(TenantId, String)> {
-        let (shards, mut found) = (&self.inner.shards, Vec::new());
-        for (shard, state) in self.inner.replicas.states() {
-            if shards.leadership(shard).and_then(|known| known.borrow().leader) == Some(shards.node()) {
-                for (tenant, rows) in state.read().tenants() {
-                    found.extend(rows.documents(kind, "").map(|(id, _)| (tenant, id.name.clone())));
-                }
-            }
-        }
-        found
-    }
-
-    /// The states of the shards that this node leads.
-    pub(crate) fn led_states(&self) -> Vec<crate::shard_host::SharedState> {
-        let leads = |shard| {
-            self.inner
-                .shards
-                .leadership(shard)
-                .is_some_and(|now| now.borrow().ready)
+    /// Waits until the local replica has feed items of the tenant after the number `after`.
+    ///
+    /// Returns `false` if this node cannot tell, because it has no replica of the tenant's shard.
+    pub async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
+        let shards = &self.inner.shards;
+        let shard = self.directory().shard_of(tenant).filter(|shard| shards.is_here(*shard));
+        let Some((shard, state)) = shard.and_then(|shard| Some((shard, self.inner.replicas.state(shard)?))) else {
+            return false;
         };
-        let all = self.inner.replicas.states().into_iter();
-        all.filter_map(|(shard, state)| leads(shard).then_some(state)).collect()
+        let mut next_index = 0;
+        while let Some(applied) = shards.wait_until_applied(shard, next_index).await {
+            // Bounds the wakeups of a reader on a busy shard, and lets items gather into a page.
+            tokio::time::sleep(FEED_BATCHING).await;
+            let last = state.read().tenant(tenant).map_or(0, |tenant| tenant.feed().1);
+            if last > after {
+                return true;
+            }
+            next_index = applied + 1;
+        }
+        false
     }
 
     /// Files of which everything is here, as far as this node knows, and which nobody has finished yet.

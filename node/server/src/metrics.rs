@@ -391,6 +391,16 @@ pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
 }
 
+/// Changes the number of effects that wait for a conversation actor or are running.
+pub fn effects_pending(kind: &'static str, change: f64) {
+    gauge!("kaiwa_effects_pending", "kind" => kind).increment(change);
+}
+
+/// Counts an attempt of an effect that panicked.
+pub fn effect_panicked(kind: &'static str) {
+    counter!("kaiwa_effect_panics_total", "kind" => kind).increment(1);
+}
+
 /// Counts restarts of a background worker. Zero creates the series, so that alerts see the first restart.
 pub fn worker_restarts(worker: &'static str, restarts: u64) {
     counter!("kaiwa_worker_restarts_total", "worker" => worker).increment(restarts);

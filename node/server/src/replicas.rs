@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, mpsc, watch};
 use crate::actors::feed::EventFeed;
 use crate::actors::mailbox::Mailbox;
 use crate::actors::measure::ActorFigures;
+use crate::actors::sink::Sinks;
 use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
 use crate::directory::{DirectoryHost, SharedDirectory};
 use crate::gateway::hub::Hub;
@@ -92,7 +93,7 @@ impl Replicas {
     }
 
     /// Starts a supervisor for each replica, as they open.
-    pub async fn supervise(self, shards: Shards, hub: Hub, opened: Opened) {
+    pub async fn supervise(self, shards: Shards, hub: Hub, sinks: Sinks, opened: Opened) {
         let mut opened = opened.0.lock().await;
         while let Some(shard) = opened.recv().await {
             let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
@@ -106,6 +107,8 @@ impl Replicas {
                 feed: replica.feed,
                 directory: self.inner.directory.clone(),
                 figures: self.inner.figures.clone(),
+                directory_changes: self.directory_changes(),
+                sinks: sinks.clone(),
                 workers: self.inner.workers.clone(),
             };
             let replicas = self.clone();

@@ -20,21 +20,23 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
+use crate::actors::sink::{PerTenant, Sink, Sinks};
 use crate::api::health;
 use crate::api::seams::{Authority, Gatekeeper};
 use crate::api::widget::Widgets;
 use crate::api::{self, ApiState};
 use crate::articles::Articles;
 use crate::auth::{AdminKeys, Verifier};
-use crate::bots;
+use crate::bots::Bots;
 use crate::certificate::{BETWEEN_NODES, FOR_CLIENTS, Watched};
+use crate::channels::delivery::OutboundChannels;
 use crate::channels::letterbox::MailboxCache;
 use crate::channels::{Channels, imap, lmtp};
 use crate::config::NodeConfig;
 use crate::directory::{DirectoryCommand, SharedDirectory};
 use crate::doors::{self, ClientThreads, DoorLimits, Https, Listener, Proxies};
 use crate::engine::{Engine, NodeService};
-use crate::feedback;
+use crate::feedback::later::DelayedSurveys;
 use crate::files::{Files, left_behind};
 use crate::gateway::hub::Hub;
 use crate::gateway::node::NodeBackend;
@@ -42,14 +44,16 @@ use crate::gateway::{self, GatewaySettings};
 use crate::limits::ACCEPT_QUEUE;
 use crate::login::Logins;
 use crate::metrics;
+use crate::models::watch::Assistants;
 use crate::origins::Origins;
 use crate::placement;
 use crate::reload::{self, Reloader};
-use crate::replicas::Replicas;
+use crate::replicas::{Opened, Replicas};
 use crate::rosters;
 use crate::scim;
 use crate::systems::Systems;
 use crate::traces;
+use crate::webhooks::Webhooks;
 use crate::websocket::Shutdown;
 use cluster::descriptors::Descriptors;
 use cluster::private;
@@ -119,7 +123,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let files = Arc::new(Files::new(&config.files).context("files.bucket")?);
     let failed = config.node.data_dir.join(STORAGE_FAILED);
     tell_of_failure(&failed);
-    let engine = start_engine(&config).await?;
+    let (engine, replicas, opened) = start_engine(&config).await?;
     traces::install(&config.tracing, config.node.id, engine.workers())?;
     let stop = CancellationToken::new();
     let admin_keys = AdminKeys::new(&config.auth.admin_keys);
@@ -137,6 +141,12 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         scheme,
     );
     let (state, public, admin) = routers(&config, &engine, &reloader, logins, files.clone());
+    let (shards, hub, sinks) = (engine.shards().clone(), engine.hub().clone(), sinks(&engine, &state));
+    engine.workers().spawn("replicas", move || {
+        replicas
+            .clone()
+            .supervise(shards.clone(), hub.clone(), sinks.clone(), opened.clone())
+    });
     let shutdown = Shutdown::default();
     let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
     let api_listener = Listener::new(api_listener, https.clone());
@@ -152,12 +162,6 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let replace_after = Duration::from_secs(config.cluster.replace_after_s);
     workers.spawn_with("placement", engine.clone(), move |engine| {
         placement::keep(engine, replace_after)
-    });
-    workers.spawn_with("bots", (engine.clone(), state.clone()), |(engine, state)| {
-        bots::keep(engine, state)
-    });
-    workers.spawn_with("surveys", (engine.clone(), state.clone()), |(engine, state)| {
-        feedback::later::keep(engine, state)
     });
     workers.spawn_with("rosters", engine.clone(), rosters::keep);
     workers.spawn_with("feed_retention", engine.clone(), forget_old_feeds);
@@ -258,7 +262,7 @@ fn keep_private(config: &NodeConfig, file: &Path) {
 }
 
 /// Opens storage and links, and puts the engine over them.
-async fn start_engine(config: &NodeConfig) -> Result<Engine> {
+async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, Opened)> {
     let directory = SharedDirectory::default();
     let (replicas, opened) = Replicas::new(directory.clone());
     let hub = Hub::new(rand::random(), directory);
@@ -272,13 +276,25 @@ async fn start_engine(config: &NodeConfig) -> Result<Engine> {
         .await
         .context("the node cannot start")?;
     hub.connect(shards.clone(), replicas.workers().clone());
-    let engine = Engine::new(shards.clone(), replicas.clone(), hub.clone());
+    let engine = Engine::new(shards, replicas.clone(), hub);
     // Set once: this is the only place that makes an engine.
     let _ = cell.set(engine.clone());
-    engine.workers().spawn("replicas", move || {
-        replicas.clone().supervise(shards.clone(), hub.clone(), opened.clone())
-    });
-    Ok(engine)
+    Ok((engine, replicas, opened))
+}
+
+/// Returns the features that react to events on a shard's leader.
+fn sinks(engine: &Engine, state: &ApiState) -> Sinks {
+    let pages = Arc::new(PerTenant::default());
+    let sinks: [Arc<dyn Sink>; 5] = [
+        Arc::new(Webhooks { pages: pages.clone() }),
+        Arc::new(OutboundChannels { pages }),
+        Arc::new(Bots::new(state.clone())),
+        Arc::new(Assistants {
+            core: Arc::new(engine.clone()),
+        }),
+        Arc::new(DelayedSurveys { state: state.clone() }),
+    ];
+    Arc::from(sinks)
 }
 
 /// The routes of the public and of the admin listener.

@@ -72,6 +72,9 @@ impl StateMachine for ShardHost {
         for envelope in &decoded {
             *commands.entry(envelope.tenant).or_default() += 1;
             of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
+            if matches!(envelope.command, Command::Checkpoint { .. }) {
+                self.feed.checkpointed(envelope.tenant);
+            }
             results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
         }
         for (id, count) in commands {

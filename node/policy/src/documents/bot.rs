@@ -1,4 +1,4 @@
-use routing::documents::Needed;
+use routing::documents::{BOT_KIND, Needed};
 use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -43,7 +43,7 @@ fn close_after_ms() -> u64 {
 }
 
 impl Document for Bot {
-    const KIND: &'static str = "bot";
+    const KIND: &'static str = BOT_KIND;
 
     fn needs(&self) -> Vec<Needed> {
         let named = [

@@ -103,8 +103,8 @@ impl Agent {
     }
 
     fn grace_over(&self, state: &Connected) {
-        let is_hosted = (self.leader.state.read().tenant(self.tenant))
-            .is_some_and(|tenant| crate::bots::is_hosted(tenant, self.agent));
+        let is_hosted =
+            (self.leader.state.read().tenant(self.tenant)).is_some_and(|tenant| tenant.is_hosted_bot(self.agent));
         match self.presence() {
             _ if is_hosted => {}
             Presence::Offline => {}

@@ -1,6 +1,6 @@
 //! The one ordered stream of events from a replica's `apply` to the shard's supervisor.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -40,6 +40,7 @@ pub struct EventFeed {
 struct Inner {
     pending: Mutex<Pending>,
     come: Notify,
+    checkpoint_written: Notify,
 }
 
 #[derive(Default)]
@@ -48,6 +49,7 @@ struct Pending {
     last_index: u64,
     start_again: bool,
     batches: VecDeque<Arc<EventBatch>>,
+    checkpointed: BTreeSet<TenantId>,
 }
 
 impl EventFeed {
@@ -86,6 +88,22 @@ impl EventFeed {
         }
         drop(pending);
         self.inner.come.notify_one();
+    }
+
+    /// Records that a checkpoint of the tenant is being written. That produces no event, but its subscription must notice when an
+    /// operator rewinds it. Call this under the state's lock.
+    pub fn checkpointed(&self, tenant: TenantId) {
+        let mut pending = self.inner.pending.lock();
+        if pending.open {
+            pending.checkpointed.insert(tenant);
+            self.inner.checkpoint_written.notify_one();
+        }
+    }
+
+    /// Waits for [`Self::checkpointed`] and returns the tenants since the previous call. This method is cancel safe.
+    pub async fn take_checkpointed(&self) -> BTreeSet<TenantId> {
+        self.inner.checkpoint_written.notified().await;
+        std::mem::take(&mut self.inner.pending.lock().checkpointed)
     }
 
     /// The state was replaced.

@@ -1,6 +1,7 @@
 //! One per shard on every node: starts the shard's actors when leadership comes, stops them when it goes.
 
 mod agents;
+mod conversations;
 mod leader_context;
 mod restarts;
 mod shard_actors;
@@ -17,19 +18,22 @@ use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use self::leader_context::LeaderContext;
 use self::restarts::Restarts;
 use self::shard_actors::{Child, ListeningNode, ShardActors};
 use super::agent::Agent;
+use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
+use super::effect::Effect;
 use super::fan_out::FanOut;
 use super::feed::{EventBatch, EventFeed, Fed};
 use super::mailbox::{Mailbox, Posted};
 use super::measure::{ActorFigures, Measures};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
+use super::sink::Sinks;
 use crate::calls::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
 use crate::directory::SharedDirectory;
 use crate::gateway::hub::Hub;
@@ -56,6 +60,10 @@ pub enum SupervisorMessage {
     Typing(TypingFrame),
     /// For the other end of a call between browsers.
     Signal(SignalFrame),
+    /// A side effect for a conversation's actor.
+    Effect(TenantId, ConversationId, Effect),
+    /// The backoff after the failure of a conversation's actor has passed.
+    RestartConversation(TenantId, ConversationId),
     /// Nobody listens to a conversation and its actor drives nothing.
     ConversationIdle(TenantId, ConversationId),
     /// An agent has no connection.
@@ -83,10 +91,14 @@ pub struct ShardSupervisor {
     pub feed: EventFeed,
     /// Names of tenants.
     pub directory: SharedDirectory,
+    /// Signaled when the directory may have changed.
+    pub directory_changes: watch::Receiver<()>,
     /// Figures of all shards together.
     pub figures: ActorFigures,
     /// The node's background workers.
     pub workers: Workers,
+    /// The features that react to events.
+    pub sinks: Sinks,
 }
 
 /// State of the actor.
@@ -145,8 +157,8 @@ impl ShardSupervisor {
         workers.spawn_with("calendars", leader.clone(), super::calendar_keeper::keep);
         workers.spawn_with("retention", leader.clone(), super::forgetting::keep);
         workers.spawn_with("shard_tick", state.myself.clone(), post_ticks);
-        crate::webhooks::keep(leader.clone());
-        state.actors = Some(ShardActors::new(leader, measures));
+        let consumer = Consumer::start(self, leader.clone(), state.myself.clone());
+        state.actors = Some(ShardActors::new(leader, consumer, measures));
         for tenant in tenants {
             self.start_queue_manager(tenant, state).await;
         }
@@ -240,6 +252,7 @@ impl ShardSupervisor {
             }
             Fed::Batches(batches) => {
                 if let Some(actors) = &state.actors {
+                    actors.consumer.offer(&batches);
                     // All that there is goes out together.
                     let mut gathering = actors.leader.fan_out.gather();
                     for event in batches.iter().flat_map(|batch| &batch.events) {
@@ -447,7 +460,7 @@ async fn wait_for_room(to: &Mailbox<SupervisorMessage>) {
     }
 }
 
-async fn post_when_room(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+pub(super) async fn post_when_room(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
     wait_for_room(to).await;
     // To one that failed there is nothing to say: its successor begins from the state.
     let _ = to.post(message);
@@ -499,6 +512,12 @@ impl Actor for ShardSupervisor {
                     // Browsers repeat what gets no answer.
                     let _ = actor.post(ConversationMessage::Signal(frame.who, frame.signal));
                 }
+            }
+            SupervisorMessage::Effect(tenant, id, effect) => {
+                Box::pin(self.route_effect(tenant, id, effect, state)).await
+            }
+            SupervisorMessage::RestartConversation(tenant, id) => {
+                Box::pin(self.restart_conversation(tenant, id, state)).await
             }
             SupervisorMessage::ConversationIdle(tenant, id) => {
                 if let Some(actors) = &mut state.actors

@@ -44,6 +44,9 @@ pub trait Backend: Core {
     fn view_here(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
         None
     }
+    async fn wait_for_feed(&self, _tenant: TenantId, _after: u64) -> bool {
+        false
+    }
     async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError>;
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError>;
     async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError>;
@@ -125,6 +128,10 @@ impl Backend for Engine {
 
     fn view_here(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
         Engine::view_here(self, tenant, conversation)
+    }
+
+    async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
+        Engine::wait_for_feed(self, tenant, after).await
     }
 
     fn status(&self) -> ClusterStatus {

@@ -1,7 +1,7 @@
 //! One turn of a bot in one conversation: reads what is new, has the flow or the webhook answer, and proposes all of that as one command.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use policy::documents::{Bot, Flow, id_of};
 use policy::language::{detect, folded, is_code};
@@ -18,7 +18,7 @@ use routing::settings::{Classification, Selector};
 use routing::turn::{Moves, Then, Turn};
 use serde_json::{Value, json};
 
-use super::{Done, RETRY_AFTER, flow, webhook};
+use super::{flow, webhook};
 use crate::api::ApiState;
 use crate::api::problem::Problem;
 use crate::channels::{RICH, parts};
@@ -180,13 +180,14 @@ fn resumed_state(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Op
     (saved.bot == bot && !entries.iter().any(by_another)).then(|| saved.clone())
 }
 
-/// Does what the conversation calls for. An error is the cluster's, and it is tried again.
+/// Does what the conversation calls for. Returns the time after which to call it again even if nothing changes. An error is the
+/// cluster's, and the turn is retried.
 pub(super) async fn serve(
     state: &ApiState,
     tenant: TenantId,
     agent: AgentId,
     conversation: ConversationId,
-) -> Result<Done, Problem> {
+) -> Result<Option<Duration>, Problem> {
     let core = &*state.backend;
     let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
         return Err(Problem::no_such_conversation());
@@ -205,14 +206,18 @@ pub(super) async fn serve(
             epoch,
             disposition: None,
         },
-        // It may be offered without a new entry.
-        _ => return Ok(Done::pause(RETRY_AFTER)),
+        _ => return Ok(None),
     };
     core.command(tenant, None, command).await?;
-    Ok(Done::pause(Duration::ZERO))
+    Ok(Some(Duration::ZERO))
 }
 
-async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &ConversationView) -> Result<Done, Problem> {
+async fn answer(
+    state: &ApiState,
+    tenant: TenantId,
+    agent: AgentId,
+    view: &ConversationView,
+) -> Result<Option<Duration>, Problem> {
     let name = state.backend.agent_name(tenant, agent).unwrap_or_default();
     let bot: Bot = state.document(tenant, &name).await?.ok_or_else(Problem::internal)?;
     let entries = recent(&*state.backend, tenant, view).await?;
@@ -241,10 +246,7 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
     if waits {
         let due_ms = entries.last().map_or(view.started_at_ms, |last| last.at_ms) + bot.close_after_ms;
         if let Some(left_ms) = due_ms.checked_sub(now_ms()) {
-            return Ok(Done {
-                until: view.last_seq,
-                again: Some(Instant::now() + Duration::from_millis(left_ms)),
-            });
+            return Ok(Some(Duration::from_millis(left_ms)));
         }
         talk.moves.then = Then::Close { resolved: false };
     } else if wants_person(&talk) {
@@ -257,7 +259,7 @@ async fn answer(state: &ApiState, tenant: TenantId, agent: AgentId, view: &Conve
     progress.read = view.last_seq;
     talk.moves.state = Some(progress);
     propose(state, (agent, view), talk, failed).await?;
-    Ok(Done::pause(Duration::ZERO))
+    Ok(Some(Duration::ZERO))
 }
 
 pub(crate) fn wants_person(talk: &Talk) -> bool {

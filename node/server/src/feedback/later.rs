@@ -3,88 +3,138 @@
 //! leader leaves nobody out, and asks nobody twice.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use futures::future::join_all;
+use async_trait::async_trait;
 use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyDelay, id_of};
 use routing::command::Command;
-use routing::event::{EntryKind, Phase};
+use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
 use serde_json::Value;
 use text::template::Template;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ticket::Ticket;
+use crate::actors::effect::EffectError;
+use crate::actors::sink::{Sink, Subscription};
 use crate::api::ApiState;
 use crate::api::caller::{Administrator, RequestKey};
 use crate::api::campaigns::{Recipient, write_to};
 use crate::api::problem::Problem;
 use crate::channels::channel::AddressKind;
 use crate::channels::registry;
-use crate::engine::Engine;
 use crate::query::{self, is_full};
 use crate::wall_clock::now_ms;
 use crate::{feedback, systems};
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Then all surveys are looked at anew.
-const TURN: Duration = Duration::from_secs(20);
-/// Events that are read at once. While nothing is due, the same are read at every look.
+/// The longest delay before an invitation is tried again, except outside the campaign's hours.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The number of feed items after which the checkpoint is written even though no conversation has ended.
+const CHECKPOINT_EVERY: u64 = 1_000;
+/// The number of feed items or versions that are read at once.
 const PAGE: usize = 100;
 
 /// The attribute of such a message that names its survey. Masks leave the message alone: they would take its link for a secret.
 pub(crate) const ASKS: &str = "staff.asks.survey";
 
-/// Sends what is due, as long as the node runs.
-pub async fn keep(engine: Engine, state: ApiState) {
-    loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let state = &state;
-        let turns = engine
-            .documents_led(Survey::KIND)
-            .into_iter()
-            .map(|(tenant, survey)| async move {
-                match turn(state, tenant, &survey).await {
-                    // Night, or busy agents.
-                    Err(problem) if problem.status == 429 => {}
-                    Err(problem) => tracing::warn!(%tenant, survey, why = problem.detail, "a survey is not sent now"),
-                    Ok(()) => {}
-                }
-            });
-        join_all(turns).await;
+/// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
+pub(crate) struct DelayedSurveys {
+    pub state: ApiState,
+}
+
+#[async_trait]
+impl Sink for DelayedSurveys {
+    fn kind(&self) -> &'static str {
+        Survey::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        &[Campaign::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let followed = follow(&self.state, subscription).await;
+        followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
     }
 }
 
-async fn turn(state: &ApiState, tenant: TenantId, name: &str) -> Result<(), Problem> {
-    let survey: Option<Survey> = state.document(tenant, name).await?;
-    let Some((survey, later)) = survey.as_ref().and_then(|it| Some((it, it.delayed.as_ref()?))) else {
+async fn follow(state: &ApiState, subscription: &mut Subscription) -> Result<(), Problem> {
+    let (tenant, name) = (subscription.tenant, subscription.resource.name.clone());
+    let Some(sender) = Sender::load(state, tenant, &name).await?.map(Arc::new) else {
         return Ok(());
     };
-    let Some(noted) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(name))).await? else {
+    let Some(checkpoint) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
         return Ok(());
     };
-    let after = noted.content.parse().unwrap_or(noted.begins_after);
-    let mut campaign: Campaign = state
-        .document(tenant, &later.campaign)
-        .await?
-        .ok_or_else(Problem::internal)?;
-    if !Template::parse(&campaign.text).is_ok_and(|template| template.uses("link")) {
-        campaign.text += "\n{{ link }}";
+    let mut revision = checkpoint.revision;
+    let mut noted: u64 = checkpoint.content.parse().unwrap_or(checkpoint.begins_after);
+    let mut read = noted;
+    while !subscription.is_stopping() {
+        let items = subscription.read_feed(read, PAGE).await?;
+        if items.is_empty() {
+            subscription.changed().await;
+        }
+        for item in items {
+            let end = item
+                .entry
+                .filter(|entry| matches!(entry.kind, EntryKind::Closed { .. }) && entry.at_ms >= sender.since_ms);
+            if let Some(end) = &end
+                && !invite_when_due(&sender, subscription, end, item.number).await
+            {
+                return Ok(());
+            }
+            read = item.number;
+            if end.is_some() || read >= noted + CHECKPOINT_EVERY {
+                let command = Command::Checkpoint {
+                    document: id_of::<Survey>(&name),
+                    expected: revision,
+                    content: read.to_string().into(),
+                };
+                state.backend.command(tenant, None, command).await?;
+                (revision, noted) = (revision + 1, read);
+            }
+        }
     }
-    let mut sender = Sender {
-        campaign,
-        since_ms: sent_later_since(state, tenant, name).await?,
-        state,
-        tenant,
-        name,
-        survey,
-        later,
-        revision: noted.revision,
-        noted: after,
-        read: after,
-    };
-    let sent = sender.send_what_is_due().await;
-    sender.note().await.and(sent)
+    Ok(())
+}
+
+/// Waits for the survey's delay after `end`, which is item `number` of the feed, and sends the invitation. Later invitations wait
+/// while the campaign cannot send. Returns `false` if the subscription stops first.
+async fn invite_when_due(sender: &Arc<Sender>, subscription: &Subscription, end: &Entry, number: u64) -> bool {
+    let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
+    let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
+    let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
+    while subscription.sleep(delay).await {
+        let shared = sender.clone();
+        let invite = move || {
+            let sender = shared.clone();
+            async move { sender.invite(conversation, ended_at_ms, number).await }
+        };
+        delay = match subscription.effects.perform(conversation, invite).await {
+            Ok(Ok(())) => return true,
+            // The campaign's hours or pace, or busy agents.
+            Ok(Err(problem)) if problem.status == 429 => {
+                let asked = problem.retry_after_ms.map_or(RETRY_AFTER, Duration::from_millis);
+                if problem.code == "outside_hours" {
+                    asked
+                } else {
+                    asked.min(RETRY_AFTER)
+                }
+            }
+            Ok(Err(problem)) => {
+                tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
+                RETRY_AFTER
+            }
+            Err(EffectError::Unavailable) => RETRY_AFTER,
+            // Further retries would hold up every later customer.
+            Err(EffectError::Panicked) => {
+                tracing::error!(%tenant, survey = sender.name, %conversation, "skipped a survey invitation");
+                return true;
+            }
+        };
+    }
+    false
 }
 
 /// Whose conversation ended before, while it was asked in the chat, is not written to.
@@ -122,55 +172,51 @@ fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTree
     values
 }
 
-struct Sender<'a> {
+struct Sender {
     campaign: Campaign,
     since_ms: Millis,
-    state: &'a ApiState,
+    state: ApiState,
     tenant: TenantId,
-    name: &'a str,
-    survey: &'a Survey,
-    later: &'a SurveyDelay,
-    /// Of the checkpoint.
-    revision: u64,
-    /// The last event that is done with, as the log has it, and as it is.
-    noted: u64,
-    read: u64,
+    name: String,
+    survey: Survey,
+    later: SurveyDelay,
 }
 
-impl Sender<'_> {
-    async fn send_what_is_due(&mut self) -> Result<(), Problem> {
-        let began = Instant::now();
-        loop {
-            let (after, limit) = (self.read, PAGE);
-            let page = self.state.ask(self.tenant, query::Feed { after, limit }).await?;
-            if page.items.is_empty() {
-                return Ok(());
-            }
-            for event in page.items {
-                if event.at_ms.saturating_add(self.later.after_ms) > now_ms() || began.elapsed() > TURN {
-                    return Ok(());
-                }
-                let end = event
-                    .entry
-                    .filter(|entry| matches!(entry.kind, EntryKind::Closed { .. }) && entry.at_ms >= self.since_ms);
-                let to = match end {
-                    Some(end) => self.recipient(end.conversation, end.at_ms).await?,
-                    None => None,
-                };
-                if let Some(to) = &to {
-                    self.send(to, event.number).await?;
-                }
-                self.read = event.number;
-                if to.is_some() {
-                    self.note().await?;
-                }
-            }
+impl Sender {
+    /// Returns `None` if the survey is gone or is asked in the chat.
+    async fn load(state: &ApiState, tenant: TenantId, name: &str) -> Result<Option<Self>, Problem> {
+        let survey: Option<Survey> = state.document(tenant, name).await?;
+        let Some((later, survey)) = survey.and_then(|survey| Some((survey.delayed.clone()?, survey))) else {
+            return Ok(None);
+        };
+        let mut campaign: Campaign = state
+            .document(tenant, &later.campaign)
+            .await?
+            .ok_or_else(Problem::internal)?;
+        if !Template::parse(&campaign.text).is_ok_and(|template| template.uses("link")) {
+            campaign.text += "\n{{ link }}";
+        }
+        Ok(Some(Self {
+            campaign,
+            since_ms: sent_later_since(state, tenant, name).await?,
+            state: state.clone(),
+            tenant,
+            name: name.to_owned(),
+            survey,
+            later,
+        }))
+    }
+
+    async fn invite(&self, conversation: ConversationId, ended_at_ms: Millis, number: u64) -> Result<(), Problem> {
+        match self.recipient(conversation, ended_at_ms).await? {
+            Some(to) => self.send(to, number).await,
+            None => Ok(()),
         }
     }
 
     /// `None`: this customer is not asked, or cannot be reached.
     async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
-        let (state, tenant) = (self.state, self.tenant);
+        let (state, tenant) = (&self.state, self.tenant);
         let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
         };
@@ -181,7 +227,7 @@ impl Sender<'_> {
             return Ok(None);
         }
         let verdicts = feedback::of(state, tenant, conversation).await?;
-        if verdicts.iter().any(|verdict| verdict.answers(self.name)) {
+        if verdicts.iter().any(|verdict| verdict.answers(&self.name)) {
             return Ok(None);
         }
         let account = &self.campaign.account;
@@ -193,7 +239,7 @@ impl Sender<'_> {
         let Some(address) = address.filter(|address| !address.is_empty()) else {
             return Ok(None);
         };
-        let survey = self.name.to_owned();
+        let survey = self.name.clone();
         let ticket = Ticket {
             tenant,
             conversation,
@@ -208,7 +254,7 @@ impl Sender<'_> {
             tracing::warn!(%tenant, survey = self.name, %conversation, %error, "skipped a survey invitation");
             return Ok(None);
         }
-        values.insert(ASKS.to_owned(), self.name.to_owned());
+        values.insert(ASKS.to_owned(), self.name.clone());
         Ok(Some(Recipient {
             address: address.to_owned(),
             values,
@@ -217,20 +263,12 @@ impl Sender<'_> {
     }
 
     /// An error: it is tried again, and all behind it wait.
-    async fn send(&self, to: &Recipient, number: u64) -> Result<(), Problem> {
+    async fn send(&self, to: Recipient, number: u64) -> Result<(), Problem> {
         let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
         let campaign = (self.later.campaign.clone(), self.campaign.clone());
-        let write = || write_to(self.state, &identity, campaign.clone(), key, to.clone());
-        let mut sent = write().await;
-        if let Err(problem) = &sent
-            && let Some(pause) = problem.retry_after_ms.map(Duration::from_millis)
-            && pause < LOOK_EVERY
-        {
-            tokio::time::sleep(pause).await;
-            sent = write().await;
-        }
+        let sent = write_to(&self.state, &identity, campaign, key, to).await;
         let Err(problem) = sent else { return Ok(()) };
         let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_unusable");
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
@@ -238,19 +276,6 @@ impl Sender<'_> {
         }
         if problem.code != "no_consent" {
             tracing::warn!(tenant = %self.tenant, survey = self.name, code = problem.code, "a customer is not asked");
-        }
-        Ok(())
-    }
-
-    async fn note(&mut self) -> Result<(), Problem> {
-        if self.read > self.noted {
-            let command = Command::Checkpoint {
-                document: id_of::<Survey>(self.name),
-                expected: self.revision,
-                content: self.read.to_string().into(),
-            };
-            self.state.backend.command(self.tenant, None, command).await?;
-            (self.revision, self.noted) = (self.revision + 1, self.read);
         }
         Ok(())
     }

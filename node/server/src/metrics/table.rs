@@ -237,6 +237,14 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_actor_mailbox_rejected_total",
         "Messages rejected because the actor's mailbox was full.",
     ),
+    gauge(
+        "kaiwa_effects_pending",
+        "Side effects that wait for a conversation actor or are running, by kind: channel, bot, assistant, survey.",
+    ),
+    counter(
+        "kaiwa_effect_panics_total",
+        "Attempts of side effects that panicked, by kind.",
+    ),
     counter(
         "kaiwa_worker_restarts_total",
         "Restarts of background workers after a failure, by worker.",

@@ -40,6 +40,8 @@ fn report_everything() {
     actor_message_duration("conversation", ms);
     actor_restart("conversation", "panic");
     actor_mailbox_rejected("conversation");
+    effects_pending("bot", 1.0);
+    effect_panicked("bot");
     worker_restarts("announce", 1);
     workers_running("announce", 1.0);
     workers_failing("announce", 1.0);

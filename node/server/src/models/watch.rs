@@ -2,17 +2,21 @@
 //! leader writes the summary that this one did not finish.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use policy::documents::Tag;
+use policy::documents::{Assistant, Document, Tag};
 use routing::command::{Author, Command, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
-use routing::ids::{ConversationId, Millis, TenantId};
+use routing::ids::{ConversationId, Millis};
 use routing::turn::{RAISED, SENTIMENT, Turn};
 
 use super::labels::{ANGRY, sentiment};
 use super::{Helper, Prompt, TEXT_MAX_BYTES, Used, transcript};
+use crate::actors::effect::{EffectError, Effects};
+use crate::actors::sink::{Sink, Subscription};
 use crate::api::problem::Problem;
 use crate::bots::turn::{attribute, recent, spoken};
 use crate::query;
@@ -32,7 +36,7 @@ const AT_ONCE: usize = 4;
 /// A model that cannot keep up leaves out what is older.
 const AGE_MAX_MS: Millis = 10 * 60_000;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Due {
     /// It was handed over, or has ended.
     review: bool,
@@ -40,57 +44,100 @@ struct Due {
     messages: Vec<Entry>,
 }
 
-/// Works through one page, after `read` or where the log says; the feed ends at `last`. How far it has come.
-pub(crate) async fn follow(
-    core: &dyn Core,
-    tenant: TenantId,
-    (read, last): (Option<u64>, u64),
-) -> Result<u64, Problem> {
-    let helper = Helper::find(core, tenant).await?;
-    let Some(helper) = helper.filter(|helper| helper.reviews() || helper.set.negative_sentiment_priority.is_some())
-    else {
-        return Ok(last);
-    };
-    let (used, kept) = tally::read::<Used>(core, tenant, &helper.id).await?;
-    let noted = used.read.max(kept.begins_after);
-    let after = read.unwrap_or(noted);
-    let page = core.query(tenant, query::Feed { after, limit: PAGE }).await?;
-    let until = page
-        .items
-        .last()
-        .map_or(after.max(page.first.saturating_sub(1)), |item| item.number);
-    let mut due: BTreeMap<ConversationId, Due> = BTreeMap::new();
-    for entry in page.items.into_iter().filter_map(|item| item.entry) {
-        match entry.kind {
-            _ if entry.at_ms + AGE_MAX_MS < now_ms() => {}
-            EntryKind::Left {
-                reason: UnassignReason::Transferred,
-                ..
+/// The sink for assistants. Model calls for a conversation run in its actor.
+pub(crate) struct Assistants {
+    pub core: Arc<dyn Core>,
+}
+
+#[async_trait]
+impl Sink for Assistants {
+    fn kind(&self) -> &'static str {
+        Assistant::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        // Only the first assistant by name counts.
+        &[Assistant::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let followed = self.follow(subscription).await;
+        followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+    }
+}
+
+impl Assistants {
+    async fn follow(&self, subscription: &mut Subscription) -> Result<(), Problem> {
+        let (core, tenant, id) = (&*self.core, subscription.tenant, subscription.resource.clone());
+        let helper = Helper::find(core, tenant).await?;
+        let helper = helper
+            .filter(|helper| helper.id == id && (helper.reviews() || helper.set.negative_sentiment_priority.is_some()));
+        let (used, kept) = tally::read::<Used>(core, tenant, &id).await?;
+        let mut noted = used.read.max(kept.begins_after);
+        let mut read = noted;
+        loop {
+            let (before, mut has_asked) = (read, false);
+            match &helper {
+                Some(helper) => {
+                    let items = subscription.read_feed(read, PAGE).await?;
+                    read = items.last().map_or(read, |item| item.number);
+                    let due = helper.due(items.into_iter().filter_map(|item| item.entry).collect());
+                    let mut calls = Vec::new();
+                    for (conversation, due) in due {
+                        calls.push(self.attend(helper, &subscription.effects, conversation, due));
+                    }
+                    let asked: Vec<bool> = stream::iter(calls).buffer_unordered(AT_ONCE).collect().await;
+                    has_asked = asked.contains(&true);
+                }
+                // Work that is switched on later does not apply to earlier events.
+                None => read = subscription.feed_end(),
             }
-            | EntryKind::Closed { .. }
-                if helper.reviews() =>
-            {
-                due.entry(entry.conversation).or_default().review = true;
+            if read == before {
+                subscription.changed().await;
             }
-            EntryKind::Message {
-                author: Author::Customer,
-                ..
-            } if helper.set.negative_sentiment_priority.is_some() => {
-                due.entry(entry.conversation).or_default().messages.push(entry);
+            let is_stopping = subscription.is_stopping();
+            let is_far_behind = helper.is_some() && read > noted + PAGE as u64;
+            if read > noted && (has_asked || is_stopping || is_far_behind) {
+                let until = read;
+                let note = |used: &mut Used| std::mem::replace(&mut used.read, until) < until;
+                patiently(|| async { Ok(tally::change(core, tenant, &id, note).await?) }).await;
+                noted = until;
             }
-            _ => {}
+            if is_stopping {
+                return Ok(());
+            }
         }
     }
-    let all: Vec<_> = due
-        .into_iter()
-        .map(|(conversation, due)| helper.attend(conversation, due))
-        .collect();
-    let asked: Vec<bool> = stream::iter(all).buffer_unordered(AT_ONCE).collect().await;
-    if asked.contains(&true) || until > noted + PAGE as u64 {
-        let note = |used: &mut Used| std::mem::replace(&mut used.read, until) < until;
-        patiently(|| async { Ok(tally::change(core, tenant, &helper.id, note).await?) }).await;
+
+    /// Runs the model calls that are due in the conversation's actor. Returns whether the model may have been asked.
+    async fn attend(&self, helper: &Helper<'_>, effects: &Effects, conversation: ConversationId, due: Due) -> bool {
+        let (tenant, version) = (helper.tenant, helper.version);
+        loop {
+            let owned = (self.core.clone(), helper.id.clone(), helper.set.clone(), due.clone());
+            let call = move || {
+                let (core, id, set, due) = owned.clone();
+                async move {
+                    let helper = Helper {
+                        core: &*core,
+                        tenant,
+                        id,
+                        version,
+                        set,
+                    };
+                    helper.attend(conversation, due).await
+                }
+            };
+            match effects.perform(conversation, call).await {
+                Ok(asked) => return asked,
+                Err(EffectError::Unavailable) => {}
+                // Further retries would cost model calls and delay every later conversation.
+                Err(EffectError::Panicked) => {
+                    tracing::error!(%tenant, %conversation, "skipped the model calls for a conversation");
+                    return true;
+                }
+            }
+        }
     }
-    Ok(until)
 }
 
 /// Repeats one step for as long as the cluster says that it may work later, so that the model is not paid again for the steps before it. `None`: it
@@ -109,6 +156,33 @@ async fn patiently<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() ->
 impl Helper<'_> {
     fn reviews(&self) -> bool {
         self.set.summaries || !self.set.tags.is_empty()
+    }
+
+    /// Returns the work that these entries call for, by conversation.
+    fn due(&self, entries: Vec<Entry>) -> BTreeMap<ConversationId, Due> {
+        let mut due: BTreeMap<ConversationId, Due> = BTreeMap::new();
+        for entry in entries {
+            match entry.kind {
+                _ if entry.at_ms + AGE_MAX_MS < now_ms() => {}
+                EntryKind::Left {
+                    reason: UnassignReason::Transferred,
+                    ..
+                }
+                | EntryKind::Closed { .. }
+                    if self.reviews() =>
+                {
+                    due.entry(entry.conversation).or_default().review = true;
+                }
+                EntryKind::Message {
+                    author: Author::Customer,
+                    ..
+                } if self.set.negative_sentiment_priority.is_some() => {
+                    due.entry(entry.conversation).or_default().messages.push(entry);
+                }
+                _ => {}
+            }
+        }
+        due
     }
 
     /// Whether the model may have been asked.

@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use parking_lot::Mutex;
 use policy::documents::{Document, id_of};
+use routing::documents::DocumentId;
+use routing::feed::FeedItem;
 use routing::files::parts;
-use routing::ids::{FileId, TenantId};
+use routing::ids::{FileId, Millis, TenantId};
+use routing::state::State;
 
 use super::Event;
 use crate::actors::supervisor::LeaderContext;
@@ -31,6 +35,8 @@ pub(crate) struct Pages {
     shard: ShardId,
     feed: Feed,
     recent: Mutex<BTreeMap<u64, Page>>,
+    /// For each destination, the time of its oldest undelivered event, and when it reported that.
+    undelivered: Mutex<BTreeMap<DocumentId, (Millis, Instant)>>,
 }
 
 impl Pages {
@@ -41,6 +47,7 @@ impl Pages {
             shard: leader.shard,
             feed: Feed::of(tenant, leader.shards.status().cluster),
             recent: Mutex::default(),
+            undelivered: Mutex::default(),
         }
     }
 
@@ -59,7 +66,21 @@ impl Pages {
             version: None,
         })?;
         let said = found.and_then(|version| version.body);
+        // The state is ahead of the rows while an entry is applied. A secret must not seem to be missing then.
+        let exists = |state: &State| state.tenant(self.feed.tenant)?.document(&id_of::<T>(name));
+        if said.is_none() && exists(&self.state.read()).is_some() {
+            return Err(io::Error::other(format!("`{name}` is being changed")));
+        }
         Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
+    }
+
+    /// Records the time of a destination's oldest undelivered event, and returns the oldest that any destination of the tenant
+    /// has reported within `window`.
+    pub(crate) fn oldest_undelivered(&self, destination: &DocumentId, at_ms: Millis, window: Duration) -> Millis {
+        let mut all = self.undelivered.lock();
+        all.retain(|_, (_, reported)| reported.elapsed() < window);
+        all.insert(destination.clone(), (at_ms, Instant::now()));
+        all.values().fold(at_ms, |oldest, (at_ms, _)| oldest.min(*at_ms))
     }
 
     /// All of a file, if it is kept in the cluster.
@@ -101,11 +122,17 @@ impl Pages {
         };
         let ends = last.min(begin + PAGE);
         let known = self.recent.lock().get(&begin).cloned();
-        if let Some(known) = known.filter(|page| page.last().is_some_and(|event| event.number >= ends)) {
-            return Ok((first, known));
-        }
-        let mut events = Vec::new();
-        let mut after = begin;
+        let mut after = known
+            .as_deref()
+            .and_then(<[_]>::last)
+            .map_or(begin, |event| event.number);
+        // The newest page grows with every event, so only its new part is read.
+        let mut events = match known {
+            Some(known) if after >= ends => return Ok((first, known)),
+            Some(known) => known.to_vec(),
+            None => Vec::new(),
+        };
+        let mut has_erasure = false;
         while after < ends {
             let limit = (ends - after) as usize;
             let read = self.ask(query::Feed { after, limit })?;
@@ -113,6 +140,10 @@ impl Pages {
                 break;
             };
             after = until;
+            has_erasure |= read
+                .items
+                .iter()
+                .any(|record| matches!(record.item, FeedItem::Forgotten { .. }));
             events.extend(read.items.into_iter().map(|record| {
                 let (number, at_ms) = (record.number, record.at_ms);
                 let event = self.feed.event(record);
@@ -129,7 +160,12 @@ impl Pages {
         }
         let page: Page = events.into();
         let mut recent = self.recent.lock();
-        recent.insert(begin, page.clone());
+        if has_erasure {
+            // Cached events may contain what was erased.
+            recent.clear();
+        } else {
+            recent.insert(begin, page.clone());
+        }
         while recent.len() > PAGES_MAX {
             // Whoever is far behind makes room for those who are not.
             recent.pop_first();

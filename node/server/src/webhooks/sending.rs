@@ -1,6 +1,6 @@
 //! One event to one receiver, by the rules of Standard Webhooks (<https://www.standardwebhooks.com>, specification 1.0.0).
 
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -46,7 +46,7 @@ impl Receiver {
         })
     }
 
-    pub(super) async fn send(&self, event: Arc<Event>) -> (u64, Outcome) {
+    pub(super) async fn send(&self, event: &Event) -> Outcome {
         let at_s = now_ms() / 1_000;
         let request = self
             .http
@@ -59,11 +59,10 @@ impl Receiver {
                 signatures(&self.keys, &event.id, at_s, &event.body),
             )
             .body(event.body.clone());
-        let outcome = match request.send().await {
+        match request.send().await {
             Ok(answer) => judge(answer.status(), answer.headers().get(header::RETRY_AFTER)),
             Err(error) => Outcome::Silent(why(&error), 0),
-        };
-        (event.number, outcome)
+        }
     }
 }
 

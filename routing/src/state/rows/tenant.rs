@@ -10,7 +10,7 @@ use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use crate::audit::AuditChain;
 use crate::command::Principal;
-use crate::documents::{Checkpoint, DocumentId};
+use crate::documents::{BOT_KIND, Checkpoint, DocumentId};
 use crate::event::{AgentItem, ConversationView};
 use crate::feed::FeedCount;
 use crate::files::Upload;
@@ -231,6 +231,20 @@ impl Tenant {
     pub fn conversations_of_agent(&self, agent: AgentId) -> impl Iterator<Item = ConversationId> {
         let range = (agent, ConversationId(0))..=(agent, ConversationId(u128::MAX));
         self.index.owners.range(range).map(|(_, id)| *id)
+    }
+
+    /// Returns whether the conversation is one of [`Self::conversations_of_agent`].
+    pub fn involves(&self, agent: AgentId, conversation: ConversationId) -> bool {
+        self.index.owners.contains(&(agent, conversation))
+    }
+
+    /// Returns whether the cluster runs this agent as a bot, which therefore needs no connection.
+    pub fn is_hosted_bot(&self, agent: AgentId) -> bool {
+        let bot = self.agent(agent).filter(|view| view.settings.is_bot());
+        bot.is_some_and(|view| {
+            let (kind, name) = (BOT_KIND.to_owned(), view.settings.name.clone());
+            self.document(&DocumentId { kind, name }).is_some()
+        })
     }
 
     /// One agent.

@@ -9,8 +9,9 @@ use super::shard_actors::Child;
 use super::{
     ACTOR_TYPE, ShardSupervisor, Supervising, SupervisorMessage, post_when_room, pump_events, pump_leadership,
 };
+use crate::actors::conversation::ConversationMessage;
 use crate::actors::feed::Fed;
-use crate::actors::mailbox::Mailbox;
+use crate::actors::mailbox::{Mailbox, Posted};
 use crate::actors::{agent, conversation, queue_manager};
 use crate::calls::Followed;
 
@@ -71,12 +72,20 @@ impl ShardSupervisor {
 
     pub(super) async fn child_failed(&self, cell: &ActorCell, error: &ActorProcessingErr, state: &mut Supervising) {
         let Some(actors) = &mut state.actors else { return };
+        // By type, so that an actor that fails while it is being passivated does not count against the budget either.
+        if cell.is_message_type_of::<Posted<ConversationMessage>>() == Some(true) {
+            tracing::error!(shard = %self.shard, actor_type = conversation::ACTOR_TYPE, %error, "an actor failed");
+            crate::metrics::actor_restart(conversation::ACTOR_TYPE, "failed");
+            if let Some(Child::Followed(tenant, Followed::Conversation(id))) = actors.children.remove(&cell.get_id()) {
+                actors.conversation_failed(tenant, id, &state.myself);
+            }
+            return;
+        }
         // One of a time of leading before counts as well: what fails at every start must not be started without end.
         let child = actors.children.remove(&cell.get_id());
         let actor_type = match child {
             Some(Child::QueueManager(_)) => queue_manager::ACTOR_TYPE,
-            Some(Child::Followed(_, Followed::Conversation(_))) => conversation::ACTOR_TYPE,
-            Some(Child::Followed(_, Followed::Agent(_))) => agent::ACTOR_TYPE,
+            Some(Child::Followed(..)) => agent::ACTOR_TYPE,
             None => "former",
         };
         tracing::error!(shard = %self.shard, actor_type, %error, "an actor failed");

@@ -14,12 +14,14 @@ use routing::ids::{AgentId, ConversationId, TenantId};
 use super::LeaderContext;
 use super::agents::AgentHistory;
 use crate::actors::agent::AgentMessage;
+use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
 use crate::actors::fan_out::Gathering;
 use crate::actors::mailbox::{Mailbox, NotPosted};
 use crate::actors::measure::Measures;
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::calls::{Followed, Listeners, WirePushKind, WirePushRef};
+use crate::workers::RestartPolicy;
 
 /// A child that can be started again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,10 +41,13 @@ pub(super) struct ListeningNode {
 /// The children of one time of leading.
 pub(super) struct ShardActors {
     pub(super) leader: Arc<LeaderContext>,
+    pub(super) consumer: Arc<Consumer>,
     pub(super) queue_managers: BTreeMap<TenantId, Mailbox<QueueManagerMessage>>,
     pub(super) conversations: HashMap<(TenantId, ConversationId), Mailbox<ConversationMessage>>,
     /// Of conversations with an actor: see [`Conversation`].
     pub(super) customers_seen: HashMap<(TenantId, ConversationId), Arc<AtomicBool>>,
+    /// For conversations whose actor has failed: the backoff, and the time of the last restart.
+    pub(super) conversation_backoffs: HashMap<(TenantId, ConversationId), (RestartPolicy, Instant)>,
     pub(super) agents: HashMap<(TenantId, AgentId), Mailbox<AgentMessage>>,
     pub(super) agent_histories: HashMap<(TenantId, AgentId), AgentHistory>,
     pub(super) children: HashMap<ActorId, Child>,
@@ -67,12 +72,14 @@ impl Drop for ShardActors {
 
 impl ShardActors {
     /// Without children.
-    pub(super) fn new(leader: Arc<LeaderContext>, measures: Measures) -> Self {
+    pub(super) fn new(leader: Arc<LeaderContext>, consumer: Arc<Consumer>, measures: Measures) -> Self {
         Self {
             leader,
+            consumer,
             queue_managers: BTreeMap::new(),
             conversations: HashMap::default(),
             customers_seen: HashMap::default(),
+            conversation_backoffs: HashMap::default(),
             agents: HashMap::default(),
             agent_histories: HashMap::default(),
             children: HashMap::default(),
@@ -93,6 +100,7 @@ impl ShardActors {
     pub(super) fn remove_actor(&mut self, tenant: TenantId, followed: Followed) {
         if let Followed::Conversation(id) = followed {
             self.customers_seen.remove(&(tenant, id));
+            self.conversation_backoffs.remove(&(tenant, id));
         }
         self.forget_actor(tenant, followed);
     }

@@ -16,7 +16,7 @@ use protocol::frames::close;
 use protocol::limits::PAGE_MAX;
 use routing::ids::TenantId;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -30,8 +30,10 @@ use crate::feed::{Feed, FeedEvent, wants};
 use crate::query::{self, FeedPage};
 use crate::websocket::{CLOSE_TIMEOUT, Shutdown, ShutdownSignal, close_for, finish_close};
 
-/// Between two looks for something new, for those who wait.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The interval between reads on a node that has no replica of the tenant's shard, and therefore sees no events.
+const REMOTE_READ_INTERVAL: Duration = Duration::from_millis(200);
+/// The longest wait without a read. The read fails on a node that is cut off, which sends the client to another node.
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest that a request waits for something new.
 const WAIT_MAX_S: u64 = 60;
 /// A request that finds nothing of what it wants reads on for so long.
@@ -151,7 +153,10 @@ impl Reader {
                 return Ok(events);
             }
             if was_empty {
-                tokio::time::sleep(LOOK_EVERY).await;
+                let grown = self.state.backend.wait_for_feed(self.feed.tenant, self.after);
+                if timeout_at(until.min(Instant::now() + LIVENESS_INTERVAL), grown).await == Ok(false) {
+                    tokio::time::sleep(REMOTE_READ_INTERVAL).await;
+                }
             }
         }
     }

@@ -32,10 +32,15 @@ use ::policy::toml_input::duration_ms;
 use demo::DemoOptions;
 use protocol::status::ReloadBody;
 use protocol::token::unix_now_s;
-use server::certificate::{BETWEEN_NODES, Certificate, FOR_CLIENTS};
-use server::config::{ConfigErrors, NodeConfig, reference};
-use server::doors::Https;
-use server::server::{StorageFailed, Until};
+use runtime::certificate::BETWEEN_NODES;
+use runtime::certificate::Certificate;
+use runtime::certificate::FOR_CLIENTS;
+use runtime::config::ConfigErrors;
+use runtime::config::NodeConfig;
+use runtime::config::reference;
+use gateway::listener::Https;
+use server::StorageFailed;
+use server::Until;
 
 /// A distributed routing cluster for live chat.
 #[derive(Debug, Parser)]
@@ -213,7 +218,7 @@ impl CliError {
 /// Runs the command of this process's arguments.
 pub(crate) fn main() -> ExitCode {
     ::cluster::private::restrict_umask();
-    // For every command, because `restore` and `cluster recover` also depend on `server::next_format`.
+    // For every command, because `restore` and `cluster recover` also depend on `runtime::next_format`.
     let _failpoints = fail::has_failpoints().then(fail::FailScenario::setup);
     match run(Cli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
@@ -281,7 +286,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
 /// `beside` runs with the node, and ends it if it fails.
 fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
-    server::logging::install(&config.log).map_err(anyhow::Error::from)?;
+    runtime::logging::install(&config.log).map_err(anyhow::Error::from)?;
     if fail::has_failpoints() {
         tracing::warn!("this build has fail points: faults can be put into it. It is for tests alone");
     }
@@ -290,7 +295,7 @@ fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) ->
     };
     let ended = block_on(async {
         tokio::select! {
-            ended = server::server::run(config, args.config, until) => Ok(ended),
+            ended = server::run(config, args.config, until) => Ok(ended),
             Err(error) = beside => Err(error),
         }
     })??;

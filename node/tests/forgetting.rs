@@ -15,7 +15,9 @@ use routing::ids::ConversationId;
 use routing::keys::{Keys, Place, Seed};
 use routing::state::State;
 use serde_json::{Value, json};
-use server::stored::{ENTRIES, Opener, conversation_key};
+use engine::store::tables::ENTRIES;
+use engine::store::tables::Opener;
+use engine::store::tables::conversation_key;
 
 use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
 use super::tenant_files::file;

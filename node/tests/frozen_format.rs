@@ -13,8 +13,8 @@ use std::fmt::Debug;
 use routing::command::{Envelope, FORMAT, VERSION};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use server::directory::DirectoryCommand;
-use server::log_format;
+use engine::metadata::DirectoryCommand;
+use engine::store::codec;
 
 use self::sampler::{Schema, explore};
 
@@ -151,8 +151,8 @@ fn every_command_survives_the_log_encoding() {
         let Envelope {
             tenant, key, command, ..
         } = sample.value;
-        let bytes = log_format::encode(tenant, key.clone(), command.clone()).unwrap();
-        let decoded = log_format::decode(&bytes).unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        let bytes = codec::encode(tenant, key.clone(), command.clone()).unwrap();
+        let decoded = codec::decode(&bytes).unwrap_or_else(|error| panic!("{command:?}: {error}"));
         assert_eq!((decoded.tenant, decoded.key, decoded.command), (tenant, key, command));
     }
 }

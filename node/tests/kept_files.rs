@@ -11,7 +11,9 @@ use futures::{StreamExt, stream};
 use protocol::token::Role;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-use server::s3::{Credentials, Patience, S3};
+use runtime::s3::Credentials;
+use runtime::s3::Patience;
+use runtime::s3::S3;
 use tempfile::TempDir;
 
 use super::real_nodes::{Nodes, PATIENCE, token};

@@ -13,9 +13,11 @@ use local_cluster::NodeSetup;
 use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
-use server::channels::registry::{Driver, register};
-use server::config::NodeConfig;
-use server::server::{Until, run};
+use channels::registry::Driver;
+use channels::registry::register;
+use runtime::config::NodeConfig;
+use server::Until;
+use server::run;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -44,7 +46,7 @@ fn node_setup() -> NodeSetup {
 async fn run_node(file: PathBuf) {
     register(Driver::new::<PigeonConfig>("pigeon")).unwrap();
     let config = NodeConfig::load(&file).unwrap();
-    server::logging::install(&config.log).unwrap();
+    runtime::logging::install(&config.log).unwrap();
     Box::pin(run(config, file, Until { stdin_closes: true })).await.unwrap();
 }
 

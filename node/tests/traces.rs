@@ -62,7 +62,7 @@ async fn one_trace_from_a_socket_through_the_log_to_the_other_socket() {
     let folder = tempfile::tempdir().unwrap();
     let options = LocalOptions {
         more: format!("[tracing]\notlp_url = \"{url}\"\nsample_one_in = 1\n"),
-        log: "info,server::traces=debug".to_owned(),
+        log: "info,runtime::traces=debug".to_owned(),
         ..real_nodes::options(folder.path(), 3)
     };
     let cluster = LocalCluster::start(options).await.unwrap();

@@ -7,9 +7,11 @@ use routing::command::{COMMAND_SCHEMA, Command, IdempotencyKey, VERSION};
 use routing::ids::{QueueId, TenantId};
 use routing::settings::QueueSettings;
 use serde_json::{Value, json};
-use server::directory::{DirectoryCommand, SharedDirectory};
-use server::log_format;
-use server::replicas::{DIRECTORY, Replicas};
+use engine::metadata::DirectoryCommand;
+use engine::metadata::SharedDirectory;
+use engine::store::codec;
+use engine::replicas::DIRECTORY;
+use engine::replicas::Replicas;
 use xxhash_rust::xxh3::xxh3_64;
 
 const TENANT: TenantId = TenantId(1);
@@ -36,7 +38,7 @@ fn snapshot(machine: &mut dyn StateMachine) -> Vec<u8> {
 }
 
 fn encode(command: Command) -> Bytes {
-    log_format::encode(TENANT, None, command).unwrap()
+    codec::encode(TENANT, None, command).unwrap()
 }
 
 fn put_tenant() -> Bytes {
@@ -54,7 +56,7 @@ fn put_queue() -> Command {
 fn document(change: impl FnOnce(&mut Value)) -> Bytes {
     let mut json = serde_json::to_value(put_queue()).unwrap();
     change(&mut json);
-    codec::encode(&(3u16, TENANT, NO_KEY, log_format::pack(&json, 1 << 20).unwrap()))
+    codec::encode(&(3u16, TENANT, NO_KEY, codec::pack(&json, 1 << 20).unwrap()))
 }
 
 /// Checks that the validator refuses each bad command, and that a batch with it applies nothing, not even `good` before it.
@@ -78,7 +80,7 @@ fn assert_refused(shard: ShardId, good: &Bytes, mut bad: Vec<(&str, Bytes)>) {
 
 #[test]
 fn a_conversation_shard_applies_nothing_of_an_entry_with_an_undecodable_command() {
-    assert!(log_format::decode(&document(|_| {})).is_ok());
+    assert!(codec::decode(&document(|_| {})).is_ok());
     let setting = |name: &'static str, value: Value| document(|json| json["PutQueue"]["settings"][name] = value);
     let not_deflated = Bytes::from_static(&[0xff; 8]);
     let bad = vec![

@@ -1,4 +1,4 @@
-//! Real nodes with different builds. The test-only format of `server::next_format` stands in for another release.
+//! Real nodes with different builds. The test-only format of `runtime::next_format` stands in for another release.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

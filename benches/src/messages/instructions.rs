@@ -30,13 +30,13 @@ const WARM_UP_WAVES: usize = 3;
 /// What is told apart: functions, with all that they call.
 const PARTS: [(&str, &str); 7] = [
     ("read", "protocol::frames::from_client::FromClient::parse"),
-    ("engine", "server::requests::carry_out::{{closure}}"),
+    ("engine", "engine::service::commands::carry_out::{{closure}}"),
     ("apply", "cluster::raft::machine::Machine::apply_entry"),
     ("apply.state", "routing::state::State::apply"),
-    ("hub", "server::actors::supervisor::shard_actors::ShardActors::push"),
+    ("hub", "engine::actors::supervisor::shard_actors::ShardActors::push"),
     (
         "hub",
-        "<server::actors::fan_out::Gathering as core::ops::drop::Drop>::drop",
+        "<engine::actors::fan_out::Gathering as core::ops::drop::Drop>::drop",
     ),
     ("write", "protocol::frames::from_server::ServerFrame::to_text"),
 ];

@@ -18,7 +18,7 @@ use routing::command::{Author, Body, Command, Explanation, PresenceChange};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, TenantId};
 use routing::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings, Rule};
 use routing::state::State;
-use server::log_format;
+use engine::store::codec;
 
 const TENANT: &str = include_str!("../../../ops/demo-tenant.toml");
 const MAIL: &str = "From: =?utf-8?Q?H=C3=A4na?= <hana@mail.example>\r\nSubject: Re: =?ISO-2022-JP?B?GyRCRzwbKEI=?=\r\n =?ISO-2022-JP?B?GyRCNHwbKEI=?=\r\n\
@@ -38,7 +38,7 @@ const DECODERS: [(&str, Decoder); 8] = [
     #[cfg(not(feature = "libfuzzer"))]
     ("node-frames", |_| {}),
     ("commands", |bytes| {
-        if let Ok(envelope) = log_format::decode(bytes) {
+        if let Ok(envelope) = codec::decode(bytes) {
             let mut state = state();
             let _ = state.apply(state.index() + 1, 1_000_000, &envelope, &mut Vec::new());
         }
@@ -49,7 +49,7 @@ const DECODERS: [(&str, Decoder); 8] = [
     }),
     ("mails", |bytes| {
         for sender in ["", "hana@mail.example"] {
-            let _ = server::channels::mail::read(bytes, sender, ("support@shop.example", None));
+            let _ = channels::email::read(bytes, sender, ("support@shop.example", None));
         }
     }),
     ("tenant-files", |bytes| {
@@ -124,7 +124,7 @@ fn commands() -> Vec<Vec<u8>> {
             body,
         },
     ];
-    let encode = |command| log_format::encode(TenantId(1), None, command).expect("a small command");
+    let encode = |command| codec::encode(TenantId(1), None, command).expect("a small command");
     commands.into_iter().map(|command| encode(command).to_vec()).collect()
 }
 
@@ -133,7 +133,7 @@ fn state() -> State {
     static COMMANDS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(commands);
     let mut state = State::new();
     for (index, bytes) in (1..).zip(COMMANDS.iter()) {
-        let envelope = log_format::decode(bytes).expect("it was just encoded");
+        let envelope = codec::decode(bytes).expect("it was just encoded");
         state
             .apply(index, 1_000, &envelope, &mut Vec::new())
             .expect("a valid command");

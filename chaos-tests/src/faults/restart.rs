@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Dice, Fault, Kind, Met, Takes, any};
 use crate::testbed::{PATIENCE, Testbed};
 
-/// The fail point that makes a node run as the next build (`node/server/src/next_format.rs`).
+/// The fail point that makes a node run as the next build (`node/runtime/src/next_format.rs`).
 const NEXT_BUILD: &str = "format::next_build=return";
 /// The log version that only the next build reads.
 const NEXT_VERSION: u16 = VERSION + 1;

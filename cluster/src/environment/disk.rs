@@ -8,7 +8,7 @@
 //!   <data>/shards/<n>/refill     what its replica must be filled with anew, if it must
 //!   <data>/rows              sled
 //!   <data>/rows-lost         why this node must be replaced, if it must
-//!   <data>/storage-failed    why it stopped, until the next start has said so (`node/server/src/server.rs`)
+//!   <data>/storage-failed    why it stopped, until the next start has said so (`node/server/src/lib.rs`)
 //! ```
 
 use std::fs::{self, File};

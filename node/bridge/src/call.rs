@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use routing::ids::AgentId;
-use server::wall_clock::now_ms;
+use runtime::clock::now_ms;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 use super::desk::Arrival;

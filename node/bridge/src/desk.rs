@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use protocol::bridge::DeskOffer;
 use routing::ids::AgentId;
 use serde_json::{Value, json};
-use server::telephone::is_secret;
+use runtime::secrets::is_same_secret;
 use tokio::net::UdpSocket;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -50,7 +50,7 @@ async fn softphone(
     let given = headers
         .get(header::AUTHORIZATION)
         .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-    if !given.is_some_and(|given| is_secret(given, &bridge.nodes.secret)) {
+    if !given.is_some_and(|given| is_same_secret(given, &bridge.nodes.secret)) {
         return Err(StatusCode::UNAUTHORIZED);
     }
     let call = bridge

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! It answers each caller itself and has a line of its own to each agent, so nothing that an agent's phone does can end the caller's line. It is a
-//! process apart from the nodes, so that no sound stops with one. Who is rung and who hears whom is the cluster's to say ([`server::telephone`]).
+//! process apart from the nodes, so that no sound stops with one. Who is rung and who hears whom is the cluster's to say ([`voice::calls`]).
 //!
 //! Absent on purpose: registration, authentication, NAT, encryption, and every codec but PCMU. Those are Kamailio's and rtpengine's.
 
@@ -29,7 +29,8 @@ use anyhow::{Context, Result};
 use clap::Args;
 use parking_lot::Mutex;
 use routing::ids::ConversationId;
-use server::config::{LogFormat, LogSettings};
+use runtime::config::LogFormat;
+use runtime::config::LogSettings;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Semaphore, mpsc};
@@ -118,7 +119,7 @@ impl Bridge {
 /// Fails if the secret or the sounds are missing, a port cannot be bound, or calls are still open 20 seconds after the signal.
 pub async fn run(args: BridgeArgs) -> Result<()> {
     let filter = "info,rsipstack=error".to_owned();
-    server::logging::install(&LogSettings {
+    runtime::logging::install(&LogSettings {
         filter,
         format: LogFormat::Text,
     })?;

@@ -22,8 +22,9 @@ use local_cluster::{LocalCluster, LocalOptions};
 use policy::tenant_file::TenantFile;
 use protocol::token::Role;
 use routing::ids::TenantId;
-use server::config::NodeConfig;
-use server::doors::{self, DoorLimits};
+use runtime::config::NodeConfig;
+use gateway::listener;
+use gateway::listener::DoorLimits;
 
 mod agents;
 mod audit;
@@ -194,10 +195,10 @@ impl RunningDemo {
             view,
             tokens,
             load_tenant,
-            began_ms: server::wall_clock::now_ms(),
+            began_ms: runtime::clock::now_ms(),
         };
         watching.spawn(async move {
-            doors::serve(
+            listener::serve(
                 listener,
                 page::router(page),
                 DoorLimits::default(),

@@ -18,7 +18,7 @@ use super::ticker::Kind;
 use super::watch::{Nodes, SharedView};
 use crate::TenantLoader;
 use crate::practice::{Practice, PracticeOptions, customers};
-use server::wall_clock::now_ms;
+use runtime::clock::now_ms;
 
 const PAGE: &str = include_str!("page.html");
 /// A page of somebody else, as far as the cluster knows.

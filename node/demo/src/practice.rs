@@ -13,7 +13,7 @@ use policy::tenant_file::TenantFile;
 use protocol::token::{KeyAlgorithm, Role, SigningKey, TenantKey};
 use rand::Rng;
 use serde::Deserialize;
-use server::login::secret;
+use runtime::secrets::random_secret;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -151,7 +151,7 @@ impl Practice {
         urls: Vec<String>,
         wanted: PracticeOptions,
     ) -> Result<Self> {
-        let material = secret();
+        let material = random_secret();
         let key = TenantKey {
             kid: KID.to_owned(),
             algorithm: KeyAlgorithm::Hs256,
@@ -232,7 +232,7 @@ mod tests {
         let key = TenantKey {
             kid: KID.to_owned(),
             algorithm: KeyAlgorithm::Hs256,
-            material: secret(),
+            material: random_secret(),
         };
         let file = file(&wanted(customers(None).unwrap()), key).unwrap();
         let served = |name: &str| {

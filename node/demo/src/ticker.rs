@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use server::wall_clock::now_ms;
+use runtime::clock::now_ms;
 
 /// Lines kept.
 const LINES_MAX: usize = 300;

@@ -14,7 +14,7 @@ use super::fixture::Fixture;
 use super::ticker::Kind;
 use local_cluster::LocalCluster;
 use protocol::status::{ShardBody, StatusBody};
-use server::wall_clock::now_ms;
+use runtime::clock::now_ms;
 
 /// The nodes' processes, shared by the page (which kills and starts) and the watch (which looks).
 pub(super) type Nodes = Arc<tokio::sync::Mutex<LocalCluster>>;

@@ -1,66 +1,356 @@
-//! The node: ties routing and cluster together and faces the world.
+//! Wires the engine and the features into a node, and runs it from its configuration to its shutdown.
 //!
-//! ```text
-//!   sockets ── gateway ─┐                         ┌─ shard_host: routing's state as a cluster state machine
-//!   HTTP ───── api ─────┼── engine ── cluster ────┤
-//!   CLI ────── admin ───┘     │                   └─ directory: tenants, keys, nodes (shard 0)
-//!                             └── actors (on a shard's leader): queue managers, conversations, agents
-//! ```
-//!
-//! [`engine::Engine`] is all that a face may use: commands in, queries out. [`gateway::hub::Hub`] is where a socket
-//! learns what happens. Absent on purpose: any decision of who gets what (that is `routing`), any knowledge of Raft
-//! (that is `cluster`).
+//! A node starts storage and peer links, then the engine, then the features and the listeners. To stop, it drains (readiness
+//! fails, leadership is transferred, sockets are redirected), closes the listeners and links, and closes storage. After a storage
+//! failure other than a full disk it exits immediately, because only a restart can tell what reached the disk.
 
-pub mod actors;
-pub mod api;
-pub mod articles;
-pub mod auth;
-pub mod bots;
-pub mod cache;
-pub mod calls;
-pub mod certificate;
-pub mod channels;
-pub mod classified;
-pub mod config;
-pub mod customers;
-pub mod directory;
-pub mod doors;
-pub mod engine;
-pub mod error;
-pub mod feed;
-pub mod feedback;
-pub mod files;
-pub mod gateway;
-pub mod limits;
-pub mod log_format;
-pub mod logging;
-pub mod login;
-pub mod looks;
-pub mod metrics;
-pub mod models;
-pub mod next_format;
-mod one_at_a_time;
-pub mod origins;
-pub mod placement;
-pub mod query;
-pub mod rates;
-pub mod refusal;
+mod features;
+mod workers;
 pub mod reload;
-pub mod replicas;
-pub mod reports;
-pub mod requests;
-pub mod rosters;
-pub mod s3;
-pub mod scim;
-pub mod server;
-pub mod shard_host;
-pub mod stored;
-pub mod systems;
-pub mod tally;
-pub mod telephone;
-pub mod tenant_alone;
-pub mod traces;
-pub mod wall_clock;
-pub mod webhooks;
-pub mod websocket;
-pub mod workers;
+#[cfg(test)]
+mod tests;
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use api::ApiFeature;
+use api::health::{self, NodeControl};
+use api::router::Routers;
+use axum::http::Extensions;
+use channels::Lmtp;
+use engine::Feature;
+use engine::actors::sink::Sinks;
+use anyhow::{Context, Result, bail};
+use axum::{Extension, Router};
+use cluster::private;
+use cluster::descriptors::Descriptors;
+use cluster::format::check_data_dir;
+use cluster::shards::Shards;
+use engine::{AppState, Engine};
+use engine::engine::NodeService;
+use engine::metadata::SharedDirectory;
+use engine::replicas::{Opened, Replicas};
+use engine::service::auth::{AdminKeys, Verifier};
+use engine::service::backend::Gatekeeper;
+use engine::subscriptions::Hub;
+use futures::future::select_all;
+use gateway::cors::Origins;
+use gateway::listener::{ClientThreads, DoorLimits, Https, Listener, Proxies};
+use gateway::websocket::GatewaySettings;
+use gateway::websocket::node::NodeBackend;
+use parking_lot::Mutex;
+use policy::time_zones;
+use routing::command::FORMAT;
+use runtime::{metrics, traces};
+use runtime::config::NodeConfig;
+use runtime::limits::ACCEPT_QUEUE;
+use runtime::shutdown::Shutdown;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio_util::sync::CancellationToken;
+
+use crate::reload::Reloader;
+
+/// How long an address that is taken is tried again: the process before this one may still be ending.
+const BIND_PATIENCE: Duration = Duration::from_secs(5);
+
+/// In the data folder, when storage has failed: why.
+const STORAGE_FAILED: &str = "storage-failed";
+
+/// Storage has failed: what is on the disk is known only when it is read again.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "storage has failed ({0}): the node has stopped. Start it again when the disk is sound; it says if it must be replaced"
+)]
+pub struct StorageFailed(String);
+
+/// When a node stops by itself.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Until {
+    /// As well as on SIGINT and SIGTERM: when standard input closes (the process that started it has ended).
+    pub stdin_closes: bool,
+}
+
+/// Runs a node until it is told to stop. `config` was read from `file`, which is read again when the node is told to.
+///
+/// ```no_run
+/// use std::path::PathBuf;
+///
+/// use server::config::NodeConfig;
+/// use server::server::{Until, run};
+///
+/// # async fn node() -> anyhow::Result<()> {
+/// let file = PathBuf::from("node.toml");
+/// run(NodeConfig::load(&file)?, file, Until::default()).await
+/// # }
+/// ```
+///
+/// # Errors
+/// The data directory has another format, a listener's address is taken, storage cannot be opened, or it has failed since.
+pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> {
+    // First, because a directory of another build must stay untouched, including its permissions.
+    check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
+    metrics::install().context("metrics cannot be recorded")?;
+    keep_private(&config, &file);
+    let descriptors = Descriptors::raise();
+    let proxies = Proxies::new(&config.node.trusted_proxies);
+    let for_clients = DoorLimits::public(&config.limits, proxies, descriptors);
+    let for_admins = DoorLimits::admin(&config.limits, descriptors);
+    let https = config.node.api_https.as_ref().map(Https::load).transpose();
+    let https = https.context("node.api_tls_cert_file")?;
+    let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
+    let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
+    let clients = ClientThreads::start().context("threads for clients cannot be started")?;
+    let lmtp = match config.node.lmtp_listen {
+        Some(address) => Some(Lmtp {
+            listener: Arc::new(bind(address).await.context("node.lmtp_listen")?),
+            runtime: clients.handle(),
+        }),
+        None => None,
+    };
+    let mut features = features::all(&config, lmtp)?;
+    let failed = config.node.data_dir.join(STORAGE_FAILED);
+    tell_of_failure(&failed);
+    let (engine, replicas, opened) = start_engine(&config).await?;
+    traces::install(&config.tracing, config.node.id, engine.workers())?;
+    let stop = CancellationToken::new();
+    let admin_keys = AdminKeys::new(&config.auth.admin_keys);
+    let reloader = Arc::new(Reloader {
+        file,
+        running: Mutex::new(config.clone()),
+        shards: engine.shards().clone(),
+        https: https.clone(),
+        admin_keys,
+    });
+    let node = node_control(&config, &engine, &reloader);
+    features.push(Arc::new(ApiFeature { node }));
+    let (state, public, admin) = routers(&config, &engine, &reloader, &features);
+    let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
+    let (shards, hub) = (engine.shards().clone(), engine.hub().clone());
+    engine.workers().spawn("replicas", move || {
+        replicas
+            .clone()
+            .supervise(shards.clone(), hub.clone(), sinks.clone(), opened.clone())
+    });
+    let shutdown = Shutdown::default();
+    let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
+    let api_listener = Listener::new(api_listener, https.clone());
+    let mut servers = [
+        clients.spawn(gateway::websocket::listener::serve(api_listener, public, for_clients, stop.clone())),
+        tokio::spawn(gateway::websocket::listener::serve(admin_listener, admin, for_admins, stop.clone())),
+    ];
+    workers::start(&engine, &config, https, reloader);
+    for feature in &features {
+        feature.start(&engine, &state);
+    }
+    tracing::info!(
+        node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
+        cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
+    );
+    tokio::select! {
+        () = wait_for_the_end(until) => {}
+        // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
+        (ended, ..) = select_all(&mut servers) => bail!("a listener has stopped: {ended:?}"),
+        // The log has told it as well.
+        why = engine.shards().broken() => {
+            // If the disk takes it.
+            let _ = std::fs::write(failed, &why);
+            return Err(StorageFailed(why).into());
+        }
+    }
+
+    tracing::info!("stopping: draining first");
+    let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
+    if tokio::time::timeout(drain_limit, drain(&engine)).await.is_err() {
+        tracing::warn!(
+            seconds = config.node.drain_timeout_s,
+            "the drain took too long and was cut short"
+        );
+    }
+    shutdown.close_sockets().await;
+    stop.cancel();
+    for server in servers {
+        // Open WebSockets hold a listener's task: they had their time to go.
+        if tokio::time::timeout(Duration::from_secs(1), server).await.is_err() {
+            tracing::debug!("a listener was ended with connections open");
+        }
+    }
+    engine.workers().stop();
+    engine.shards().stop().await;
+    tracing::info!("stopped");
+    Ok(())
+}
+
+/// A process whose storage has failed ends before anybody asks for its metrics: the next one tells of it, so that there is an alert.
+fn tell_of_failure(note: &Path) {
+    if let Ok(why) = std::fs::read_to_string(note) {
+        tracing::error!(why, "storage had failed when this node stopped: is its disk sound?");
+        metrics::storage_had_failed();
+        if let Err(error) = std::fs::remove_file(note) {
+            tracing::warn!(%error, "it will be told again at the next start");
+        }
+    }
+}
+
+/// Sees to it that no other user of the machine reads what this node keeps, as far as that is ours to say.
+fn keep_private(config: &NodeConfig, file: &Path) {
+    if let Err(open) = private::close(&config.node.data_dir) {
+        tracing::warn!("{open}");
+    }
+    let keys = config.auth.admin_keys.iter().map(|key| key.key.as_str());
+    let of_store = config.files.secret_key.iter().map(|secret| secret.0.as_str());
+    if private::is_world_readable(file, keys.chain(of_store)) {
+        tracing::warn!(
+            file = %file.display(),
+            "every user of this machine can read the secrets in this file: run `chmod 600` on it, or give them by the environment"
+        );
+    }
+    let between_nodes = config.tls.as_ref().map(|tls| &tls.key);
+    let for_clients = config.node.api_https.as_ref().map(|files| &files.key);
+    for key in between_nodes.into_iter().chain(for_clients) {
+        if private::is_world_readable(key, ["PRIVATE KEY"]) {
+            tracing::warn!(
+                file = %key.display(),
+                "every user of this machine can read this node's private key, and be taken for it: run `chmod 600` on it"
+            );
+        }
+    }
+}
+
+/// Opens storage and links, and puts the engine over them.
+async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, Opened)> {
+    let directory = SharedDirectory::default();
+    let (replicas, opened) = Replicas::new(directory.clone());
+    let hub = Hub::new(rand::random(), directory);
+    let cell = Arc::new(OnceLock::new());
+    let service = NodeService {
+        replicas: replicas.clone(),
+        hub: hub.clone(),
+        engine: cell.clone(),
+    };
+    let shards = Shards::start(config.to_cluster_config(), replicas.factory(), Arc::new(service))
+        .await
+        .context("the node cannot start")?;
+    hub.connect(shards.clone(), replicas.workers().clone());
+    let engine = Engine::new(shards, replicas.clone(), hub);
+    // Set once: this is the only place that makes an engine.
+    let _ = cell.set(engine.clone());
+    Ok((engine, replicas, opened))
+}
+
+fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) -> NodeControl {
+    let (to_drain, shards, reloader) = (engine.clone(), engine.shards().clone(), Arc::clone(reloader));
+    NodeControl {
+        readiness: health::readiness_of(engine.clone()),
+        metrics: Arc::new(move || {
+            shards.report_metrics();
+            metrics::render()
+        }),
+        drain: Arc::new(move || {
+            let engine = to_drain.clone();
+            tokio::spawn(async move { drain(&engine).await });
+        }),
+        reload: Arc::new(move |dry_run| reloader.reload(dry_run)),
+        shard_count: config.cluster.shard_count,
+    }
+}
+
+/// Returns the shared state, and the routers of the public and the admin listener.
+fn routers(config: &NodeConfig, engine: &Engine, reloader: &Reloader, features: &[Arc<dyn Feature>]) -> (AppState, Router, Router) {
+    let mut extensions = Extensions::new();
+    for feature in features {
+        feature.install(&mut extensions);
+    }
+    let settings = GatewaySettings::from(config);
+    let state = AppState {
+        backend: Arc::new(engine.clone()),
+        authority: Arc::new(Gatekeeper {
+            verifier: Verifier::new(&config.auth),
+            admin_keys: reloader.admin_keys.clone(),
+            engine: engine.clone(),
+        }),
+        token_claims: (&config.auth).into(),
+        rates: settings.rates.clone(),
+        classifier: Arc::default(),
+        extensions: Arc::new(extensions),
+    };
+    let sockets = NodeBackend {
+        engine: engine.clone(),
+        state: state.clone(),
+        node: config.node.id.0,
+    };
+    let engine = engine.clone();
+    let node_urls = move || -> Vec<String> { engine.directory().nodes.values().cloned().collect() };
+    let cors = Origins::new(&config.auth.allowed_origins, node_urls.clone());
+    let Routers { public, admin } = Routers::new(features, &state);
+    let public = public
+        .layer(cors.layer())
+        .merge(gateway::websocket::router(Arc::new(sockets), settings))
+        .merge(web::router(node_urls));
+    let protocols = features.iter().map(|feature| feature.protocol_routes(&state));
+    let public = protocols.fold(public, Router::merge);
+    (state, public, admin.merge(web::admin_router()))
+}
+
+/// Clients that come back all at once wait here; one that finds no room asks again after a second.
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(ACCEPT_QUEUE)
+}
+
+async fn bind(address: SocketAddr) -> Result<TcpListener> {
+    let until = tokio::time::Instant::now() + BIND_PATIENCE;
+    loop {
+        match listen(address) {
+            Ok(listener) => return Ok(listener),
+            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && tokio::time::Instant::now() < until => {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            Err(error) => return Err(error).with_context(|| format!("{address} cannot be listened on")),
+        }
+    }
+}
+
+/// SIGINT, SIGTERM, or what `until` adds.
+async fn wait_for_the_end(until: Until) {
+    use tokio::signal::unix::{SignalKind, signal};
+    let named = |kind: SignalKind| async move {
+        match signal(kind) {
+            Ok(mut signal) => {
+                signal.recv().await;
+            }
+            Err(error) => {
+                tracing::error!(%error, "a signal cannot be waited for");
+                std::future::pending::<()>().await;
+            }
+        }
+    };
+    let stdin = async {
+        if until.stdin_closes {
+            let mut buffer = [0; 64];
+            while matches!(tokio::io::stdin().read(&mut buffer).await, Ok(n) if n > 0) {}
+        } else {
+            std::future::pending::<()>().await;
+        }
+    };
+    tokio::select! {
+        () = named(SignalKind::interrupt()) => {}
+        () = named(SignalKind::terminate()) => {}
+        () = stdin => {}
+    }
+}
+
+/// Drains, and waits until the sockets have gone.
+async fn drain(engine: &Engine) {
+    metrics::draining(true);
+    engine.drain().await;
+    engine.hub().all_sockets_closed().await;
+}
+

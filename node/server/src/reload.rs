@@ -6,15 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cluster::shards::Shards;
+use engine::service::auth::AdminKeys;
+use gateway::listener::Https;
 use parking_lot::Mutex;
 use protocol::status::ChangeBody;
+use runtime::{logging, metrics};
+use runtime::config::NodeConfig;
+use runtime::config::settings::{ADMIN_KEYS, SETTINGS, Setting};
 use tokio::signal::unix::{SignalKind, signal};
-
-use crate::auth::AdminKeys;
-use crate::config::NodeConfig;
-use crate::config::settings::{ADMIN_KEYS, SETTINGS, Setting};
-use crate::doors::Https;
-use crate::{logging, metrics};
 
 const LOG_FILTER: &str = "log.filter";
 const FILES_SECRET: &str = "files.secret_key";
@@ -123,7 +122,7 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::reference;
+    use runtime::config::reference;
 
     #[test]
     fn what_has_changed_is_shown_without_secrets() {

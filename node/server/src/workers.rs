@@ -1,314 +1,91 @@
-//! Supervised background workers.
-//!
-//! A worker is a ractor actor that runs one long-lived future. When the future panics, the worker's supervisor starts a new
-//! actor after a delay given by [`RestartPolicy`]. A worker that keeps failing is listed by [`Workers::failing`], which fails
-//! `/readyz` until the worker has run for [`STABLE_AFTER`].
-//!
-//! A worker's mailbox never holds more than its one start message. Workers wait on `watch` channels and `Notify`, which
-//! coalesce wakeups, and read their work from the replicated state, so no backlog builds up and a restart loses nothing.
+//! The node's own background workers. Features start theirs in [`engine::Feature::start`].
 
-use std::collections::BTreeMap;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use parking_lot::Mutex;
-use ractor::{Actor, ActorProcessingErr, ActorRef};
-use tokio::sync::{Notify, oneshot};
-use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
+use engine::metadata::DirectoryCommand;
+use engine::{Engine, agent_cache, placement};
+use gateway::listener::Https;
+use runtime::certificate::{BETWEEN_NODES, FOR_CLIENTS, Watched};
+use runtime::config::NodeConfig;
 
-use crate::metrics;
+use crate::reload::{self, Reloader};
 
-/// How long an actor must run before its earlier failures are forgotten.
-pub const STABLE_AFTER: Duration = Duration::from_secs(10);
-/// The delay before the first restart. It doubles with each consecutive failure.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// The longest delay before a restart.
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// The number of consecutive failures at which a worker counts as failing.
-const FAILING_AFTER: u32 = 3;
+/// How often the node adopts the cluster's time and checks when its certificates expire.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before each attempt to announce this node. It gives a restarted node time to replay the directory.
+const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
+/// Between two times that what is too old of the feeds is forgotten.
+const FEEDS_FORGOTTEN_EVERY: Duration = Duration::from_secs(600);
 
-static FAILPOINTS_CHANGED: Notify = Notify::const_new();
-
-/// Makes every worker evaluate its failpoint, `workers::NAME`. An idle worker would otherwise never reach it.
-pub fn failpoints_changed() {
-    FAILPOINTS_CHANGED.notify_waiters();
+/// Starts the workers. They run until the node stops.
+pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, reloader: Arc<Reloader>) {
+    let workers = engine.workers();
+    let address = (config.node.api_advertise.clone(), config.node.zone.clone());
+    workers.spawn_with("announce", (engine.clone(), address), |(engine, (url, zone))| {
+        announce(engine, url, zone)
+    });
+    let replace_after = Duration::from_secs(config.cluster.replace_after_s);
+    workers.spawn_with("placement", engine.clone(), move |engine| {
+        placement::keep(engine, replace_after)
+    });
+    workers.spawn_with("rosters", engine.clone(), agent_cache::keep);
+    workers.spawn_with("feed_retention", engine.clone(), forget_old_feeds);
+    workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
+        track_time(engine, https)
+    });
+    workers.spawn_with("config_reload", reloader, reload::on_hangup);
 }
 
-/// Exponential backoff between the restarts of one actor: 100 ms, doubling up to 10 s. It never gives up.
-#[derive(Debug, Default)]
-pub struct RestartPolicy {
-    failures: u32,
-}
-
-impl RestartPolicy {
-    /// Records a failure after the actor ran for `uptime`, and returns the delay before its next start.
-    pub fn failed(&mut self, uptime: Duration) -> Duration {
-        if uptime >= STABLE_AFTER {
-            self.failures = 0;
-        }
-        let delay = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.failures));
-        self.failures = self.failures.saturating_add(1);
-        delay.min(BACKOFF_MAX)
-    }
-
-    fn is_failing(&self) -> bool {
-        self.failures >= FAILING_AFTER
-    }
-}
-
-/// A group of workers that stop together. Clones refer to the same group.
-#[derive(Clone, Default)]
-pub struct Workers {
-    stop: CancellationToken,
-    /// The number of failing workers by name, shared with child groups.
-    failing: Arc<Mutex<BTreeMap<&'static str, usize>>>,
-}
-
-impl Workers {
-    /// Runs `run()` as a supervised actor on the current runtime, and again with backoff after each panic. The worker ends when
-    /// the future returns. When the group stops, the future is dropped.
-    ///
-    /// `name` is the `worker` label in metrics and names the failpoint `workers::NAME`. Several workers may share a name.
-    pub fn spawn<Fut>(&self, name: &'static str, run: impl Fn() -> Fut + Send + Sync + 'static)
-    where
-        Fut: Future<Output = ()> + Send + 'static,
-    {
-        let worker = Worker {
-            name,
-            run: Arc::new(move || run().boxed()),
-            group: self.clone(),
-        };
-        tokio::spawn(worker.supervise());
-    }
-
-    /// Like [`Self::spawn`], but passes a clone of `arguments` to each run.
-    pub fn spawn_with<A, Fut>(&self, name: &'static str, arguments: A, run: impl Fn(A) -> Fut + Send + Sync + 'static)
-    where
-        A: Clone + Send + Sync + 'static,
-        Fut: Future<Output = ()> + Send + 'static,
-    {
-        self.spawn(name, move || run(arguments.clone()));
-    }
-
-    /// Returns a group that stops with this one, and also when `stop` is called on it. Its failing workers count as this group's.
-    pub fn child(&self) -> Self {
-        Self {
-            stop: self.stop.child_token(),
-            failing: Arc::clone(&self.failing),
-        }
-    }
-
-    /// Stops the workers of this group and of its children, without waiting for them.
-    pub fn stop(&self) {
-        self.stop.cancel();
-    }
-
-    /// Returns the sorted names of the node's workers that keep failing.
-    pub fn failing(&self) -> Vec<&'static str> {
-        let failing = self.failing.lock();
-        let names = failing.iter().filter(|(_, count)| **count > 0);
-        names.map(|(name, _)| *name).collect()
-    }
-}
-
-#[derive(Clone)]
-struct Worker {
-    name: &'static str,
-    run: Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
-    group: Workers,
-}
-
-impl Worker {
-    async fn supervise(self) {
-        let name = self.name;
-        let mut policy = RestartPolicy::default();
-        let mut failing = None;
-        metrics::worker_restarts(name, 0);
-        metrics::workers_failing(name, 0.0);
-        while !self.group.stop.is_cancelled() {
-            metrics::workers_running(name, 1.0);
-            let mut attempt = pin!(self.run_actor());
-            let (ended_normally, uptime) = match timeout(STABLE_AFTER, &mut attempt).await {
-                Ok(ended_normally) => (ended_normally, Duration::ZERO),
-                Err(_) => {
-                    if failing.take().is_some() {
-                        tracing::info!(worker = name, "the worker has recovered");
-                    }
-                    (attempt.await, STABLE_AFTER)
-                }
-            };
-            metrics::workers_running(name, -1.0);
-            if ended_normally || self.group.stop.is_cancelled() {
-                return;
+/// Keeps this node's zone and public URL in the directory.
+async fn announce(engine: Engine, url: String, zone: String) {
+    let node = engine.shards().node().0;
+    let mut changes = engine.directory_changes();
+    loop {
+        tokio::time::sleep(ANNOUNCE_DELAY).await;
+        changes.mark_unchanged();
+        let directory = engine.directory();
+        let has_zone = directory.placement.zones.get(&node).map_or("", String::as_str) == zone;
+        let has_url =
+            directory.nodes.get(&node) == Some(&url) && (engine.draining() || !directory.draining.contains(&node));
+        if has_zone && has_url {
+            // The engine holds the sender.
+            let _ = changes.changed().await;
+        } else if engine.shards().cluster_id().is_some() {
+            let zone = zone.clone();
+            if !has_zone && let Err(error) = engine.direct(DirectoryCommand::SetZone { node, zone }).await {
+                tracing::debug!(%error, "the directory does not know yet in which zone this node is");
             }
-            let delay = policy.failed(uptime);
-            tracing::error!(worker = name, ?delay, "a worker failed and will be restarted");
-            metrics::worker_restarts(name, 1);
-            if policy.is_failing() && failing.is_none() {
-                failing = Some(Failing::new(self.clone()));
-            }
-            self.group.stop.run_until_cancelled(sleep(delay)).await;
-        }
-    }
-
-    /// Runs one actor to its end. Returns `false` if it failed, which drops the reply channel.
-    async fn run_actor(&self) -> bool {
-        let (done, ended) = oneshot::channel();
-        match Actor::spawn(None, self.clone(), ()).await {
-            Ok((actor, _)) => actor.cast(done).is_ok() && ended.await.is_ok(),
-            Err(error) => {
-                tracing::error!(worker = self.name, %error, "a worker did not start");
-                false
+            let url = url.clone();
+            if !has_url && let Err(error) = engine.direct(DirectoryCommand::PutNode { node, url }).await {
+                tracing::debug!(%error, "the directory does not know yet where this node is reached");
             }
         }
     }
+}
 
-    async fn watch_failpoint(&self) {
-        loop {
-            let changed = FAILPOINTS_CHANGED.notified();
-            fail::fail_point!(&format!("workers::{}", self.name));
-            changed.await;
+async fn forget_old_feeds(engine: Engine) {
+    loop {
+        tokio::time::sleep(FEEDS_FORGOTTEN_EVERY).await;
+        let engine = engine.clone();
+        let forgotten = tokio::task::spawn_blocking(move || engine.forget_old_feeds()).await;
+        if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|forgotten| forgotten) {
+            tracing::warn!(%error, "what is too old of the feeds stays on the disk for now");
         }
     }
 }
 
-impl Actor for Worker {
-    type Msg = oneshot::Sender<()>;
-    type State = ();
-    type Arguments = ();
-
-    async fn pre_start(&self, _: ActorRef<Self::Msg>, (): ()) -> Result<(), ActorProcessingErr> {
-        Ok(())
-    }
-
-    async fn handle(&self, myself: ActorRef<Self::Msg>, done: Self::Msg, _: &mut ()) -> Result<(), ActorProcessingErr> {
-        tokio::select! {
-            biased;
-            () = self.group.stop.cancelled() => {}
-            () = self.watch_failpoint(), if fail::has_failpoints() => {}
-            () = (self.run)() => {}
+/// Keeps the wall clock in step with the cluster, and warns of certificates that expire soon.
+async fn track_time(engine: Engine, https: Option<Https>) {
+    let (mut between_nodes, mut for_clients) = (Watched::new(BETWEEN_NODES), Watched::new(FOR_CLIENTS));
+    loop {
+        if let Some(ends) = engine.shards().certificate_expiry_unix() {
+            between_nodes.look(ends);
         }
-        // The supervisor is gone only when the runtime shuts down.
-        let _ = done.send(());
-        myself.stop(None);
-        Ok(())
-    }
-}
-
-/// Counts a worker as failing until it is dropped.
-struct Failing(Worker);
-
-impl Failing {
-    fn new(worker: Worker) -> Self {
-        *worker.group.failing.lock().entry(worker.name).or_default() += 1;
-        metrics::workers_failing(worker.name, 1.0);
-        Self(worker)
-    }
-}
-
-impl Drop for Failing {
-    fn drop(&mut self) {
-        *self.0.group.failing.lock().entry(self.0.name).or_insert(1) -= 1;
-        metrics::workers_failing(self.0.name, -1.0);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::future::pending;
-    use std::sync::atomic::{AtomicU32, Ordering};
-
-    use tokio::sync::mpsc;
-    use tokio::time::Instant;
-
-    use super::*;
-
-    /// Spawns a worker that panics on its first `panics` starts. The receiver gets the time of each start, and closes when the
-    /// worker has ended for good.
-    fn spawn_flaky(workers: &Workers, panics: u32) -> mpsc::UnboundedReceiver<Instant> {
-        let (started, starts) = mpsc::unbounded_channel();
-        let count = AtomicU32::new(0);
-        workers.spawn("flaky", move || {
-            started.send(Instant::now()).unwrap();
-            let is_healthy = count.fetch_add(1, Ordering::Relaxed) >= panics;
-            async move {
-                assert!(is_healthy, "a deliberate failure");
-                pending::<()>().await;
-            }
-        });
-        starts
-    }
-
-    #[test]
-    fn the_delay_doubles_up_to_its_limit() {
-        let mut policy = RestartPolicy::default();
-        let delays_ms: Vec<u128> = (0..100).map(|_| policy.failed(Duration::ZERO).as_millis()).collect();
-        assert_eq!(delays_ms[..8], [100, 200, 400, 800, 1_600, 3_200, 6_400, 10_000]);
-        assert_eq!(delays_ms[99], 10_000);
-    }
-
-    #[test]
-    fn a_stable_run_resets_the_policy() {
-        let mut policy = RestartPolicy::default();
-        for _ in 0..FAILING_AFTER {
-            assert!(!policy.is_failing());
-            policy.failed(STABLE_AFTER / 2);
+        if let Some(https) = &https {
+            for_clients.look(https.not_after_unix());
         }
-        assert!(policy.is_failing());
-        assert_eq!(policy.failed(STABLE_AFTER), BACKOFF_MIN);
-        assert!(!policy.is_failing());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_worker_is_restarted_with_backoff_and_is_failing_until_it_runs_stably() {
-        let workers = Workers::default();
-        let mut starts = spawn_flaky(&workers, FAILING_AFTER);
-        let mut previous = starts.recv().await.unwrap();
-        for (delay_ms, is_failing) in [(100, false), (200, false), (400, true)] {
-            let start = starts.recv().await.unwrap();
-            assert_eq!((start - previous).as_millis(), delay_ms);
-            assert_eq!(workers.failing() == ["flaky"], is_failing);
-            previous = start;
-        }
-        // The clock is paused, so these timeouts take no real time.
-        assert!(timeout(STABLE_AFTER - BACKOFF_MIN, starts.recv()).await.is_err());
-        assert_eq!(workers.failing(), ["flaky"]);
-        assert!(timeout(2 * BACKOFF_MIN, starts.recv()).await.is_err());
-        assert!(workers.failing().is_empty());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn stopping_a_child_group_ends_its_workers_and_clears_their_failures() {
-        let node = Workers::default();
-        let term = node.child();
-        let mut of_node = spawn_flaky(&node, 0);
-        let mut of_term = spawn_flaky(&term, u32::MAX);
-        for _ in 0..=FAILING_AFTER {
-            of_term.recv().await.unwrap();
-        }
-        assert_eq!(node.failing(), ["flaky"]);
-        term.stop();
-        assert_eq!(of_term.recv().await, None);
-        assert!(node.failing().is_empty());
-
-        of_node.recv().await.unwrap();
-        assert!(timeout(STABLE_AFTER, of_node.recv()).await.is_err());
-        node.stop();
-        assert_eq!(of_node.recv().await, None);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_worker_that_returns_is_not_restarted() {
-        let (started, mut starts) = mpsc::unbounded_channel();
-        Workers::default().spawn("once", move || {
-            started.send(()).unwrap();
-            async {}
-        });
-        assert_eq!(starts.recv().await, Some(()));
-        assert_eq!(starts.recv().await, None);
+        runtime::clock::agreed(engine.shards().cluster_time());
+        tokio::time::sleep(CLOCK_INTERVAL).await;
     }
 }

@@ -21,10 +21,11 @@ use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, say};
 use protocol::status::StatusBody;
-use server::config::NodeConfig;
-use server::directory::{TenantPlace, read_state};
-use server::replicas::DIRECTORY;
-use server::tenant_alone::TenantAlone;
+use runtime::config::NodeConfig;
+use engine::metadata::TenantPlace;
+use engine::metadata::read_state;
+use engine::replicas::DIRECTORY;
+use engine::store::tenant_filter::TenantAlone;
 
 const SECRET_MIN_BYTES: usize = 32;
 
@@ -310,7 +311,7 @@ async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc
     let state = state_of(
         open(store.open(newest).await?, secret)?,
         FORMAT,
-        server::next_format::supported_versions(),
+        runtime::next_format::supported_versions(),
     );
     let state = state.map_err(anyhow::Error::from)?;
     let directory = read_state(&mut &state[..]).map_err(anyhow::Error::from)?;

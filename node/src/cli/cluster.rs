@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::admin::{Admin, AdminArgs};
 use super::{CliError, block_on, say, status};
-use server::config::NodeConfig;
+use runtime::config::NodeConfig;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {

@@ -16,8 +16,8 @@ use policy::difference::Change;
 use policy::lint::{Severity, Shown, lint, lint_channels};
 use policy::settings::PolicyBody;
 use policy::tenant_file::{Named, TenantFile};
-use server::limits::POLICY_MAX_BYTES;
-use server::wall_clock;
+use runtime::limits::POLICY_MAX_BYTES;
+use runtime::clock;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PolicyCommand {
@@ -136,7 +136,7 @@ pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(Shown)) -> usize
     let plan = file.as_it_stands();
     let accounts = plan.channel_accounts();
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
-    let mut findings = lint(&plan.policy, &agents, wall_clock::now_ms());
+    let mut findings = lint(&plan.policy, &agents, clock::now_ms());
     if !agents.is_empty() {
         findings.extend(lint_channels(&plan.policy, &agents, &accounts));
     }

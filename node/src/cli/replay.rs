@@ -18,8 +18,9 @@ use replay::people::People;
 use replay::simulation::{Plan, plan_from_file, recorded_plan, simulate};
 use replay::trace::{Setting, TRACE_FORMAT, Trace};
 use replay::{plot, table};
-use server::api::admin::trace::{PresencePage, TracePage};
-use server::wall_clock;
+use api::admin::history::PresencePage;
+use api::admin::history::TracePage;
+use runtime::clock;
 
 /// Rows per page of a trace.
 const PAGE: usize = 500;
@@ -93,7 +94,7 @@ pub(super) fn moment(text: &str, now_ms: Millis) -> Result<Millis, CliError> {
 }
 
 async fn export(args: &ExportArgs) -> Result<(), CliError> {
-    let now_ms = wall_clock::now_ms();
+    let now_ms = clock::now_ms();
     let (from_ms, until_ms) = (moment(&args.from, now_ms)?, moment(&args.to, now_ms)?);
     if from_ms >= until_ms {
         return Err(CliError::Usage(

@@ -9,9 +9,11 @@ use super::replay::moment;
 use super::status::table;
 use super::tenant::named;
 use super::{CliError, block_on, say, say_json};
-use server::api::model::report::{LiveBody, Report, ReportRow};
-use server::api::reports::csv_of;
-use server::wall_clock;
+use api::model::report::LiveBody;
+use api::model::report::Report;
+use api::model::report::ReportRow;
+use api::reports::csv_of;
+use runtime::clock;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Format {
@@ -68,7 +70,7 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
         }
         return Ok(());
     }
-    let now_ms = wall_clock::now_ms();
+    let now_ms = clock::now_ms();
     let (from_ms, until_ms) = (moment(&args.from, now_ms)?, moment(&args.to, now_ms)?);
     let by: String = args
         .by

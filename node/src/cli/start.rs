@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use reqwest::Method;
 use serde_json::json;
-use server::config::NodeConfig;
+use runtime::config::NodeConfig;
 
 use super::admin::{Admin, AdminArgs, KeyArg};
 use super::{CliError, ServeArgs, say, serve};

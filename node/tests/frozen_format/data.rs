@@ -16,8 +16,10 @@ use routing::report::{Figures, RowKey};
 use routing::state::State;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
-use server::directory::{DirectoryReply, DirectoryState};
-use server::{calls, stored};
+use engine::metadata::DirectoryReply;
+use engine::metadata::DirectoryState;
+use engine::rpc;
+use engine::store::tables;
 
 use super::sampler::explore;
 
@@ -49,23 +51,23 @@ pub(super) fn describe() -> BTreeSet<String> {
 }
 
 fn add_frames(all: &mut Description) {
-    all.visit::<calls::ListenCall>();
-    all.visit::<calls::ListenReply>();
-    all.visit::<calls::PushHead>();
-    all.visit::<calls::QueryCall>();
-    all.visit::<calls::QueryReply>();
-    all.visit::<calls::SignalFrame>();
-    all.visit::<calls::TypingFrame>();
-    all.visit::<calls::WirePush>();
+    all.visit::<rpc::ListenCall>();
+    all.visit::<rpc::ListenReply>();
+    all.visit::<rpc::PushHead>();
+    all.visit::<rpc::QueryCall>();
+    all.visit::<rpc::QueryReply>();
+    all.visit::<rpc::SignalFrame>();
+    all.visit::<rpc::TypingFrame>();
+    all.visit::<rpc::WirePush>();
     let kinds = [
-        calls::QUERY,
-        calls::LISTEN,
-        calls::TYPING,
-        calls::PUSHES,
-        calls::QUERY_SETTINGS,
-        calls::RIGHTS,
-        calls::MASKS,
-        calls::SIGNAL,
+        rpc::QUERY,
+        rpc::LISTEN,
+        rpc::TYPING,
+        rpc::PUSHES,
+        rpc::QUERY_SETTINGS,
+        rpc::RIGHTS,
+        rpc::MASKS,
+        rpc::SIGNAL,
     ];
     all.0.insert(format!("frame kinds = {kinds:?}"));
 }
@@ -96,9 +98,9 @@ fn add_row_values(all: &mut Description) {
     }
     let keys = state.tenant(TENANT).unwrap().keys();
     let place = Place::conversation(ConversationId(2));
-    let encrypted = stored::Sealer::default().seal(TENANT, keys, place, &"text").unwrap();
+    let encrypted = tables::Sealer::default().seal(TENANT, keys, place, &"text").unwrap();
     all.0.insert(format!("encrypted row = {encrypted:x}"));
-    all.0.insert(format!("plain row = {:x}", stored::plain(&"text")));
+    all.0.insert(format!("plain row = {:x}", tables::plain(&"text")));
 }
 
 fn add_row_keys(all: &mut Description) {
@@ -109,19 +111,19 @@ fn add_row_keys(all: &mut Description) {
         name: "hello".to_owned(),
     };
     let keys = [
-        (stored::ADDRESSES, stored::address_key(TENANT, &channel, "+1", 5, 6)),
-        (stored::AUDIT, stored::feed_key(TENANT, 5)),
-        (stored::CLOSED, stored::conversation_key(TENANT, conversation)),
-        (stored::CUSTOMERS, stored::fact_key(TENANT, customer, 5, 6)),
-        (stored::CUSTOMERS, stored::visit_key(TENANT, customer, conversation)),
-        (stored::DOCUMENTS, stored::document_key(TENANT, &document, 5)),
-        (stored::ENTRIES, stored::entry_key(TENANT, conversation, 5)),
-        (stored::FEED, stored::feed_key(TENANT, 5)),
-        (stored::FEEDBACK, stored::feedback_key(TENANT, (conversation, 5))),
-        (stored::FILES, stored::file_key(TENANT, file)),
-        (stored::FILE_PARTS, stored::part_key(TENANT, file, 5)),
-        (stored::PRESENCES, stored::presence_key(TENANT, 5, AgentId(6), 7)),
-        (stored::REPORTS, stored::report_key(TENANT, 5, 6, 7)),
+        (tables::ADDRESSES, tables::address_key(TENANT, &channel, "+1", 5, 6)),
+        (tables::AUDIT, tables::feed_key(TENANT, 5)),
+        (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
+        (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),
+        (tables::CUSTOMERS, tables::visit_key(TENANT, customer, conversation)),
+        (tables::DOCUMENTS, tables::document_key(TENANT, &document, 5)),
+        (tables::ENTRIES, tables::entry_key(TENANT, conversation, 5)),
+        (tables::FEED, tables::feed_key(TENANT, 5)),
+        (tables::FEEDBACK, tables::feedback_key(TENANT, (conversation, 5))),
+        (tables::FILES, tables::file_key(TENANT, file)),
+        (tables::FILE_PARTS, tables::part_key(TENANT, file, 5)),
+        (tables::PRESENCES, tables::presence_key(TENANT, 5, AgentId(6), 7)),
+        (tables::REPORTS, tables::report_key(TENANT, 5, 6, 7)),
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {
         let key = bytes::Bytes::from(key);

@@ -5,11 +5,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::json;
-use server::channels::Account;
-use server::channels::channel::{
-    Channel, ChannelConfig, ContentSupport, SendResult, WebhookError, WebhookPayload, WebhookRequest,
-};
-use server::channels::message::{InboundMessage, OutboundMessage};
+use channels::Account;
+use channels::channel::Channel;
+use channels::channel::ChannelConfig;
+use channels::channel::ContentSupport;
+use channels::channel::SendResult;
+use channels::channel::WebhookError;
+use channels::channel::WebhookPayload;
+use channels::channel::WebhookRequest;
+use channels::message::InboundMessage;
+use channels::message::OutboundMessage;
 use subtle::ConstantTimeEq;
 
 /// The account's `driver.options`.

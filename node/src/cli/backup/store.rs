@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, Result, bail};
-use server::s3::{Credentials, Patience, S3};
+use runtime::s3::Credentials;
+use runtime::s3::Patience;
+use runtime::s3::S3;
 use tempfile::TempDir;
 
 const SUFFIX: &str = "backup";

@@ -1,0 +1,211 @@
+//! A tenant's agents.
+
+use axum::extract::State;
+use engine::{AppState, Reply};
+use engine::http::caller::{Administrator, RequestKey};
+use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::receipt::ReceiptBody;
+use engine::query::{is_full, self};
+use engine::service::reads::routing_config;
+use policy::lint::loses;
+use policy::settings::AgentBody;
+use protocol::limits::PAGE_MAX;
+use routing::command::Command;
+use routing::ids::{AgentId, TenantId};
+use routing::settings::AgentSettings;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::model::agent::{Agent, AgentPage};
+use super::unroutable;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(get, put, remove))
+        .routes(routes!(allowed, allow))
+}
+
+/// Which page.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct Page {
+    /// `next_cursor` of the page before.
+    pub cursor: Option<AgentId>,
+    /// Rows, 1–500; 100 unless given.
+    #[param(minimum = 1, maximum = 500)]
+    pub limit: Option<usize>,
+}
+
+/// Agents of a tenant, by id.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/agents", tag = "settings",
+    params(("tenant" = String, Path, description = "`ten_…`"), Page),
+    responses((status = 200, body = AgentPage))
+)]
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(page): Asked<Page>,
+) -> Reply<AgentPage> {
+    let limit = page_limit(page.limit, PAGE_MAX)?;
+    let question = query::Agents {
+        after: page.cursor,
+        limit,
+    };
+    let records = state.ask(tenant, question).await?;
+    let next = records.last().filter(|_| is_full(&records, limit));
+    Ok(axum::Json(AgentPage {
+        next_cursor: next.map(|record| record.agent.to_string()),
+        agents: records.iter().map(Agent::from).collect(),
+    }))
+}
+
+/// One agent.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    responses((status = 200, body = Agent))
+)]
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+) -> Reply<Agent> {
+    match state.ask(tenant, query::Agent(agent)).await? {
+        Some(record) => Ok(axum::Json(Agent::from(&record))),
+        None => Err(Problem::not_found(
+            "unknown_agent",
+            format!("there is no agent {agent}"),
+        )),
+    }
+}
+
+/// How an agent is changed.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, default)]
+pub struct AgentSaving {
+    /// Done although somebody would wait for ever.
+    pub force: bool,
+}
+
+/// Refuses (`would_strand`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
+async fn strands_nobody(
+    state: &AppState,
+    tenant: TenantId,
+    agent: AgentId,
+    settings: Option<&AgentSettings>,
+) -> Result<(), Problem> {
+    let record = state.ask(tenant, query::Agent(agent)).await?;
+    let Some(record) = record else { return Ok(()) };
+    if settings.is_some_and(|settings| !loses(&record.settings, settings)) {
+        return Ok(());
+    }
+    let (policy, before) = routing_config(state, tenant).await?;
+    let mut after = before.clone();
+    match settings {
+        Some(settings) => _ = after.insert(agent, settings.clone()),
+        None => _ = after.remove(&agent),
+    }
+    unroutable::refuse(state, tenant, (&policy, &before), (&policy, &after)).await
+}
+
+/// Makes or replaces an agent; what is assigned stays. Refused (`would_strand`) when somebody who waits could be served by nobody any
+/// more.
+#[utoipa::path(
+    put, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings", request_body = AgentBody,
+    params(
+        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), AgentSaving
+    ),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn put(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+    Asked(saving): Asked<AgentSaving>,
+    key: RequestKey,
+    Given(settings): Given<AgentBody>,
+) -> Reply<ReceiptBody> {
+    crate::admin::named(&settings.name)?;
+    let settings = settings.into();
+    if !saving.force {
+        strands_nobody(&state, tenant, agent, Some(&settings)).await?;
+    }
+    state
+        .act(&admin.within(tenant), key, Command::PutAgent { agent, settings })
+        .await
+}
+
+/// Removes an agent who is offline and owns nothing. Refused (`would_strand`) when somebody who waits could be served by nobody any
+/// more.
+#[utoipa::path(
+    delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
+    params(
+        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), AgentSaving
+    ),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn remove(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+    Asked(saving): Asked<AgentSaving>,
+    key: RequestKey,
+) -> Reply<ReceiptBody> {
+    if !saving.force {
+        strands_nobody(&state, tenant, agent, None).await?;
+    }
+    state.remove_agent(&admin.within(tenant), key, agent).await
+}
+
+/// Whether an agent may work.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AccessBody {
+    /// They are refused everywhere, and their connections end at once; what they had goes on as if they had lost them.
+    pub disabled: bool,
+}
+
+/// Whether an agent may work, as this node's copy of the directory has it.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    responses((status = 200, body = AccessBody))
+)]
+pub async fn allowed(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+) -> Reply<AccessBody> {
+    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
+    let disabled = state.backend.directory().is_disabled(tenant, agent);
+    Ok(axum::Json(AccessBody { disabled }))
+}
+
+/// Takes everything from an agent at once, or gives it back. The company's directory may do the same (`docs/login.md`).
+#[utoipa::path(
+    put, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings", request_body = AccessBody,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    responses((status = 200, body = AccessBody))
+)]
+pub async fn allow(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+    Given(access): Given<AccessBody>,
+) -> Reply<AccessBody> {
+    let by = Administrator(admin.0.clone()).within(tenant);
+    // There must be one.
+    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
+    state.note_access(&by, agent, access.disabled).await?;
+    state.note_member((tenant, agent), Some(access.disabled), None).await?;
+    Ok(axum::Json(access))
+}

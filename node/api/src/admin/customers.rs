@@ -1,0 +1,108 @@
+//! Customers, for the shop's own systems: many at a time.
+
+use axum::extract::State;
+use engine::{AppState, Reply};
+use engine::http::caller::{Administrator, RequestKey};
+use engine::http::input::{Asked, At, Given};
+use engine::http::receipt::ReceiptBody;
+use routing::ids::{CustomerId, TenantId};
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::customers::{Customer, CustomerNews, CustomerPage, CustomersAsked, Fields, learn, page, profile};
+use crate::erasure::{Forgotten, of_customer};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(list, tell))
+        .routes(routes!(get, forget))
+}
+
+/// What is known of one of several customers.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CustomerAndNews {
+    /// Their id.
+    #[schema(min_length = 1, max_length = 128)]
+    pub customer: String,
+    /// What else is known of them.
+    pub known: CustomerNews,
+}
+
+/// What is known of several customers.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewsOfCustomers {
+    /// All of it is noted, or nothing.
+    #[schema(min_items = 1, max_items = 500)]
+    pub customers: Vec<CustomerAndNews>,
+}
+
+/// Customers of whom something is known, or who have begun something; or the one with an address.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers",
+    params(("tenant" = String, Path, description = "`ten_…`"), CustomersAsked),
+    responses((status = 200, body = CustomerPage))
+)]
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(wanted): Asked<CustomersAsked>,
+) -> Reply<CustomerPage> {
+    page(&state, tenant, wanted).await
+}
+
+/// One customer, by any of their ids.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/customers/{customer}", tag = "customers",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
+    responses((status = 200, body = Customer))
+)]
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    At((tenant, customer)): At<(TenantId, String)>,
+) -> Reply<Customer> {
+    Ok(axum::Json(profile(&state, tenant, customer).await?.into()))
+}
+
+/// Forgets a customer for good, as `DELETE /v1/customers/{customer}` does.
+#[utoipa::path(
+    delete, path = "/v1/admin/tenants/{tenant}/customers/{customer}", tag = "customers",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
+    responses((status = 200, body = Forgotten))
+)]
+pub async fn forget(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, customer)): At<(TenantId, String)>,
+) -> Reply<Forgotten> {
+    of_customer(&state, &admin.within(tenant), customer).await
+}
+
+/// Notes what else is known of customers, many at a time.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers", request_body = NewsOfCustomers,
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn tell(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At(tenant): At<TenantId>,
+    key: RequestKey,
+    Given(NewsOfCustomers { customers }): Given<NewsOfCustomers>,
+) -> Reply<ReceiptBody> {
+    let fields = Fields::of(&state, tenant).await?;
+    let mut news = Vec::new();
+    for (at, CustomerAndNews { customer, known }) in customers.into_iter().enumerate() {
+        let customer = CustomerId(customer);
+        let known = fields.read(known, &format!("/customers/{at}/known"))?;
+        news.extend(known.into_iter().map(|known| (customer.clone(), known)));
+    }
+    learn(&state, &admin.within(tenant), key, news).await
+}

@@ -1,0 +1,253 @@
+//! The feed of a tenant: what happened in it, once, in order, and to be read again. By long polling, as server-sent events or over a
+//! WebSocket, from any node, with one kind of cursor.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use engine::AppState;
+use engine::feed::{Feed, FeedEvent, wants};
+use engine::http::caller::Administrator;
+use engine::http::input::{Asked, At, page_limit};
+use engine::query::{FeedPage, self};
+use futures::stream;
+use protocol::frames::close;
+use protocol::limits::PAGE_MAX;
+use routing::ids::TenantId;
+use runtime::problem::Problem;
+use runtime::shutdown::{CLOSE_TIMEOUT, Shutdown, ShutdownSignal, close_for, finish_close};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout, timeout_at};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+/// The interval between reads on a node that has no replica of the tenant's shard, and therefore sees no events.
+const REMOTE_READ_INTERVAL: Duration = Duration::from_millis(200);
+/// The longest wait without a read. The read fails on a node that is cut off, which sends the client to another node.
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest that a request waits for something new.
+const WAIT_MAX_S: u64 = 60;
+/// A request that finds nothing of what it wants reads on for so long.
+const SEARCH_MAX: Duration = Duration::from_secs(10);
+/// Where somebody went on who lost the connection to server-sent events.
+const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(feed))
+}
+
+/// What is read of a feed.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, default)]
+pub struct FeedAsked {
+    /// `next` of the page before, or the `id` of an event; `latest`: only what comes from now on. Without it, from the oldest that is kept.
+    pub after: Option<String>,
+    /// Events of one page, 1–500; 100 unless given.
+    #[param(minimum = 1, maximum = 500)]
+    pub limit: Option<usize>,
+    /// Waits so long for something new when there is nothing, in seconds.
+    #[param(minimum = 0, maximum = 60)]
+    pub wait_s: u64,
+    /// Only these types, with commas between them. `conversation` means all that begin so.
+    #[param(example = "conversation.message,document")]
+    pub types: Option<String>,
+}
+
+/// A page of the feed.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct FeedPageBody {
+    /// In order.
+    pub events: Vec<FeedEvent>,
+    /// Go on after this.
+    pub next: String,
+}
+
+
+/// Whose feed is read, and how.
+struct Reader {
+    state: AppState,
+    types: Vec<String>,
+    limit: usize,
+    feed: Feed,
+    after: u64,
+}
+
+impl Reader {
+    async fn new(state: AppState, tenant: TenantId, asked: &FeedAsked, after: Option<&str>) -> Result<Self, Problem> {
+        let types = asked.types.as_deref().unwrap_or_default().split(',').map(str::trim);
+        let mut reader = Self {
+            types: types.filter(|word| !word.is_empty()).map(str::to_owned).collect(),
+            limit: page_limit(asked.limit, PAGE_MAX)?,
+            feed: Feed::of(tenant, state.backend.status().cluster),
+            after: 0,
+            state,
+        };
+        let FeedPage { first, last, .. } = reader.read(u64::MAX).await?;
+        reader.after = match after {
+            None => first - 1,
+            Some("latest") => last,
+            Some(cursor) => {
+                let number = reader.feed.number(cursor);
+                let number = number
+                    .map_err(|_| Problem::bad_request("bad_cursor", "`after` is the `next` of a page, or `latest`"))?;
+                let Some(number) = number else {
+                    return Err(reader.gone(first, "this cluster was restored from a backup since"));
+                };
+                if number > last {
+                    return Err(Problem::bad_request(
+                        "bad_cursor",
+                        format!("the feed has come to {last}"),
+                    ));
+                }
+                if number + 1 < first {
+                    return Err(reader.gone(first, "the feed is kept for seven days"));
+                }
+                number
+            }
+        };
+        Ok(reader)
+    }
+
+    fn gone(&self, first: u64, why: &str) -> Problem {
+        let detail = format!(
+            "{why}: read the conversations as they are (`/v1/admin/tenants/{}/conversations`), and go on after `{}`",
+            self.feed.tenant,
+            self.feed.cursor(first - 1)
+        );
+        Problem::new(StatusCode::GONE, "cursor_expired", detail)
+    }
+
+    async fn read(&self, after: u64) -> Result<FeedPage, Problem> {
+        self.state.ask(self.feed.tenant, query::Feed { after, limit: self.limit }).await
+    }
+
+    /// The next events, and the place behind them. Empty: there are none by `until`, or none in what was read.
+    async fn next(&mut self, until: Instant) -> Result<Vec<FeedEvent>, Problem> {
+        let latest = until.max(Instant::now() + SEARCH_MAX);
+        loop {
+            let page = self.read(self.after).await?;
+            if let Some(first) = page.items.first().filter(|item| item.number != self.after + 1) {
+                return Err(self.gone(first.number, "the feed is kept for seven days"));
+            }
+            let was_empty = page.items.is_empty();
+            self.after = page.items.last().map_or(self.after, |last| last.number);
+            let events = page.items.into_iter().map(|item| self.feed.event(item));
+            let events: Vec<_> = events.filter(|event| wants(&self.types, &event.kind)).collect();
+            let limit = if was_empty { until } else { latest };
+            if !events.is_empty() || Instant::now() >= limit {
+                return Ok(events);
+            }
+            if was_empty {
+                let grown = self.state.backend.wait_for_feed(self.feed.tenant, self.after);
+                if timeout_at(until.min(Instant::now() + LIVENESS_INTERVAL), grown).await == Ok(false) {
+                    tokio::time::sleep(REMOTE_READ_INTERVAL).await;
+                }
+            }
+        }
+    }
+}
+
+/// What happened in a tenant, in order and without gap, as CloudEvents; the same from every node, and after any of them has died. With
+/// `Accept: text/event-stream` as server-sent events, and over a WebSocket as one text each, for as long as the connection lasts. A cursor that is too old is refused
+/// (`cursor_expired`), with the place to begin anew.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/feed", tag = "feed",
+    params(("tenant" = String, Path, description = "`ten_…`"), FeedAsked),
+    responses((status = 200, description = "A page, or a stream without end",
+        content((FeedPageBody = "application/json"), (String = "text/event-stream"))))
+)]
+pub async fn feed(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(asked): Asked<FeedAsked>,
+    headers: HeaderMap,
+    shutdown: Option<Extension<Shutdown>>,
+    socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Result<Response, Problem> {
+    if asked.wait_s > WAIT_MAX_S {
+        return Err(Problem::bad_request(
+            "bad_parameter",
+            format!("wait_s: at most {WAIT_MAX_S}"),
+        ));
+    }
+    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let after = text(LAST_EVENT_ID).or(asked.after.as_deref());
+    let mut reader = Reader::new(state, tenant, &asked, after).await?;
+    if let Ok(socket) = socket {
+        let shutdown = ShutdownSignal::new(shutdown.as_deref());
+        return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));
+    }
+    if text(header::ACCEPT).is_some_and(|accept| accept.contains("text/event-stream")) {
+        return Ok(Sse::new(events(reader))
+            .keep_alive(KeepAlive::default())
+            .into_response());
+    }
+    let events = reader.next(Instant::now() + Duration::from_secs(asked.wait_s)).await?;
+    let next = reader.feed.cursor(reader.after);
+    Ok(axum::Json(FeedPageBody { events, next }).into_response())
+}
+
+/// Ends when the node cannot say what comes next: whoever reads connects again, here or elsewhere, and names the last that they have.
+fn events(reader: Reader) -> impl stream::Stream<Item = Result<Event, Infallible>> {
+    let pages = stream::unfold(reader, |mut reader| async {
+        let until = Instant::now() + Duration::from_secs(WAIT_MAX_S);
+        let events = reader.next(until).await.ok()?;
+        Some((events, reader))
+    });
+    let event = |event: FeedEvent| {
+        let made = Event::default().id(&event.id).json_data(&event);
+        // No text in it can be wrong: it is JSON, in one line.
+        Ok(made.unwrap_or_default())
+    };
+    stream::StreamExt::flat_map(pages, move |events| stream::iter(events.into_iter().map(event)))
+}
+
+/// Streams the feed over a WebSocket, then completes the closing handshake.
+async fn serve_socket(mut socket: WebSocket, reader: Reader, mut shutdown: ShutdownSignal) {
+    let closing = tokio::select! {
+        closing = tell(&mut socket, reader) => closing,
+        () = shutdown.fired() => Some((close::GOING_AWAY, "draining")),
+    };
+    if let Some((code, reason)) = closing {
+        let reason = reason.into();
+        let frame = Message::Close(Some(CloseFrame { code, reason }));
+        let _ = timeout(CLOSE_TIMEOUT, socket.send(frame)).await;
+    }
+    finish_close(&mut socket).await;
+}
+
+/// Sends events until the client leaves (`None`) or the node has to close the socket (the close code and reason).
+async fn tell(socket: &mut WebSocket, mut reader: Reader) -> Option<(u16, &'static str)> {
+    loop {
+        let until = Instant::now() + Duration::from_secs(WAIT_MAX_S) / 4;
+        let events = tokio::select! {
+            events = reader.next(until) => events,
+            said = socket.recv() => match said {
+                Some(Ok(Message::Close(_))) | None => return None,
+                Some(Err(error)) => return close_for(error),
+                Some(Ok(_)) => continue,
+            },
+        };
+        let events = match events {
+            Ok(events) => events,
+            Err(problem) if problem.status < 500 => return Some((close::POLICY, problem.code)),
+            Err(_) => return Some((close::TRY_AGAIN, "unavailable")),
+        };
+        // Whoever is gone without a word is noticed by a write.
+        let sign = events.is_empty().then(|| Message::Ping(Default::default()));
+        let texts = events.iter().filter_map(|event| serde_json::to_string(event).ok());
+        for message in texts.map(|text| Message::Text(text.into())).chain(sign) {
+            socket.send(message).await.ok()?;
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! KPIs of any tenant; see [`crate::reports`].
+
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use engine::{AppState, Reply};
+use engine::http::caller::Administrator;
+use engine::http::input::{Asked, At, Given};
+use routing::ids::TenantId;
+use runtime::limits::POLICY_MAX_BYTES;
+use runtime::problem::Problem;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::model::report::{LiveBody, Report};
+use crate::reports::{Wanted, answer, now};
+use crate::reports::feedback::{FeedbackBody, FeedbackWanted, self};
+use crate::reports::intraday::{DayBody, DayWanted, self};
+use crate::reports::replay::{ReplayBody, ReplayWanted, self};
+use crate::reports::wallboard::{BoardBody, self};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(tenant_report))
+        .routes(routes!(tenant_live))
+        .routes(routes!(tenant_board))
+        .routes(routes!(tenant_day))
+        .routes(routes!(tenant_feedback))
+        .routes(routes!(tenant_replay))
+}
+
+/// KPIs of a tenant's period, as `/v1/reports` gives them to its supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), Wanted),
+    responses((status = 200, description = "JSON, or CSV with the same names as headings",
+        content((Report = "application/json"), (String = "text/csv"))))
+)]
+pub async fn tenant_report(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    headers: HeaderMap,
+    Asked(wanted): Asked<Wanted>,
+) -> Result<Response, Problem> {
+    answer(&state, tenant, &wanted, &headers).await
+}
+
+/// KPIs of a tenant now, as `/v1/reports/live` gives them to its supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/live", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = LiveBody))
+)]
+pub async fn tenant_live(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<LiveBody> {
+    now(&state, tenant).await
+}
+
+/// What `/v1/reports/board` gives a tenant's supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/board", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = BoardBody))
+)]
+pub async fn tenant_board(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+) -> Result<Response, Problem> {
+    wallboard::answer(&state, tenant).await
+}
+
+/// What `/v1/reports/day` gives a tenant's supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/day", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), DayWanted),
+    responses((status = 200, body = DayBody))
+)]
+pub async fn tenant_day(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(wanted): Asked<DayWanted>,
+) -> Reply<DayBody> {
+    intraday::answer(&state, tenant, wanted).await
+}
+
+/// What `/v1/reports/feedback` gives a tenant's supervisors.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), FeedbackWanted),
+    responses((status = 200, body = FeedbackBody))
+)]
+pub async fn tenant_feedback(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(wanted): Asked<FeedbackWanted>,
+) -> Reply<FeedbackBody> {
+    feedback::answer(&state, tenant, wanted).await
+}
+
+/// What `/v1/reports/replay` gives a tenant's supervisors.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/reports/replay", tag = "reports", request_body = ReplayWanted,
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = ReplayBody))
+)]
+pub async fn tenant_replay(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Given(wanted): Given<ReplayWanted, POLICY_MAX_BYTES>,
+) -> Reply<ReplayBody> {
+    replay::answer(&state, tenant, wanted).await
+}

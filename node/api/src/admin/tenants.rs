@@ -1,0 +1,187 @@
+//! Tenants.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use cluster::state_machine::ShardId;
+use engine::{AppState, Reply};
+use engine::http::caller::{Administrator, RequestKey};
+use engine::http::input::{At, Given, unknown_tenant};
+use engine::metadata::TenantPlace;
+use engine::store::tables;
+use routing::ids::TenantId;
+use routing::limits::NAME_MAX_BYTES;
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(get, put))
+        .routes(routes!(disk))
+}
+
+/// A tenant.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Tenant {
+    /// Which.
+    pub id: TenantId,
+    /// Its name.
+    pub name: String,
+    /// The shard that holds it.
+    pub shard: u32,
+}
+
+impl From<&TenantPlace> for Tenant {
+    fn from(place: &TenantPlace) -> Self {
+        Self {
+            id: place.tenant,
+            name: place.name.clone(),
+            shard: place.shard,
+        }
+    }
+}
+
+/// All tenants.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct TenantList {
+    /// By id.
+    pub tenants: Vec<Tenant>,
+}
+
+/// Every tenant, as this node's copy of the directory has it.
+#[utoipa::path(get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)))]
+pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<TenantList> {
+    let directory = state.backend.directory();
+    let tenants = directory.tenants.values().map(Tenant::from).collect();
+    Ok(axum::Json(TenantList { tenants }))
+}
+
+/// A tenant, as this node's copy of the directory has it.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}", tag = "tenants",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = Tenant))
+)]
+pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Tenant> {
+    let directory = state.backend.directory();
+    let place = directory.tenants.get(&tenant).ok_or_else(unknown)?;
+    Ok(axum::Json(place.into()))
+}
+
+
+/// What is kept of a tenant on each node, beside logs and snapshots.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DiskUse {
+    /// What was said and done in conversations.
+    pub entries: Kept,
+    /// Closed conversations.
+    pub conversations: Kept,
+    /// When agents were there.
+    pub presences: Kept,
+    /// Figures of reports.
+    pub reports: Kept,
+    /// All that documents have said.
+    pub documents: Kept,
+    /// The feed.
+    pub feed: Kept,
+    /// What is known of customers, and what they began.
+    pub customers: Kept,
+    /// Whose which address is.
+    pub addresses: Kept,
+    /// Files, in parts.
+    pub files: Kept,
+    /// The audit log.
+    pub audit: Kept,
+    /// Ratings, answers to surveys, orders.
+    pub feedback: Kept,
+}
+
+/// Rows of one kind.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct Kept {
+    /// How many.
+    pub rows: u64,
+    /// With their keys. What they take on the disk is about as much.
+    pub bytes: u64,
+}
+
+/// What a tenant needs on the disk of each node. All of its rows are read for that, which may take minutes.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/disk", tag = "tenants",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = DiskUse))
+)]
+pub async fn disk(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<DiskUse> {
+    let place = state
+        .backend
+        .directory()
+        .tenants
+        .get(&tenant)
+        .cloned()
+        .ok_or_else(unknown)?;
+    let (shard, backend) = (ShardId(place.shard), Arc::clone(&state.backend));
+    if backend.status().remote_shards.contains(&shard) {
+        let why = format!("other nodes hold shard {shard}, in which this tenant is: ask one of them");
+        return Err(Problem::new(StatusCode::CONFLICT, "held_elsewhere", why));
+    }
+    let kept = async |table| {
+        let backend = Arc::clone(&backend);
+        let counted = tokio::task::spawn_blocking(move || backend.count_rows(shard, table, &tenant.0.to_be_bytes()));
+        let counted = counted.await.map_err(std::io::Error::other).and_then(|counted| counted);
+        let (rows, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
+        Ok::<_, Problem>(Kept { rows, bytes })
+    };
+    Ok(axum::Json(DiskUse {
+        entries: kept(tables::ENTRIES).await?,
+        conversations: kept(tables::CLOSED).await?,
+        presences: kept(tables::PRESENCES).await?,
+        reports: kept(tables::REPORTS).await?,
+        documents: kept(tables::DOCUMENTS).await?,
+        feed: kept(tables::FEED).await?,
+        customers: kept(tables::CUSTOMERS).await?,
+        addresses: kept(tables::ADDRESSES).await?,
+        files: kept(tables::FILE_PARTS).await?,
+        audit: kept(tables::AUDIT).await?,
+        feedback: kept(tables::FEEDBACK).await?,
+    }))
+}
+
+/// A tenant to be made or renamed.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TenantBody {
+    /// Its name, at most 64 bytes.
+    pub name: String,
+}
+
+/// Makes a tenant, in the shard with the fewest, or renames it. Repeating it changes nothing.
+#[utoipa::path(
+    put, path = "/v1/admin/tenants/{tenant}", tag = "tenants", request_body = TenantBody,
+    params(("tenant" = String, Path, description = "`ten_…` and 32 hexadecimal digits of the caller's choice")),
+    responses((status = 204))
+)]
+pub async fn put(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At(tenant): At<TenantId>,
+    Given(TenantBody { name }): Given<TenantBody>,
+) -> Result<StatusCode, Problem> {
+    if name.is_empty() || name.len() > NAME_MAX_BYTES {
+        return Err(Problem::invalid(
+            "invalid",
+            "/name",
+            format!("a name has 1 to {NAME_MAX_BYTES} bytes"),
+        ));
+    }
+    let RequestKey { instance, number } = RequestKey::own();
+    let key = admin.within(tenant).key(instance, number);
+    state.backend.put_tenant(tenant, Some(key), name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

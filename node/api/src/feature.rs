@@ -1,0 +1,36 @@
+//! Connects this crate to a node.
+
+use axum::http::Extensions;
+use engine::{AppState, Feature};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::health::{self, NodeControl};
+use crate::reports::wallboard::Boards;
+use crate::{admin, openapi, conversations, messages, tags, handling, participants, snooze, me, mentions, search, resources, customers, erasure, reports};
+
+/// The core REST API.
+pub struct ApiFeature {
+    /// The operations on the node that the admin routes expose.
+    pub node: NodeControl,
+}
+
+fn on_both_listeners() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(health::livez)).routes(routes!(health::readyz)).routes(routes!(openapi::document_json))
+}
+
+impl Feature for ApiFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(self.node.clone());
+        extensions.insert(Boards::default());
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        conversations::routes().merge(messages::routes()).merge(tags::routes()).merge(handling::routes()).merge(participants::routes()).merge(snooze::routes()).merge(me::routes()).merge(mentions::routes()).merge(search::routes()).merge(resources::routes()).merge(customers::routes()).merge(erasure::routes()).merge(reports::routes()).merge(on_both_listeners())
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        admin::routes().merge(on_both_listeners().routes(routes!(health::metrics)))
+    }
+
+}

@@ -1,0 +1,141 @@
+//! The caller: who they are, and an agent's presence.
+
+use axum::extract::State;
+use engine::{AppState, Reply};
+use engine::http::caller::{Caller, RequestKey};
+use engine::http::input::Given;
+use engine::http::receipt::ReceiptBody;
+use engine::query::{ConversationFilter, is_full, self};
+use protocol::access::Who;
+use protocol::frames::{ClientFrame, WantedPresence};
+use runtime::problem::Problem;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::conversations::shown;
+use crate::model::agent::{Agent, Me, RoleName};
+
+/// Conversations of a customer that `/v1/me` shows; `/v1/conversations` gives all, by pages.
+const CUSTOMERS_FIRST: usize = 100;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(me))
+        .routes(routes!(sign_in))
+        .routes(routes!(sign_out))
+        .routes(routes!(set_presence))
+}
+
+/// Who the caller is: an agent with record and desk, a customer with conversations.
+#[utoipa::path(get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)))]
+pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
+    let role = match &identity.who {
+        Who::Customer(_) => RoleName::Customer,
+        Who::Supervisor { .. } => RoleName::Supervisor,
+        Who::Agent { .. } | Who::Admin(_) => RoleName::Agent,
+    };
+    let (record, views) = match (identity.agent(), identity.customer()) {
+        (Some(agent), _) => {
+            let Some(record) = state.ask(identity.tenant, query::Agent(agent)).await? else {
+                return Err(Problem::not_found("unknown_agent", "the agent is no more"));
+            };
+            // A cursor from the future: no items, only the desk.
+            let after = u64::MAX;
+            let stream = state.ask(identity.tenant, query::AgentEvents { agent, after }).await?;
+            (Some(record), stream.desk)
+        }
+        (None, Some(customer)) => {
+            let question = query::Conversations {
+                filter: ConversationFilter::Customer(customer.clone()),
+                after: None,
+                limit: CUSTOMERS_FIRST,
+            };
+            (None, state.ask(identity.tenant, question).await?)
+        }
+        (None, None) => return Err(Problem::internal()),
+    };
+    let is_page = identity.customer().is_some() && is_full(&views, CUSTOMERS_FIRST);
+    let next = views.last().filter(|_| is_page);
+    Ok(axum::Json(Me {
+        role,
+        tenant: identity.tenant.to_string(),
+        customer: identity.customer().map(|customer| customer.0.clone()),
+        agent: record.as_ref().map(Agent::from),
+        conversations: shown(&state, &views, &identity),
+        next_cursor: next.map(|view| view.conversation.to_string()),
+    }))
+}
+
+/// How an agent begins.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SignInBody {
+    /// Available unless given.
+    #[serde(default)]
+    pub presence: WantedPresence,
+}
+
+/// A presence.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PresenceGiven {
+    /// Which.
+    pub presence: WantedPresence,
+}
+
+/// Nothing to say.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SignOutBody {}
+
+/// Signs the agent in. A connection does it too; by REST alone no lease is kept alive by connections.
+#[utoipa::path(
+    post, path = "/v1/me/sign-in", tag = "me", request_body = SignInBody,
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn sign_in(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    key: RequestKey,
+    Given(SignInBody { presence }): Given<SignInBody>,
+) -> Reply<ReceiptBody> {
+    let number = key.number;
+    state
+        .carry_out(&identity, key, ClientFrame::SignIn { number, presence })
+        .await
+}
+
+/// Signs the agent out: what is assigned goes back to its queue with its age and top priority.
+#[utoipa::path(
+    post, path = "/v1/me/sign-out", tag = "me", request_body = SignOutBody,
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn sign_out(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    key: RequestKey,
+    Given(SignOutBody {}): Given<SignOutBody>,
+) -> Reply<ReceiptBody> {
+    let number = key.number;
+    state.carry_out(&identity, key, ClientFrame::SignOut { number }).await
+}
+
+/// Sets the agent's presence.
+#[utoipa::path(
+    put, path = "/v1/me/presence", tag = "me", request_body = PresenceGiven,
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn set_presence(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    key: RequestKey,
+    Given(PresenceGiven { presence }): Given<PresenceGiven>,
+) -> Reply<ReceiptBody> {
+    let number = key.number;
+    state
+        .carry_out(&identity, key, ClientFrame::Presence { number, presence })
+        .await
+}

@@ -1,0 +1,203 @@
+//! A day as a wallboard would have shown it, minute by minute.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::{AppState, Reply};
+use engine::http::input::moment;
+use engine::query::{ConversationFilter, self};
+use protocol::limits::PAGE_MAX;
+use routing::event::{ConversationView, Phase};
+use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
+use routing::view::Presence;
+use runtime::clock::now_ms;
+use runtime::limits::{DAY_HOURS_MAX, DAY_LONGEST, REPORT_ROWS_READ_MAX};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::history::Past;
+
+const MINUTE_MS: u64 = 60_000;
+
+/// Which day.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct DayWanted {
+    /// Its first moment, Unix milliseconds.
+    #[serde(deserialize_with = "moment")]
+    pub from_ms: Millis,
+    /// The first after it; at most 25 hours later.
+    #[serde(deserialize_with = "moment")]
+    pub until_ms: Millis,
+}
+
+/// The conversations that began on a day. Each list of numbers has one for each minute so far: the most that there were at once in it.
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct DayBody {
+    /// All queues together.
+    pub all: DayCounts,
+    /// By the queue that a conversation first waited in (`que_…`).
+    #[schema(value_type = BTreeMap<String, DayCounts>)]
+    pub queues: BTreeMap<QueueId, DayCounts>,
+    /// Agents who took conversations.
+    pub available: Vec<u32>,
+    /// The fifty longest waits, the longest first.
+    pub longest: Vec<DayWait>,
+}
+
+/// Conversations, minute by minute.
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct DayCounts {
+    /// From their beginning until they first met an agent, or ended.
+    pub waiting: Vec<u32>,
+    /// From then until their end.
+    pub serving: Vec<u32>,
+}
+
+/// How a conversation began.
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct DayWait {
+    /// Which.
+    pub conversation: ConversationId,
+    /// Whose.
+    pub customer: String,
+    /// Where it first waited.
+    pub queue: QueueId,
+    /// When it began.
+    pub started_at_ms: u64,
+    /// When it first met an agent.
+    pub answered_at_ms: Option<u64>,
+    /// When it ended.
+    pub ended_at_ms: Option<u64>,
+}
+
+impl DayWait {
+    fn of(view: ConversationView) -> Option<Self> {
+        let is_put_off = view.phase == Phase::Scheduled && view.answered_at_ms.is_none();
+        Some(Self {
+            conversation: view.conversation,
+            customer: view.customer.0,
+            queue: view.entered.filter(|_| !is_put_off)?,
+            started_at_ms: view.started_at_ms,
+            answered_at_ms: view.answered_at_ms,
+            ended_at_ms: view.ended_at_ms,
+        })
+    }
+
+    fn waited_until_ms(&self) -> Option<Millis> {
+        self.answered_at_ms.or(self.ended_at_ms)
+    }
+}
+
+pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: DayWanted) -> Reply<DayBody> {
+    let past = Past::new(state, tenant, (wanted.from_ms, wanted.until_ms), DAY_HOURS_MAX)?;
+    let open = |after: Option<ConversationId>| query::Conversations {
+        filter: ConversationFilter::All,
+        after: after.or(Some(past.ids().0)),
+        limit: PAGE_MAX,
+    };
+    let open = past.conversations(open, REPORT_ROWS_READ_MAX, DayWait::of).await?;
+    let closed = |after| past.closed(after);
+    let mut all = past.conversations(closed, REPORT_ROWS_READ_MAX, DayWait::of).await?;
+    all.extend(open);
+    let now_ms = now_ms();
+    let minutes = Minutes(past.from_ms, past.until_ms.min(now_ms));
+    let presences = past.presences().await?;
+    Ok(axum::Json(minutes.day(all.into_values().collect(), &presences, now_ms)))
+}
+
+/// From, until.
+struct Minutes(Millis, Millis);
+
+impl Minutes {
+    fn day(&self, mut all: Vec<DayWait>, presences: &[(AgentId, Millis, Presence)], now_ms: Millis) -> DayBody {
+        all.sort_by_key(|one| one.queue);
+        let queues = all.chunk_by(|a, b| a.queue == b.queue);
+        let queues = queues.map(|some| (some[0].queue, self.counts(some))).collect();
+        let mut there = BTreeSet::new();
+        let changes = presences.iter().filter_map(|(agent, at_ms, presence)| match presence {
+            Presence::Available => there.insert(agent).then_some((*at_ms, 1)),
+            _ => there.remove(agent).then_some((*at_ms, -1)),
+        });
+        let (counts, available) = (self.counts(&all), self.most(changes.collect()));
+        all.sort_by_key(|one| {
+            Reverse(
+                one.waited_until_ms()
+                    .unwrap_or(now_ms)
+                    .saturating_sub(one.started_at_ms),
+            )
+        });
+        all.truncate(DAY_LONGEST);
+        DayBody {
+            all: counts,
+            queues,
+            available,
+            longest: all,
+        }
+    }
+
+    fn counts(&self, some: &[DayWait]) -> DayCounts {
+        let span = |from_ms, until_ms: Option<Millis>| [(from_ms, 1), (until_ms.unwrap_or(Millis::MAX), -1)];
+        let waits = some
+            .iter()
+            .flat_map(|one| span(one.started_at_ms, one.waited_until_ms()));
+        let services = some
+            .iter()
+            .filter_map(|one| Some(span(one.answered_at_ms?, one.ended_at_ms)));
+        DayCounts {
+            waiting: self.most(waits.collect()),
+            serving: self.most(services.flatten().collect()),
+        }
+    }
+
+    /// The highest that a count was in each minute, from when it changed and by how much.
+    fn most(&self, mut changes: Vec<(Millis, i32)>) -> Vec<u32> {
+        changes.sort_unstable();
+        let (mut changes, mut count) = (changes.into_iter().peekable(), 0);
+        let in_minute = |from_ms: Millis| {
+            let mut most = count;
+            while let Some((at_ms, by)) = changes.next_if(|(at_ms, _)| *at_ms < from_ms + MINUTE_MS) {
+                count += by;
+                most = if at_ms <= from_ms { count } else { most.max(count) };
+            }
+            u32::try_from(most).unwrap_or(0)
+        };
+        (self.0..self.1).step_by(MINUTE_MS as usize).map(in_minute).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_minute_has_the_most_that_there_were_at_once() {
+        let ms = |seconds: u64| 600_000 + seconds * 1_000;
+        let wait = |id, queue, began, answered: Option<u64>, ended: Option<u64>| DayWait {
+            conversation: ConversationId(id),
+            customer: String::new(),
+            queue: QueueId(queue),
+            started_at_ms: ms(began),
+            answered_at_ms: answered.map(ms),
+            ended_at_ms: ended.map(ms),
+        };
+        let all = vec![
+            wait(1, 1, 5, Some(10), Some(120)),
+            wait(2, 2, 10, None, Some(70)),
+            wait(3, 1, 65, None, None),
+        ];
+        let presences = [
+            (AgentId(1), 0, Presence::Available),
+            (AgentId(2), 1, Presence::Offline),
+            (AgentId(1), ms(3), Presence::Available),
+            (AgentId(1), ms(61), Presence::Draining),
+        ];
+        let day = Minutes(ms(0), ms(170)).day(all, &presences, ms(170));
+        assert_eq!((day.all.waiting, day.all.serving), (vec![1, 2, 1], vec![1, 1, 0]));
+        assert_eq!(day.queues[&QueueId(2)].waiting, [1, 1, 0]);
+        assert_eq!(day.available, [1, 1, 0]);
+        let longest: Vec<_> = day.longest.iter().map(|one| one.conversation.0).collect();
+        assert_eq!(longest, [3, 2, 1]);
+    }
+}

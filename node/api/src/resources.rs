@@ -1,0 +1,31 @@
+//! Documents, as staff reads them: canned answers, for one. They are written by administrators ([`crate::admin::resources`]).
+
+use axum::extract::State;
+use engine::{AppState, Reply};
+use engine::http::caller::Staff;
+use engine::http::input::{Asked, At};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::admin::resources::{AnyDocumentPage, DocumentsAsked, known_of, page};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(list))
+}
+
+/// Documents of a kind by name, for agents and supervisors.
+#[utoipa::path(
+    get, path = "/v1/documents/{kind}", tag = "documents",
+    params(("kind" = String, Path, description = "`canned_response`, `disposition`, …"), DocumentsAsked),
+    responses((status = 200, body = AnyDocumentPage))
+)]
+pub async fn list(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    At(kind): At<String>,
+    Asked(wanted): Asked<DocumentsAsked>,
+) -> Reply<AnyDocumentPage> {
+    known_of(&kind, |kind| kind.for_staff)?;
+    page(&state, identity.tenant, kind, wanted).await
+}

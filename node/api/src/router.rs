@@ -1,0 +1,76 @@
+//! Builds the routers of the two listeners from the routes of all features.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::{Extension, Router};
+use axum::extract::{DefaultBodyLimit, MatchedPath, Request};
+use axum::http::{Method, StatusCode, Uri, header};
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse, Response};
+use engine::{AppState, Feature};
+use runtime::metrics;
+use runtime::limits::REQUEST_MAX_BYTES;
+use runtime::problem::Problem;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::openapi::Description;
+
+/// The REST routers of a node.
+pub struct Routers {
+    /// For the public listener. Callers authenticate with tokens, which also determine the tenant.
+    pub public: Router,
+    /// For the admin listener. Callers authenticate with API keys.
+    pub admin: Router,
+}
+
+impl Routers {
+    /// Mounts the public and admin routes of `features`.
+    pub fn new(features: &[Arc<dyn Feature>], state: &AppState) -> Self {
+        let description = Arc::new(Description::new(features.to_vec()));
+        let router = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>| {
+            let routes = features.iter().map(|feature| routes_of(&**feature));
+            let routes = routes.fold(OpenApiRouter::new(), OpenApiRouter::merge);
+            Router::from(routes)
+                .fallback(no_such_route)
+                .method_not_allowed_fallback(no_such_method)
+                .layer(Extension(Arc::clone(&description)))
+                .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))
+                .layer(from_fn(record_metrics))
+                .with_state(state.clone())
+        };
+        Self {
+            public: router(|feature| feature.public_routes()),
+            admin: router(|feature| feature.admin_routes()),
+        }
+    }
+}
+
+async fn no_such_route(uri: Uri) -> Problem {
+    let path: String = uri.path().chars().take(200).collect();
+    Problem::not_found(
+        "unknown_route",
+        format!("there is nothing at {path}; see /openapi.json"),
+    )
+}
+
+async fn no_such_method(Extension(description): Extension<Arc<Description>>, method: Method, uri: Uri) -> Response {
+    let allowed = description.methods_of(uri.path());
+    let detail = format!("{method} is not possible here; possible: {allowed}");
+    let mut response = Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", detail).into_response();
+    if let Ok(allowed) = allowed.parse() {
+        response.headers_mut().insert(header::ALLOW, allowed);
+    }
+    response
+}
+
+/// Labels a request with its route's pattern, because raw paths would make the number of series unbounded.
+async fn record_metrics(request: Request, next: Next) -> Response {
+    let started = Instant::now();
+    let route = request.extensions().get::<MatchedPath>().cloned();
+    let method = request.method().clone();
+    let response = next.run(request).await;
+    let route = route.as_ref().map_or("none", MatchedPath::as_str);
+    metrics::http_request(&method, route, response.status(), started.elapsed());
+    response
+}

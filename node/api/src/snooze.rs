@@ -1,0 +1,129 @@
+//! Later: put off until a time or an agent's return, called back; and what the customer says of it at the end.
+
+use engine::{AppState, Reply};
+use engine::http::action::Act;
+use engine::http::receipt::ReceiptBody;
+use protocol::frames::{ClientFrame, ScheduledFor};
+use routing::ids::Epoch;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::handling::Nothing;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(schedule))
+        .routes(routes!(cancel))
+        .routes(routes!(call_back))
+        .routes(routes!(want_person))
+        .routes(routes!(rate))
+}
+
+/// Until when.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PutOffBody {
+    /// Of an agent's assignment: refused when it is another one by now. Left out: as it is.
+    pub epoch: Option<u64>,
+    /// Until when.
+    pub schedule: ScheduledFor,
+}
+
+/// Where.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CallbackBody {
+    /// A telephone number, an address: at most 512 bytes.
+    #[schema(min_length = 1, max_length = 512, example = "+81 3 1234 5678")]
+    pub contact: String,
+}
+
+/// How it was.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RatingBody {
+    /// 1–5, 5 is best.
+    #[schema(minimum = 1, maximum = 5)]
+    pub rating: u8,
+    /// In the customer's words: at most 512 bytes.
+    #[schema(max_length = 512)]
+    pub comment: Option<String>,
+}
+
+/// Puts an open conversation off until a time, or until an agent is available again.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/schedule", tag = "later", request_body = PutOffBody,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn schedule(Act(on, body): Act<PutOffBody>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Schedule {
+        number: on.number(),
+        conversation: on.conversation,
+        epoch: body.epoch.map(Epoch),
+        schedule: body.schedule,
+    };
+    on.carry_out(frame).await
+}
+
+/// What was put off waits now. For its customer, the agent who had it last or is waited for, and supervisors.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/schedule/cancel", tag = "later", request_body = Nothing,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn cancel(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::CancelSchedule {
+        number: on.number(),
+        conversation: on.conversation,
+    };
+    on.carry_out(frame).await
+}
+
+/// A waiting customer wants to be called back: keeps the place, and need not stay. For customers and supervisors.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/callback", tag = "later", request_body = CallbackBody,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn call_back(Act(on, CallbackBody { contact }): Act<CallbackBody>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Callback {
+        number: on.number(),
+        conversation: on.conversation,
+        contact,
+    };
+    on.carry_out(frame).await
+}
+
+/// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/person", tag = "later", request_body = Nothing,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn want_person(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::WantPerson {
+        number: on.number(),
+        conversation: on.conversation,
+    };
+    on.carry_out(frame).await
+}
+
+/// The customer says how it was: once, after an agent has answered.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/rating", tag = "later", request_body = RatingBody,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn rate(Act(on, RatingBody { rating, comment }): Act<RatingBody>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Rate {
+        number: on.number(),
+        conversation: on.conversation,
+        rating,
+        comment,
+    };
+    on.carry_out(frame).await
+}

@@ -1,0 +1,271 @@
+//! For those who write flows and articles: trying them out, and what customers made of them.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use engine::{AppState, Reply, counters, query};
+use engine::http::caller::Administrator;
+use engine::http::input::{Asked, At, Given};
+use engine::service::message_text::text_and_choices;
+use policy::documents::{Article, Document, Flow, id_of};
+use policy::language::{detect, folded};
+use protocol::attribute::{Attribute, attributes_in, attributes_out};
+use protocol::frames::{Text, web_chat};
+use routing::command::Value;
+use routing::features::FlowState;
+use routing::ids::{QueueId, TenantId};
+use routing::turn::{Moves, Then};
+use runtime::limits::SEARCH_ANSWER_WITHIN;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::bots::flow;
+use crate::bots::turn::{Talk, attribute, language_of, wants_person};
+use crate::knowledge_base::{ArticleVotes, UNANSWERED, self};
+use crate::routes::{ArticleQuestion, FoundArticles, Translation, TranslationAsked};
+
+/// For the look-ups of a flow that is tried.
+const TRIAL_MAX: Duration = Duration::from_secs(20);
+/// The newest conversations in which questions are looked for, and the questions that are listed.
+const LOOKED_AT_MAX: usize = 10_000;
+const QUESTIONS_MAX: usize = 100;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(try_flow))
+        .routes(routes!(find))
+        .routes(routes!(votes))
+        .routes(routes!(unanswered))
+        .routes(routes!(translate))
+}
+
+/// One turn of a flow, which need not be saved.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FlowTrial {
+    /// It.
+    pub flow: Flow,
+    /// What the customer says.
+    #[serde(default)]
+    #[schema(max_length = 8000)]
+    pub text: String,
+    /// Of the last answer; left out: it begins.
+    pub flow_state: Option<FlowState>,
+    /// Of the last answer.
+    #[serde(default)]
+    pub attributes: BTreeMap<String, Attribute>,
+    /// As if the queue for people were closed.
+    #[serde(default)]
+    pub closed: bool,
+}
+
+/// What the bot would do.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct FlowTried {
+    /// Its messages.
+    pub say: Vec<String>,
+    /// Answers to the last one.
+    pub choices: Vec<String>,
+    /// `wait`, `hand_over` or `end`.
+    pub then: &'static str,
+    /// Why it gave up.
+    pub note: Option<String>,
+    /// For the next turn.
+    pub flow_state: Option<FlowState>,
+    /// As they would be.
+    pub attributes: BTreeMap<String, Attribute>,
+}
+
+/// Runs one turn of a flow without a conversation. Its look-ups are really made.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "help", request_body = FlowTrial,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTried))
+)]
+pub async fn try_flow(
+    State(state): State<AppState>,
+    by: Administrator,
+    At(tenant): At<TenantId>,
+    Given(trial): Given<FlowTrial>,
+) -> Reply<FlowTried> {
+    if let Some((field, why)) = trial.flow.mistake() {
+        return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
+    }
+    if !trial.flow.secrets.is_empty() {
+        // They go where no saved document says.
+        let names: Vec<_> = trial.flow.secrets.values().cloned().collect();
+        state
+            .note_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))
+            .await?;
+    }
+    knowledge_base::refresh(&state, tenant).await?;
+    let mut attributes = attributes_in(trial.attributes);
+    if let Some(language) = detect(&trial.text).filter(|_| trial.flow_state.is_none()) {
+        attributes.insert("language".to_owned(), attribute(language));
+    }
+    let mut talk = Talk {
+        tenant,
+        channel: web_chat().0,
+        language: language_of(&attributes).to_owned(),
+        people: QueueId(0),
+        said: vec![trial.text],
+        attributes,
+        moves: Moves::default(),
+        vote: None,
+    };
+    let place = match wants_person(&talk) {
+        true => Err("the customer asked for a person".to_owned()),
+        false => {
+            flow::run(
+                &state,
+                &trial.flow,
+                (!trial.closed, !trial.closed),
+                (trial.flow_state, TRIAL_MAX),
+                &mut talk,
+            )
+            .await?
+        }
+    };
+    let place = place.map_err(|why| talk.give_up(&why)).ok();
+    let said = talk.moves.messages.into_iter().map(|body| {
+        text_and_choices(&Text {
+            media_type: body.media_type,
+            text: body.text,
+        })
+    });
+    let (say, mut choices): (Vec<_>, Vec<_>) = said.unzip();
+    Ok(axum::Json(FlowTried {
+        say,
+        choices: choices.pop().unwrap_or_default(),
+        then: match talk.moves.then {
+            Then::Wait => "wait",
+            Then::HandOver { .. } => "hand_over",
+            Then::Close { .. } => "end",
+        },
+        note: talk.moves.note.map(|note| note.text),
+        flow_state: place.filter(|_| talk.moves.then == Then::Wait),
+        attributes: attributes_out(&talk.attributes),
+    }))
+}
+
+/// What staff would find, in the articles as they are at this moment.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "help", request_body = ArticleQuestion,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FoundArticles))
+)]
+pub async fn find(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Given(question): Given<ArticleQuestion>,
+) -> Reply<FoundArticles> {
+    knowledge_base::refresh(&state, tenant).await?;
+    question.ask(&state, tenant, true).await
+}
+
+/// Which article.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct VotesAsked {
+    /// Its name.
+    pub article: String,
+}
+
+/// How often an article has helped, and how often not.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "help",
+    params(("tenant" = String, Path, description = "`ten_…`"), VotesAsked), responses((status = 200, body = ArticleVotes))
+)]
+pub async fn votes(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Asked(VotesAsked { article }): Asked<VotesAsked>,
+) -> Reply<ArticleVotes> {
+    Ok(axum::Json(
+        counters::read(&*state.backend, tenant, &id_of::<Article>(&article))
+            .await?
+            .0,
+    ))
+}
+
+/// A question for which there was no article, or one that did not help.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UnansweredQuestion {
+    /// As it was last written.
+    pub text: String,
+    /// In so many conversations.
+    pub times: usize,
+}
+
+/// What is still to be written.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UnansweredQuestions {
+    /// At most 100, the most frequent first.
+    pub questions: Vec<UnansweredQuestion>,
+    /// So many of the newest conversations were looked at: 10,000, or as many as some seconds allow.
+    pub conversations: usize,
+}
+
+/// Questions that no article has answered.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "help",
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = UnansweredQuestions))
+)]
+pub async fn unanswered(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+) -> Reply<UnansweredQuestions> {
+    let (mut all, mut conversations, mut before, began) = (BTreeMap::new(), 0, None, Instant::now());
+    loop {
+        let question = query::Search {
+            text: String::new(),
+            before,
+            limit: protocol::limits::PAGE_MAX,
+            reach: None,
+        };
+        let page = state.ask(tenant, question).await?;
+        for found in &page.found {
+            if let Some(Value::Text(text)) = found.view.attributes.get(UNANSWERED) {
+                let same = folded(text).replace(|c: char| !c.is_alphanumeric(), "");
+                all.entry(same)
+                    .or_insert_with(|| UnansweredQuestion {
+                        text: text.clone(),
+                        times: 0,
+                    })
+                    .times += 1;
+            }
+        }
+        (conversations, before) = (conversations + page.found.len(), page.before);
+        if before.is_none() || conversations >= LOOKED_AT_MAX || began.elapsed() > SEARCH_ANSWER_WITHIN {
+            break;
+        }
+    }
+    let mut questions: Vec<_> = all.into_values().collect();
+    questions.sort_by_key(|question| std::cmp::Reverse(question.times));
+    questions.truncate(QUESTIONS_MAX);
+    Ok(axum::Json(UnansweredQuestions {
+        questions,
+        conversations,
+    }))
+}
+
+/// Has the tenant's model translate a text, of an article say.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "help", request_body = TranslationAsked,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation))
+)]
+pub async fn translate(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+    Given(asked): Given<TranslationAsked>,
+) -> Reply<Translation> {
+    asked.ask(&state, tenant).await
+}

@@ -1,0 +1,202 @@
+//! Bots that the cluster runs.
+//!
+//! Each bot is a subscription on the shard's leader. It signs the bot's agent in, and submits a [`turn`] to the actor of each of
+//! the bot's conversations that has changed. It needs no checkpoint: a turn stores the bot's position together with its messages
+//! ([`routing::turn`]), so a new leader examines each conversation once and continues.
+
+pub mod flow;
+pub mod turn;
+mod webhook;
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engine::AppState;
+use engine::actors::effect::Effects;
+use engine::actors::sink::{Changes, PerTenant, Sink, Subscription};
+use engine::actors::supervisor::LeaderContext;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use policy::documents::{Bot, Document};
+use routing::command::{Command, PresenceChange};
+use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::state::Tenant;
+use routing::view::Presence;
+use runtime::workers::RestartPolicy;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// The delay before a failed turn or a change of presence is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The number of concurrent turns per tenant. A new leader may find thousands of conversations to examine.
+const CONCURRENT_TURNS_MAX: usize = 256;
+
+/// The sink for bots.
+pub struct Bots {
+    state: AppState,
+    permits: PerTenant<Semaphore>,
+}
+
+impl Bots {
+    pub(crate) fn new(state: AppState) -> Self {
+        let permits = PerTenant::default();
+        Self { state, permits }
+    }
+}
+
+#[async_trait]
+impl Sink for Bots {
+    fn kind(&self) -> &'static str {
+        Bot::KIND
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let tenant = subscription.tenant;
+        let host = BotHost {
+            state: self.state.clone(),
+            leader: subscription.leader.clone(),
+            effects: subscription.effects.clone(),
+            permits: self
+                .permits
+                .get_or_create(tenant, || Semaphore::new(CONCURRENT_TURNS_MAX)),
+            tenant,
+        };
+        host.run(subscription).await;
+        Ok(())
+    }
+}
+
+/// Runs one bot.
+struct BotHost {
+    state: AppState,
+    leader: Arc<LeaderContext>,
+    effects: Effects,
+    permits: Arc<Semaphore>,
+    tenant: TenantId,
+}
+
+impl BotHost {
+    async fn run(&self, subscription: &mut Subscription) {
+        let name = subscription.resource.name.clone();
+        // The agent that the resource names, and the same unless it is disabled.
+        let (mut hosted, mut active) = (None, None);
+        let mut wakers: HashMap<ConversationId, watch::Sender<()>> = HashMap::new();
+        let mut conversations = FuturesUnordered::new();
+        let mut changes = Changes::default();
+        let mut presence_retry_at = Instant::now();
+        loop {
+            self.find_agent(&name, &mut hosted);
+            if subscription.is_stopping() {
+                // Turns in flight finish in their actors, and the next run's turns queue behind them.
+                return;
+            }
+            let enabled = hosted.filter(|bot| !self.state.backend.directory().is_disabled(self.tenant, *bot));
+            if active != enabled {
+                active = enabled;
+                wakers.clear();
+                conversations.clear();
+                changes.overflowed = true;
+            }
+            let presence_change = hosted.and_then(|bot| self.presence_change(bot, active.is_some()));
+            let is_presence_wrong = presence_change.is_some();
+            if let Some(command) = presence_change.filter(|_| presence_retry_at <= Instant::now()) {
+                self.leader.propose(self.tenant, command);
+                presence_retry_at = Instant::now() + RETRY_AFTER;
+            }
+            let Changes {
+                conversations: mut changed,
+                overflowed,
+            } = std::mem::take(&mut changes);
+            if let Some(bot) = active {
+                if overflowed {
+                    changed.extend(wakers.keys().copied());
+                    self.read(|tenant| changed.extend(tenant.conversations_of_agent(bot)));
+                }
+                for id in changed {
+                    match wakers.entry(id) {
+                        Entry::Occupied(waker) => waker.get().send_replace(()),
+                        Entry::Vacant(slot) if self.holds(bot, id) => {
+                            let woken = slot.insert(watch::Sender::new(())).subscribe();
+                            conversations.push(self.serve(bot, id, woken));
+                        }
+                        Entry::Vacant(_) => {}
+                    }
+                }
+            }
+            tokio::select! {
+                Some(released) = conversations.next() => {
+                    wakers.remove(&released);
+                }
+                next = subscription.changed() => changes = next.unwrap_or_default(),
+                () = sleep_until(presence_retry_at), if is_presence_wrong => {}
+            }
+        }
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Option<T> {
+        self.leader.state.read().tenant(self.tenant).map(read)
+    }
+
+    fn holds(&self, bot: AgentId, conversation: ConversationId) -> bool {
+        self.read(|tenant| tenant.involves(bot, conversation)) == Some(true)
+    }
+
+    /// Updates `hosted` to the bot called `name`, and signs out an agent that the cluster no longer runs.
+    fn find_agent(&self, name: &str, hosted: &mut Option<AgentId>) {
+        let found = self.read(|tenant| tenant.agent_named(name).filter(|agent| tenant.is_hosted_bot(*agent)));
+        let previous = std::mem::replace(hosted, found.flatten());
+        let former = previous
+            .filter(|agent| previous != *hosted && self.read(|tenant| tenant.is_hosted_bot(*agent)) == Some(false));
+        if let Some(sign_out) = former.and_then(|agent| self.presence_change(agent, false)) {
+            self.leader.propose(self.tenant, sign_out);
+        }
+    }
+
+    /// Returns the command that makes the agent available or offline, unless it already is.
+    fn presence_change(&self, agent: AgentId, available: bool) -> Option<Command> {
+        let view = self.read(|tenant| tenant.agent(agent)).flatten()?;
+        if available {
+            let presence = PresenceChange::Available;
+            (view.presence != Presence::Available).then_some(Command::SignIn { agent, presence })
+        } else {
+            (view.presence != Presence::Offline).then_some(Command::SignOut { agent })
+        }
+    }
+
+    /// Submits a turn after each change and at each deadline, for as long as the bot holds the conversation. Returns its ID.
+    async fn serve(
+        &self,
+        bot: AgentId,
+        conversation: ConversationId,
+        mut woken: watch::Receiver<()>,
+    ) -> ConversationId {
+        let (tenant, mut failures) = (self.tenant, RestartPolicy::default());
+        while self.holds(bot, conversation) {
+            let permit = self.permits.acquire().await;
+            woken.mark_unchanged();
+            let state = self.state.clone();
+            let take_turn = move || {
+                let state = state.clone();
+                async move { turn::serve(&state, tenant, bot, conversation).await }
+            };
+            let result = self.effects.perform(conversation, take_turn).await;
+            drop(permit);
+            if result.is_ok() {
+                failures = RestartPolicy::default();
+            }
+            match result {
+                Ok(Ok(Some(due_in))) => _ = timeout(due_in, woken.changed()).await,
+                Ok(Ok(None)) => _ = woken.changed().await,
+                Ok(Err(problem)) => {
+                    tracing::debug!(%tenant, %conversation, code = problem.code, "a bot's turn will be retried");
+                    sleep(RETRY_AFTER).await;
+                }
+                Err(_) => sleep(failures.failed(Duration::ZERO)).await,
+            }
+        }
+        conversation
+    }
+}

@@ -1,0 +1,345 @@
+//! Runs a flow from where it waited until it waits again, hands over or ends. It changes nothing itself: the same runs for customers, and for
+//! authors who try a flow out.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use engine::AppState;
+use engine::service::reads::secrets_of;
+use policy::documents::{Flow, FlowAnswerType, FlowHttpRequest, FlowStep};
+use policy::language::{is_greeting, pick};
+use routing::features::FlowState;
+use routing::turn::{MESSAGES_MAX, Then};
+use runtime::http_client::{Request, RequestError, expression};
+use runtime::problem::Problem;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use text::template;
+use tokio::time::{Instant, timeout_at};
+
+use crate::knowledge_base::{UNANSWERED, self};
+use super::turn::Talk;
+
+/// Between two answers of the customer; more is a loop.
+const STEPS_MAX: usize = 200;
+const LOOK_UPS_MAX: usize = 8;
+/// After so many answers that do not fit, a person reads them.
+const TRIES_MAX: u8 = 3;
+/// Of a question, so much is kept for the authors of articles.
+const QUESTION_MAX_BYTES: usize = 240;
+
+/// Why a run does not go on.
+enum Stop {
+    Cluster(Problem),
+    Flow(String),
+}
+
+impl From<String> for Stop {
+    fn from(why: String) -> Self {
+        Self::Flow(why)
+    }
+}
+
+struct Run<'a> {
+    state: &'a AppState,
+    flow: &'a Flow,
+    /// Whether their queue is open, and whether anybody is there.
+    people: (bool, bool),
+    deadline: Instant,
+    look_ups: usize,
+    /// What the customer has said answers no question of the flow.
+    is_first: bool,
+    /// It says no more than hello.
+    is_greeting: bool,
+    place: FlowState,
+    talk: &'a mut Talk,
+}
+
+/// The outer error is the cluster's, the inner one the flow's.
+pub(crate) async fn run(
+    state: &AppState,
+    flow: &Flow,
+    people: (bool, bool),
+    (place, within): (Option<FlowState>, Duration),
+    talk: &mut Talk,
+) -> Result<Result<FlowState, String>, Problem> {
+    let waited = place.is_some();
+    let mut run = Run {
+        state,
+        flow,
+        people,
+        deadline: Instant::now() + within,
+        look_ups: 0,
+        is_first: !waited,
+        is_greeting: is_greeting(&talk.text()),
+        place: place.unwrap_or_default(),
+        talk,
+    };
+    match run.steps(waited).await {
+        Ok(()) => Ok(Ok(FlowState {
+            answers: run.answers(),
+            ..run.place
+        })),
+        Err(Stop::Flow(why)) => Ok(Err(format!("step {} of the flow: {why}", run.place.step + 1))),
+        Err(Stop::Cluster(problem)) => Err(problem),
+    }
+}
+
+fn written(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Null => String::new(),
+        other => other.to_string(),
+    }
+}
+
+impl Run<'_> {
+    /// See [`FlowState::answers`].
+    fn answers(&self) -> String {
+        let steps = self.flow.steps.iter();
+        let names = steps.filter_map(|step| {
+            step.ask
+                .as_ref()
+                .map(|ask| &ask.save_to)
+                .or_else(|| step.choose.as_ref()?.save_to.as_ref())
+        });
+        let answers: BTreeMap<_, _> = names
+            .filter_map(|name| self.talk.attributes.get_key_value(name))
+            .collect();
+        STANDARD.encode(Sha256::digest(cluster::codec::encode(&answers)))
+    }
+
+    async fn steps(&mut self, mut waited: bool) -> Result<(), Stop> {
+        if waited && self.place.answers != self.answers() {
+            return Err("an answer was changed after it had been checked".to_owned().into());
+        }
+        for _ in 0..=STEPS_MAX {
+            let Some(step) = self.flow.steps.get(self.place.step) else {
+                self.talk.moves.then = Then::HandOver {
+                    queue: self.talk.people,
+                    agent: None,
+                };
+                return Ok(());
+            };
+            let next = match std::mem::take(&mut waited) {
+                true => self.hear(step)?,
+                false => self.enter(step).await?,
+            };
+            match next {
+                _ if self.talk.moves.messages.len() > MESSAGES_MAX => break,
+                Some(next) => (self.place.step, self.place.tries) = (next, 0),
+                None => return Ok(()),
+            }
+            // Expressions are compiled as they come; others must not wait for two hundred of them.
+            tokio::task::yield_now().await;
+        }
+        self.talk.moves.messages.clear();
+        Err(format!("more than {STEPS_MAX} steps or {MESSAGES_MAX} messages without a question").into())
+    }
+
+    fn to(&self, name: Option<&String>) -> Option<usize> {
+        Some(
+            name.and_then(|name| self.flow.step(name))
+                .unwrap_or(self.place.step + 1),
+        )
+    }
+
+    /// In the order of [`Flow::OVER`].
+    fn values(&self) -> [Value; 7] {
+        let ([attributes, trusted], (open, staffed)) = (self.talk.known(), self.people);
+        [
+            attributes,
+            trusted,
+            json!(self.talk.channel),
+            json!(self.talk.text()),
+            json!(self.is_greeting),
+            json!(open),
+            json!(staffed),
+        ]
+    }
+
+    fn value(&self, text: &str, answer: &Value) -> Result<Value, String> {
+        let values = self.values();
+        let over: Vec<_> = Flow::OVER
+            .into_iter()
+            .zip(&values)
+            .chain([("answer", answer)])
+            .collect();
+        let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
+        expression(text, &names)?
+            .of(&over)
+            .map_err(|why| format!("`{text}`: {why}"))
+    }
+
+    fn set(&mut self, all: &BTreeMap<String, String>, answer: &Value) -> Result<(), String> {
+        for (name, text) in all {
+            let value = self.value(text, answer)?;
+            self.talk.set(format!("staff.{name}"), value)?;
+        }
+        Ok(())
+    }
+
+    fn say(&mut self, texts: &BTreeMap<String, String>, step: &FlowStep) -> Result<(), String> {
+        let language = &self.talk.language;
+        let Some(text) = pick(texts, language) else {
+            return Ok(());
+        };
+        let options = step.choose.iter().flat_map(|choose| &choose.options);
+        let choices: Vec<_> = options
+            .map(|one| pick(&one.label, language).unwrap_or(&one.value).to_owned())
+            .collect();
+        let [attributes, _] = self.talk.known();
+        let message = template::render(text, &attributes).map_err(|error| error.to_string())?;
+        self.talk.say(&message, &choices);
+        Ok(())
+    }
+
+    /// The next step; `None`: the turn is over.
+    async fn enter(&mut self, step: &FlowStep) -> Result<Option<usize>, Stop> {
+        // As in rules, a condition on an attribute that is not there does not hold.
+        if step
+            .when
+            .as_ref()
+            .is_some_and(|when| self.value(when, &Value::Null) != Ok(json!(true)))
+        {
+            return Ok(self.to(None));
+        }
+        self.set(&step.set, &Value::Null)?;
+        let next = self.to(step.next.as_ref());
+        if let Some(ask) = step.ask.as_ref().filter(|ask| ask.skip_if_known) {
+            let [attributes, trusted] = self.talk.known();
+            // Any number or text of a first message could mean anything.
+            let is_distinct = self.is_first && (ask.pattern.is_some() || ask.r#type == FlowAnswerType::Email);
+            let told = || ask.answer(&self.talk.text()).filter(|_| is_distinct);
+            if let Some(known) = ask.answer(&written(&attributes[&ask.save_to])).or_else(told) {
+                if trusted.get(&ask.save_to).is_none() {
+                    self.talk.set(ask.save_to.clone(), known)?;
+                }
+                return Ok(next);
+            }
+        }
+        self.say(&step.say, step)?;
+        if let Some(article) = &step.article {
+            return Ok(if self.article().await? {
+                next
+            } else {
+                self.to(Some(&article.on_no_match))
+            });
+        }
+        if let Some(call) = &step.http_request {
+            self.look_ups += 1;
+            if self.look_ups > LOOK_UPS_MAX {
+                return Err(format!("more than {LOOK_UPS_MAX} look-ups without a question").into());
+            }
+            return match self.look_up(call).await {
+                Err(Stop::Flow(_)) if call.on_failure.is_some() => Ok(self.to(call.on_failure.as_ref())),
+                done => done.map(|()| next),
+            };
+        }
+        if let Some(to) = &step.handoff {
+            self.talk.moves.then = Then::HandOver {
+                queue: to.queue.unwrap_or(self.talk.people),
+                agent: to.agent,
+            };
+        } else if let Some(end) = &step.end {
+            if let Some(text) = &end.rating {
+                let rating = self
+                    .value(text, &Value::Null)?
+                    .as_u64()
+                    .filter(|stars| (1..=5).contains(stars));
+                self.talk.moves.rating =
+                    Some(rating.ok_or_else(|| format!("`{text}` gives no number from 1 to 5"))? as u8);
+            }
+            self.talk.moves.then = Then::Close {
+                resolved: !end.unresolved,
+            };
+        } else if step.ask.is_none() && step.choose.is_none() {
+            return Ok(next);
+        }
+        Ok(None)
+    }
+
+    /// Takes the answer to a step's question. Of several messages, the last that fits counts.
+    fn hear(&mut self, step: &FlowStep) -> Result<Option<usize>, Stop> {
+        let said: Vec<String> = [self.talk.text()]
+            .into_iter()
+            .chain(self.talk.said.iter().rev().cloned())
+            .collect();
+        if let Some(ask) = &step.ask
+            && let Some(answer) = said.iter().find_map(|text| ask.answer(text))
+        {
+            // Not as staff's: other systems must not take an address that anybody can type for a known one.
+            self.talk.set(ask.save_to.clone(), answer)?;
+            return Ok(self.to(step.next.as_ref()));
+        }
+        if let Some(choose) = &step.choose
+            && let Some(option) = said.iter().find_map(|text| choose.chosen(text))
+        {
+            if let Some(into) = &choose.save_to {
+                self.talk.set(into.clone(), json!(option.value))?;
+            }
+            self.talk.vote = option
+                .helpful
+                .and_then(|helped| Some((self.place.article.take()?, helped)));
+            if let Some((_, false)) = self.talk.vote {
+                self.talk.set(UNANSWERED.to_owned(), json!(self.place.question))?;
+            }
+            return Ok(self.to(option.next.as_ref().or(step.next.as_ref())));
+        }
+        self.place.tries += 1;
+        let retry = step
+            .ask
+            .as_ref()
+            .map(|ask| &ask.retry)
+            .filter(|retry| !retry.is_empty());
+        match self.place.tries < TRIES_MAX {
+            true => self.say(retry.unwrap_or(&step.say), step)?,
+            false => self.talk.give_up("the bot did not understand the customer's answers"),
+        }
+        Ok(None)
+    }
+
+    async fn article(&mut self) -> Result<bool, Stop> {
+        let question = self.talk.text();
+        let found = knowledge_base::search(self.state, self.talk.tenant, (&question, &self.talk.language), false);
+        let best = found.await.map_err(Stop::Cluster)?.into_iter().next();
+        self.place.question =
+            question[..question.floor_char_boundary(QUESTION_MAX_BYTES)].replace(char::is_control, " ");
+        match &best {
+            Some(best) => self.talk.say(&format!("{}\n\n{}", best.title, best.text), &[]),
+            None if is_greeting(&question) => {}
+            None => self.talk.set(UNANSWERED.to_owned(), json!(self.place.question))?,
+        }
+        self.place.article = best.map(|best| best.name);
+        Ok(self.place.article.is_some())
+    }
+
+    async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), Stop> {
+        let named = &self.flow.secrets;
+        let found = secrets_of(self.state, self.talk.tenant, named.values().map(String::as_str))
+            .await
+            .map_err(Stop::Cluster)?;
+        let secrets: Value = named
+            .iter()
+            .map(|(name, of)| (name, json!(found.get(of).map(|secret| &secret.value))))
+            .collect();
+        let values = self.values();
+        let over: Vec<_> = Flow::OVER
+            .into_iter()
+            .zip(&values)
+            .chain([("secrets", &secrets)])
+            .collect();
+        let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
+        let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
+        let answer = timeout_at(self.deadline, request.call(&over)).await;
+        let answer = answer
+            .map_err(|_| "the look-up was not answered in time".to_owned())?
+            .map_err(RequestError::why)?;
+        match answer.status {
+            200..300 => Ok(self.set(&call.set, &answer.said)?),
+            status => Err(format!("the look-up was answered with status {status}").into()),
+        }
+    }
+}

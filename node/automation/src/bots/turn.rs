@@ -1,0 +1,361 @@
+//! One turn of a bot in one conversation: reads what is new, has the flow or the webhook answer, and proposes all of that as one command.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engine::{AppState, query};
+use engine::service::commands::Core;
+use engine::service::message_text::{RICH, text_and_choices};
+use policy::documents::{Bot, Flow, id_of};
+use policy::language::{detect, folded, is_code};
+use protocol::attribute::Attribute;
+use protocol::attribute::origin::for_rules;
+use protocol::frames::Text;
+use routing::command::{Author, Body, Command, Value as Kept};
+use routing::event::{ConversationView, Entry, EntryKind, Phase};
+use routing::features::{BotState, RunningFlow};
+use routing::ids::{AgentId, ConversationId, QueueId, Seq, TenantId};
+use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
+use routing::rejection::Rejection;
+use routing::settings::{Classification, Selector};
+use routing::turn::{Moves, Then, Turn};
+use runtime::metrics;
+use runtime::clock::now_ms;
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+use serde_json::{Value, json};
+
+use crate::knowledge_base;
+use super::{flow, webhook};
+
+/// Entries that a bot or a model is told of, from the end.
+const RECENT: usize = 60;
+/// A message that is just this asks for a person: most channels have no button for it.
+const PERSON: [&str; 12] = [
+    "human",
+    "agent",
+    "person",
+    "operator",
+    "talk to a person",
+    "オペレーター",
+    "担当者",
+    "担当者と話す",
+    "mitarbeiter",
+    "agente",
+    "人工",
+    "상담원",
+];
+
+/// What a bot knows in one turn, and what it has decided so far.
+pub(crate) struct Talk {
+    pub tenant: TenantId,
+    pub channel: String,
+    pub language: String,
+    pub people: QueueId,
+    /// The customer's messages since the last answer.
+    pub said: Vec<String>,
+    /// As they will be.
+    pub attributes: BTreeMap<String, Kept>,
+    pub moves: Moves,
+    /// For or against an article.
+    pub vote: Option<(String, bool)>,
+}
+
+impl Talk {
+    pub(crate) fn text(&self) -> String {
+        self.said.join("\n")
+    }
+
+    /// `attributes` and `trusted`, as rules have them.
+    pub(crate) fn known(&self) -> [Value; 2] {
+        <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
+            all.into_iter()
+                .map(|(name, value)| (name, json!(Attribute::from(value))))
+                .collect()
+        })
+    }
+
+    /// `null` removes it.
+    pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
+        let value: Option<Attribute> =
+            serde_json::from_value(value).map_err(|_| format!("`{name}` is given no text, number or truth value"))?;
+        match value.map(Kept::from) {
+            Some(Kept::Text(text)) => self.attributes.insert(name, attribute(&text)),
+            Some(other) => self.attributes.insert(name, other),
+            None => self.attributes.remove(&name),
+        };
+        Ok(())
+    }
+
+    pub(crate) fn say(&mut self, text: &str, choices: &[String]) {
+        self.moves.messages.push(match choices.is_empty() {
+            true => Text::plain(text).into(),
+            false => Body {
+                media_type: RICH.to_owned(),
+                text: json!({ "text": text, "choices": choices }).to_string(),
+            },
+        });
+    }
+
+    /// Hands over, and tells people why.
+    pub(crate) fn give_up(&mut self, why: &str) {
+        self.moves = Moves {
+            messages: std::mem::take(&mut self.moves.messages),
+            ..given_up(self.people, why)
+        };
+    }
+}
+
+fn given_up(queue: QueueId, why: &str) -> Moves {
+    let note = format!("Handed over: {why:.500}.");
+    Moves {
+        note: Some(Text::plain(&note).into()),
+        then: Then::HandOver { queue, agent: None },
+        ..Moves::default()
+    }
+}
+
+/// As much of a text as an attribute holds.
+pub(crate) fn attribute(text: &str) -> Kept {
+    Kept::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
+}
+
+/// What the conversation says its language is; English, if nothing.
+pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
+    match for_rules(attributes).0.get("language").copied() {
+        Some(Kept::Text(code)) if is_code(code) => code,
+        _ => "en",
+    }
+}
+
+/// The last entries, up to where the view is.
+pub(crate) async fn recent(core: &dyn Core, tenant: TenantId, view: &ConversationView) -> Result<Vec<Entry>, Problem> {
+    let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT as u64));
+    while after < view.last_seq {
+        let question = query::Entries {
+            conversation: view.conversation,
+            after,
+            limit: (view.last_seq - after) as usize,
+        };
+        let page = core.query(tenant, question).await?;
+        after = page.last().map_or(view.last_seq, |last| last.seq);
+        all.extend(page);
+    }
+    Ok(all)
+}
+
+/// Whether the customer said it, and its words; of a file, its name. Notes and greetings are none of it.
+pub(crate) fn spoken(entry: &Entry) -> Option<(bool, String)> {
+    let (author, text) = match &entry.kind {
+        EntryKind::Message { author, body } => (
+            author,
+            text_and_choices(&Text {
+                media_type: body.media_type.clone(),
+                text: body.text.clone(),
+            })
+            .0,
+        ),
+        EntryKind::File { author, name, .. } if name != engine::service::message_text::ORIGINAL_EMAIL => (author, name.clone()),
+        _ => return None,
+    };
+    (!matches!(author, Author::System | Author::External { .. })).then_some((*author == Author::Customer, text))
+}
+
+/// What the customer has said after an entry, and since anybody answered.
+fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
+    let new = entries
+        .iter()
+        .rev()
+        .take_while(|entry| entry.seq > read)
+        .filter_map(spoken);
+    let mut said: Vec<_> = new.map_while(|(theirs, text)| theirs.then_some(text)).collect();
+    said.reverse();
+    said
+}
+
+/// `None`: it begins, also when somebody else has had the conversation since.
+fn resumed_state(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Option<BotState> {
+    let saved = view.features.bot.as_ref()?;
+    let by_another = |entry: &Entry| entry.seq > saved.read && entry.kind.new_owner().is_some_and(|agent| agent != bot);
+    (saved.bot == bot && !entries.iter().any(by_another)).then(|| saved.clone())
+}
+
+/// Does what the conversation calls for. Returns the time after which to call it again even if nothing changes. An error is the
+/// cluster's, and the turn is retried.
+pub(super) async fn serve(
+    state: &AppState,
+    tenant: TenantId,
+    agent: AgentId,
+    conversation: ConversationId,
+) -> Result<Option<Duration>, Problem> {
+    let core = &*state.backend;
+    let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
+        return Err(Problem::no_such_conversation());
+    };
+    let (epoch, is_its) = (view.epoch, view.agent == Some(agent));
+    let command = match view.phase {
+        Phase::Assigned | Phase::Paused if is_its => return answer(state, tenant, agent, &view).await,
+        Phase::Offered => Command::AcceptOffer {
+            conversation,
+            agent,
+            epoch,
+        },
+        Phase::WrapUp if is_its => Command::FinishWrapUp {
+            conversation,
+            agent,
+            epoch,
+            disposition: None,
+        },
+        _ => return Ok(None),
+    };
+    core.command(tenant, None, command).await?;
+    Ok(Some(Duration::ZERO))
+}
+
+async fn answer(
+    state: &AppState,
+    tenant: TenantId,
+    agent: AgentId,
+    view: &ConversationView,
+) -> Result<Option<Duration>, Problem> {
+    let name = state.backend.agent_name(tenant, agent).unwrap_or_default();
+    let bot: Bot = state.document(tenant, &name).await?.ok_or_else(Problem::internal)?;
+    let entries = recent(&*state.backend, tenant, view).await?;
+    let progress = resumed_state(view, agent, &entries);
+    let said = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
+    let waits = progress.is_some() && said.is_empty();
+    let mut progress = progress.unwrap_or_else(|| BotState {
+        bot: agent,
+        read: 0,
+        language: detect(&said.join("\n"))
+            .unwrap_or(language_of(&view.attributes))
+            .to_owned(),
+        flow: None,
+    });
+    let mut talk = Talk {
+        tenant,
+        channel: view.channel.0.clone(),
+        language: progress.language.clone(),
+        people: bot.handoff_queue,
+        said,
+        attributes: (*view.attributes).clone(),
+        moves: Moves::default(),
+        vote: None,
+    };
+    let mut failed = None;
+    if waits {
+        let due_ms = entries.last().map_or(view.started_at_ms, |last| last.at_ms) + bot.close_after_ms;
+        if let Some(left_ms) = due_ms.checked_sub(now_ms()) {
+            return Ok(Some(Duration::from_millis(left_ms)));
+        }
+        talk.moves.then = Then::Close { resolved: false };
+    } else if wants_person(&talk) {
+        talk.give_up("the customer asked for a person");
+    } else if bot.url.is_some() {
+        failed = webhook::ask(state, &bot, (view, &entries), &mut talk).await?.err();
+    } else {
+        failed = follow(state, &bot, view, &mut progress, &mut talk).await?.err();
+    }
+    progress.read = view.last_seq;
+    talk.moves.state = Some(progress);
+    propose(state, (agent, view), talk, failed).await?;
+    Ok(Some(Duration::ZERO))
+}
+
+pub(crate) fn wants_person(talk: &Talk) -> bool {
+    let asks = |text: &String| PERSON.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
+    talk.said.iter().any(asks)
+}
+
+/// The inner error is the flow's.
+async fn follow(
+    state: &AppState,
+    bot: &Bot,
+    view: &ConversationView,
+    progress: &mut BotState,
+    talk: &mut Talk,
+) -> Result<Result<(), String>, Problem> {
+    let (name, version, at) = match progress.flow.take() {
+        Some(running) => (running.name, Some(running.version), Some(running.state)),
+        None => (bot.flow.clone().unwrap_or_default(), None, None),
+    };
+    let document = id_of::<Flow>(&name);
+    let found = state
+        .ask(talk.tenant, query::Resource { id: document, version })
+        .await?;
+    // The bot may be a member of the same queue, and must not count as its staff.
+    let question = query::Availability {
+        channel: view.channel.clone(),
+        classification: Box::new(Classification {
+            queues: vec![bot.handoff_queue],
+            required: view.required.clone(),
+            selectors: view.selectors.iter().cloned().chain([Selector::not_a_bot()]).collect(),
+            ..Classification::default()
+        }),
+    };
+    let people = state.ask(talk.tenant, question).await?;
+    let read = found.and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
+    let Some((version, flow)) = read else {
+        return Ok(Err(format!("the flow `{name}` is gone")));
+    };
+    // A closed queue may send newcomers to another one, which is open.
+    let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.handoff_queue);
+    let within = Duration::from_millis(bot.timeout_ms);
+    let at = flow::run(state, &flow, (open, open && people.staffed), (at, within), talk).await?;
+    Ok(at.map(|state| progress.flow = Some(RunningFlow { name, version, state })))
+}
+
+async fn propose(
+    state: &AppState,
+    (agent, view): (AgentId, &ConversationView),
+    mut talk: Talk,
+    failed: Option<String>,
+) -> Result<(), Problem> {
+    let (tenant, conversation) = (talk.tenant, view.conversation);
+    let take = |after, attributes, moves| {
+        let owner = Some((agent, view.epoch, moves));
+        let turn = Turn {
+            conversation,
+            after,
+            attributes,
+            tags: Default::default(),
+            priority: None,
+            owner,
+        };
+        state.backend.command(tenant, None, Command::Turn(Box::new(turn)))
+    };
+    if let Some(why) = &failed {
+        talk.give_up(why);
+    }
+    let mut outcome = match talk.moves.then {
+        _ if failed.is_some() => "failed",
+        Then::Wait => "answered",
+        Then::HandOver { .. } => "handoff",
+        Then::Close { .. } => "closed",
+    };
+    talk.moves.rating = talk.moves.rating.filter(|_| view.rating.is_none());
+    let names = view.attributes.keys().chain(talk.attributes.keys());
+    let changed = names.filter(|name| view.attributes.get(*name) != talk.attributes.get(*name));
+    let changes = changed
+        .map(|name| (name.clone(), talk.attributes.get(name).cloned()))
+        .collect();
+    // Who writes again and again to a bot that is away must not put their hand-over off.
+    match take(failed.is_none().then_some(view.last_seq), changes, talk.moves).await {
+        // More was said meanwhile: all of it is answered together.
+        Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Ok(()),
+        Err(EngineError::Rejected(why)) => {
+            let moves = given_up(talk.people, &format!("the bot's answer was refused: {why}"));
+            take(None, BTreeMap::new(), moves).await?;
+            outcome = "failed";
+        }
+        taken => _ = taken?,
+    }
+    metrics::bot_turn(outcome);
+    if outcome == "failed" {
+        tracing::warn!(%tenant, %agent, %conversation, "a bot has failed and handed over; a note in the conversation says why");
+    }
+    match talk.vote {
+        Some((article, helped)) => knowledge_base::vote(state, tenant, &article, helped).await,
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,163 @@
+//! A bot that is a program behind a URL: each turn is one signed POST, and its answer says what to do.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use backon::{ExponentialBuilder, Retryable};
+use engine::{AppState, query};
+use policy::documents::{Bot, Flow, Secret};
+use reqwest::header::CONTENT_TYPE;
+use routing::event::{ConversationView, Entry};
+use routing::turn::Then;
+use runtime::http_client::{at_most, client, short};
+use runtime::problem::Problem;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use webhooks::sending::signed;
+
+use crate::knowledge_base;
+use super::turn::{Talk, spoken};
+
+const ANSWER_MAX_BYTES: usize = 96 << 10;
+/// Before the second try; twice as long each time.
+const PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Reply {
+    say: Vec<String>,
+    /// To the last of those.
+    choices: Vec<String>,
+    /// What the bot vouches for.
+    set: BTreeMap<String, Value>,
+    /// What the customer says of themselves.
+    heard: BTreeMap<String, Value>,
+    hand_over: Option<Target>,
+    end: bool,
+}
+
+/// By their names.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Target {
+    queue: Option<String>,
+    agent: Option<String>,
+}
+
+/// The outer error is the cluster's, the inner one the bot's.
+pub(super) async fn ask(
+    state: &AppState,
+    bot: &Bot,
+    (view, entries): (&ConversationView, &[Entry]),
+    talk: &mut Talk,
+) -> Result<Result<(), String>, Problem> {
+    let (tenant, text, [attributes, trusted]) = (talk.tenant, talk.text(), talk.known());
+    let secret: Option<Secret> = state
+        .document(tenant, bot.secret.as_deref().unwrap_or_default())
+        .await?;
+    let articles = knowledge_base::search(state, tenant, (&text, &talk.language), false).await?;
+    let line = |(theirs, text)| json!({ "role": if theirs { "customer" } else { "agent" }, "text": text });
+    let messages: Vec<_> = entries.iter().filter_map(spoken).map(line).collect();
+    let body = json!({
+        "conversation": view.conversation, "customer": view.customer, "channel": talk.channel, "language": talk.language,
+        "text": text, "messages": messages, "attributes": attributes, "trusted": trusted, "articles": articles,
+    });
+    let id = format!("{}-{}", view.conversation, view.last_seq);
+    let reply = match call(bot, secret.as_ref(), &id, &body.to_string()).await {
+        Ok(reply) => reply,
+        Err(why) => return Ok(Err(why)),
+    };
+    if reply.say.iter().any(|text| text.trim().is_empty()) || (reply.say.is_empty() && !reply.choices.is_empty()) {
+        return Ok(Err(
+            "the bot says an empty text, or has `choices` without `say`".to_owned()
+        ));
+    }
+    for (at, text) in reply.say.iter().enumerate() {
+        talk.say(text, if at + 1 == reply.say.len() { &reply.choices } else { &[] });
+    }
+    for (origin, all) in [("staff.", reply.set), ("", reply.heard)] {
+        for (name, value) in all {
+            if let Err(why) = Flow::may_set(&name).and_then(|()| talk.set(format!("{origin}{name}"), value)) {
+                return Ok(Err(why));
+            }
+        }
+    }
+    if reply.end {
+        talk.moves.then = Then::Close { resolved: true };
+    }
+    let Some(to) = reply.hand_over else { return Ok(Ok(())) };
+    let (mut queue, mut agent) = (bot.handoff_queue, None);
+    if let Some(name) = to.queue {
+        let all = state.ask(tenant, query::Queues).await?;
+        match all.iter().find(|one| one.settings.name == name) {
+            Some(found) => queue = found.queue,
+            None => return Ok(Err(format!("the bot names a queue `{name}`, and there is none"))),
+        }
+    }
+    if let Some(name) = to.agent {
+        let found = state.ask(tenant, query::AgentByName(name)).await?;
+        agent = found.map(|found| found.agent);
+    }
+    talk.moves.then = Then::HandOver { queue, agent };
+    Ok(Ok(()))
+}
+
+/// The reason that one call of a bot failed.
+enum Failure {
+    /// The connection timed out. This says less than any earlier failure.
+    TimedOut,
+    Transient(String),
+    Permanent(String),
+}
+
+/// Retries until the bot's deadline, so that the bot can restart without the customer noticing.
+async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<Reply, String> {
+    let mut why = "it is too slow".to_owned();
+    let backoff = ExponentialBuilder::new().with_min_delay(PAUSE).without_max_times();
+    let attempt = || call_once(bot, secret, id, body);
+    let retries = attempt
+        .retry(backoff)
+        .when(|failure| !matches!(failure, Failure::Permanent(_)))
+        .notify(|failure, _| {
+            if let Failure::Transient(reason) = failure {
+                why.clone_from(reason);
+            }
+        });
+    let result = timeout(Duration::from_millis(bot.timeout_ms), retries).await;
+    match result {
+        Ok(Ok(reply)) => Ok(reply),
+        Ok(Err(Failure::Permanent(reason))) => Err(reason),
+        _ => Err(format!("the bot did not answer within {} ms: {why}", bot.timeout_ms)),
+    }
+}
+
+async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<Reply, Failure> {
+    let request = client()
+        .map_err(Failure::Permanent)?
+        .post(bot.url.as_deref().unwrap_or_default())
+        // Overrides the client's own timeout, which may be shorter.
+        .timeout(Duration::from_millis(bot.timeout_ms))
+        .header(CONTENT_TYPE, "application/json");
+    let request = secret.and_then(|secret| signed(request, secret, id, body));
+    let request = request.ok_or_else(|| Failure::Permanent("the bot's secret is not written `whsec_…`".to_owned()))?;
+    let response = request.send().await.map_err(|error| match error.is_timeout() {
+        true => Failure::TimedOut,
+        false => Failure::Transient(short(&error)),
+    })?;
+    let status = response.status();
+    if status.is_server_error() || status == 429 {
+        return Err(Failure::Transient(status.to_string()));
+    }
+    if !status.is_success() {
+        return Err(Failure::Permanent(format!("the bot answered {status}")));
+    }
+    let bytes = at_most(response, ANSWER_MAX_BYTES).await.map_err(Failure::Transient)?;
+    let reply = serde_json::from_slice(&bytes)
+        .map(Value::Object)
+        .and_then(serde_json::from_value);
+    reply.map_err(|error| match error.is_eof() {
+        true => Failure::Transient("its answer broke off".to_owned()),
+        false => Failure::Permanent(format!("the bot's answer cannot be read: {error}")),
+    })
+}

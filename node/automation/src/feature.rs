@@ -1,0 +1,39 @@
+//! Connects this crate to a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::{AppState, Feature};
+use engine::actors::sink::Sink;
+use utoipa_axum::router::OpenApiRouter;
+use engine::service::classify::Labeler;
+
+use crate::bots::Bots;
+use crate::knowledge_base::Articles;
+use crate::llm::labels::ModelLabeler;
+use crate::llm::watch::Assistants;
+use crate::{admin_routes, routes};
+
+/// Bots, language models and the knowledge base.
+pub struct AutomationFeature;
+
+
+impl Feature for AutomationFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(Articles::default());
+        extensions.insert::<Arc<dyn Labeler>>(Arc::new(ModelLabeler));
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        routes::routes()
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        admin_routes::routes()
+    }
+
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(Bots::new(state.clone())), Arc::new(Assistants { core: state.backend.clone() })]
+    }
+
+}

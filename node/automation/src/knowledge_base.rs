@@ -1,0 +1,109 @@
+//! A tenant's articles on this node: their index, and whether they have helped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{AppState, counters};
+use engine::service::commands::documents_of;
+use policy::articles::{FoundArticle, Index};
+use policy::documents::{Article, Document, id_of};
+use routing::ids::TenantId;
+use runtime::cache::TtlCache;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use utoipa::ToSchema;
+
+/// The attribute with a question that no article answered. It is the conversation's, and so is sealed and forgotten with it.
+pub const UNANSWERED: &str = "unanswered";
+/// Articles that a search gives.
+const FOUND_MAX: usize = 3;
+/// How long an unused index stays in memory.
+const INDEX_TTL: Duration = Duration::from_secs(3_600);
+
+/// The versions of a tenant's articles, and their index.
+type VersionedIndex = (Arc<[u64]>, Arc<Index>);
+
+/// A cache of each tenant's article index. Clones share their entries.
+#[derive(Clone)]
+pub struct Articles {
+    /// Indexes that were recently checked against the articles.
+    current: TtlCache<TenantId, Arc<Index>>,
+    /// The last index that was built, which is reused while the versions are the same.
+    built: TtlCache<TenantId, VersionedIndex>,
+}
+
+impl Default for Articles {
+    fn default() -> Self {
+        Self {
+            current: TtlCache::default(),
+            built: TtlCache::new(INDEX_TTL),
+        }
+    }
+}
+
+/// What customers have said of an article.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ArticleVotes {
+    /// "Yes".
+    pub helped: u64,
+    /// "No".
+    pub did_not_help: u64,
+}
+
+/// Makes the next search on this node see the latest articles.
+pub(crate) async fn refresh(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    let index = load(state, tenant).await?;
+    state.extension::<Articles>().current.insert(tenant, index).await;
+    Ok(())
+}
+
+/// Returns the index of the latest articles. It is rebuilt only if an article has changed.
+async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
+    let all = documents_of(&*state.backend, tenant, Article::KIND).await?;
+    let versions: Arc<[u64]> = all.iter().map(|one| one.version).collect();
+    let built = state.extension::<Articles>().built.get(&tenant).await;
+    let index = match built.filter(|(built_from, _)| *built_from == versions) {
+        Some((_, index)) => index,
+        None => {
+            let read = all
+                .into_iter()
+                .filter_map(|one| Some((one.document.name, serde_json::from_str::<Article>(&one.body?).ok()?)));
+            Arc::new(
+                spawn_blocking(|| read.collect::<Index>())
+                    .await
+                    .map_err(|_| Problem::internal())?,
+            )
+        }
+    };
+    state
+        .extension::<Articles>()
+        .built
+        .insert(tenant, (versions, Arc::clone(&index)))
+        .await;
+    Ok(index)
+}
+
+/// The best first. `internal`: also those for staff alone.
+pub(crate) async fn search(
+    state: &AppState,
+    tenant: TenantId,
+    (question, language): (&str, &str),
+    internal: bool,
+) -> Result<Vec<FoundArticle>, Problem> {
+    let index = state.extension::<Articles>().current.get_or_load(tenant, load(state, tenant)).await?;
+    let (question, language) = (question.to_owned(), language.to_owned());
+    let found = spawn_blocking(move || index.search(&question, &language, internal, FOUND_MAX));
+    found.await.map_err(|_| Problem::internal())
+}
+
+/// Counts an answer to "Did this help?".
+pub(crate) async fn vote(state: &AppState, tenant: TenantId, name: &str, helped: bool) -> Result<(), Problem> {
+    let count = |votes: &mut ArticleVotes| {
+        votes.helped += u64::from(helped);
+        votes.did_not_help += u64::from(!helped);
+        true
+    };
+    counters::change(&*state.backend, tenant, &id_of::<Article>(name), count).await?;
+    Ok(())
+}

@@ -1,0 +1,12 @@
+//! Bots and flows, language models, and the knowledge base.
+
+pub mod admin_routes;
+pub mod bots;
+pub mod knowledge_base;
+pub mod llm;
+pub mod routes;
+#[cfg(test)]
+mod tests;
+mod feature;
+
+pub use self::feature::AutomationFeature;

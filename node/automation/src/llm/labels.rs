@@ -1,0 +1,219 @@
+//! Labels of a new conversation, before the rules see it: its language, what the customer wants, and how they feel.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engine::query::{ConversationFilter, self};
+use engine::service::classify::Labeler;
+use engine::service::commands::{Continues, Core, Start};
+use policy::language::detect;
+use protocol::attribute::origin::for_rules;
+use routing::documents::DocumentVersion;
+use routing::event::ConversationView;
+use routing::ids::{CustomerId, TenantId};
+use routing::limits::ATTRIBUTES_MAX;
+use routing::settings::Classification;
+use routing::turn::{INTENT, LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
+use runtime::metrics;
+use runtime::problem::Problem;
+use serde_json::{Value, json};
+
+use crate::bots::turn::attribute;
+use super::{Helper, Prompt, away};
+
+pub(super) const ANGRY: &str = "angry";
+const OTHER: &str = "other";
+
+/// A label's name, what it is, and the values that it may have.
+pub(super) type Wanted<'a> = (&'a str, String, Vec<&'a str>);
+
+pub(super) fn sentiment() -> Wanted<'static> {
+    (
+        "sentiment",
+        "how the customer feels".to_owned(),
+        vec!["neutral", "happy", ANGRY],
+    )
+}
+
+impl Helper<'_> {
+    /// The labels, and who gave them. Whatever a customer tells the model to say, it is one of the values or nothing.
+    pub(super) async fn labels<'w>(
+        &self,
+        customer: &CustomerId,
+        text: Vec<String>,
+        wanted: &[Wanted<'w>],
+    ) -> Result<(BTreeMap<&'w str, String>, String), Problem> {
+        self.allow(customer)?;
+        let lines: Vec<_> = wanted
+            .iter()
+            .map(|(name, what, values)| format!("\"{name}\": {what}. One of: {}.", values.join(", ")))
+            .collect();
+        let task = format!(
+            "Classify the customer's message. Answer with a JSON object that has these fields.\n{}",
+            lines.join("\n")
+        );
+        let properties: Value = wanted
+            .iter()
+            .map(|(name, _, values)| (*name, json!({ "type": "string", "enum": values })))
+            .collect();
+        let names: Vec<_> = wanted.iter().map(|(name, ..)| name).collect();
+        let schema = Some(
+            json!({ "type": "object", "properties": properties, "required": names, "additionalProperties": false }),
+        );
+        let said = self
+            .ask(Prompt {
+                task,
+                text,
+                tokens_max: 40 + 30 * wanted.len() as u32,
+                schema,
+            })
+            .await?;
+        // Servers that know no schemas let their models write around it.
+        let object = said
+            .text
+            .trim_start_matches(|c| c != '{')
+            .trim_end_matches(|c| c != '}');
+        let object: Value = serde_json::from_str(object).map_err(|_| away("it says no JSON"))?;
+        let given = wanted.iter().filter_map(|(name, _, values)| {
+            Some((
+                *name,
+                object[name].as_str().filter(|value| values.contains(value))?.to_owned(),
+            ))
+        });
+        Ok((
+            given.collect(),
+            format!("{} ({}, version {})", said.model, self.id, self.version),
+        ))
+    }
+
+    /// A model is not paid for every message of a channel. The rules see each all the same, and must find the labels by which they took the first.
+    pub(crate) async fn label(&self, start: &mut Start) -> Result<(), Problem> {
+        match self.under_way(start).await? {
+            Some(view) => {
+                let label = |name: &str| Some((name.to_owned(), view.attributes.get(name)?.clone()));
+                start
+                    .attributes
+                    .extend([LANGUAGE, INTENT, SENTIMENT].into_iter().filter_map(label));
+            }
+            None => self.label_anew(start).await,
+        }
+        Ok(())
+    }
+
+    async fn under_way(&self, start: &Start) -> Result<Option<ConversationView>, Problem> {
+        let Some(continues) = start.unless else { return Ok(None) };
+        let question = query::Conversations {
+            filter: ConversationFilter::Customer(start.customer.clone()),
+            after: None,
+            limit: protocol::limits::PAGE_MAX,
+        };
+        let all = self.core.query(self.tenant, question).await?;
+        let mut open = all.into_iter().rev().filter(|one| one.ended_at_ms.is_none());
+        Ok(open.find(|one| match continues {
+            Continues::Thread(id) => one.conversation == id,
+            Continues::Last => one.channel == start.channel,
+        }))
+    }
+
+    /// Adds what is found in the first message. What staff or a token says stays.
+    async fn label_anew(&self, start: &mut Start) {
+        let has_room = start.attributes.len() + LABELS.len() <= ATTRIBUTES_MAX;
+        let Some(text) = start
+            .message
+            .as_ref()
+            .filter(|_| has_room)
+            .map(|first| first.text.clone())
+        else {
+            return;
+        };
+        let is_open = |start: &Start, name: &str| !for_rules(&start.attributes).1.contains_key(name);
+        if self.set.detect_language
+            && is_open(start, "language")
+            && let Some(language) = detect(&text)
+        {
+            start.attributes.insert(LANGUAGE.to_owned(), attribute(language));
+        }
+        let (set, mut wanted) = (&self.set, Vec::new());
+        if !set.intents.is_empty() {
+            let meanings: Vec<_> = set
+                .intents
+                .iter()
+                .map(|(label, meaning)| format!("{label} = {meaning}"))
+                .collect();
+            let values = set
+                .intents
+                .keys()
+                .map(String::as_str)
+                .filter(|label| *label != OTHER)
+                .chain([OTHER]);
+            wanted.push((
+                "intent",
+                format!("what it is about ({})", meanings.join("; ")),
+                values.collect(),
+            ));
+        }
+        if !set.languages.is_empty() {
+            let values = set.languages.iter().map(String::as_str).chain([OTHER]);
+            wanted.push(("language", "the code of its language".to_owned(), values.collect()));
+        }
+        wanted.extend(set.negative_sentiment_priority.map(|_| sentiment()));
+        wanted.retain(|(name, ..)| is_open(start, name));
+        if wanted.is_empty() {
+            return;
+        }
+        let asked = self.labels(&start.customer, vec![text], &wanted);
+        let record = match tokio::time::timeout(Duration::from_millis(set.classification_timeout_ms), asked).await {
+            Ok(Ok((labels, by))) => {
+                let known = labels
+                    .iter()
+                    .filter(|(name, value)| (**name, value.as_str()) != ("language", OTHER));
+                start
+                    .attributes
+                    .extend(known.map(|(name, value)| (format!("staff.{name}"), attribute(value))));
+                let all: Vec<_> = labels.into_values().collect();
+                format!("{}: by {by}", all.join(", "))
+            }
+            Ok(Err(problem)) => format!("no: {}", problem.detail),
+            Err(_) => {
+                metrics::model_call("failed");
+                format!("no: there was no answer within {} ms", set.classification_timeout_ms)
+            }
+        };
+        start.attributes.insert(LABELLED.to_owned(), attribute(&record));
+    }
+
+    /// After the rules.
+    pub(crate) fn raise(&self, start: &mut Start, given: &mut Classification) {
+        let is_angry =
+            start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELLED);
+        if let Some(priority) = self
+            .set
+            .negative_sentiment_priority
+            .filter(|priority| is_angry && *priority > given.priority)
+        {
+            let why = format!("from {} to {priority}: the first message is angry", given.priority);
+            start.attributes.insert(RAISED.to_owned(), attribute(&why));
+            given.priority = priority;
+        }
+    }
+}
+
+/// Labels new conversations with the tenant's language model.
+pub(crate) struct ModelLabeler;
+
+#[async_trait]
+impl Labeler for ModelLabeler {
+    async fn label(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start) -> Result<(), Problem> {
+        match Helper::of(core, tenant, assistant) {
+            Some(helper) => helper.label(start).await,
+            None => Ok(()),
+        }
+    }
+
+    fn escalate(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start, classification: &mut Classification) {
+        if let Some(helper) = Helper::of(core, tenant, assistant) {
+            helper.raise(start, classification);
+        }
+    }
+}

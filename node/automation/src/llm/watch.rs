@@ -1,0 +1,313 @@
+//! What a model does unasked, by the tenant's feed: summaries, tags, and the sentiment of those who wait. How far it has come is in the log, so the next
+//! leader writes the summary that this one did not finish.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engine::{counters, query};
+use engine::actors::effect::{EffectError, Effects};
+use engine::actors::sink::{Sink, Subscription};
+use engine::service::commands::Core;
+use futures::{StreamExt, stream};
+use policy::documents::{Assistant, Document, Tag};
+use routing::command::{Author, Command, Value};
+use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::ids::{ConversationId, Millis};
+use routing::turn::{RAISED, SENTIMENT, Turn};
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+
+use crate::bots::turn::{attribute, recent, spoken};
+use super::{Helper, Prompt, TEXT_MAX_BYTES, Used, transcript};
+use super::labels::{ANGRY, sentiment};
+
+/// Beside `staff.summary`, which agents write.
+const SUMMARY: &str = "staff.model_summary";
+/// Which tags a model has given, and which model.
+const TAGGED: &str = "staff.model_tags";
+/// Below the transcript, which a small model would otherwise continue.
+const REQUEST: &str = "\n\nSummarize the conversation above.";
+const PAGE: usize = 500;
+/// Conversations of one tenant for which the model is asked at a time.
+const AT_ONCE: usize = 4;
+/// A model that cannot keep up leaves out what is older.
+const AGE_MAX_MS: Millis = 10 * 60_000;
+
+#[derive(Clone, Default)]
+struct Due {
+    /// It was handed over, or has ended.
+    review: bool,
+    /// Of the customer.
+    messages: Vec<Entry>,
+}
+
+/// The sink for assistants. Model calls for a conversation run in its actor.
+pub struct Assistants {
+    pub core: Arc<dyn Core>,
+}
+
+#[async_trait]
+impl Sink for Assistants {
+    fn kind(&self) -> &'static str {
+        Assistant::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        // Only the first assistant by name counts.
+        &[Assistant::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let followed = self.follow(subscription).await;
+        followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+    }
+}
+
+impl Assistants {
+    async fn follow(&self, subscription: &mut Subscription) -> Result<(), Problem> {
+        let (core, tenant, id) = (&*self.core, subscription.tenant, subscription.resource.clone());
+        let helper = Helper::find(core, tenant).await?;
+        let helper = helper
+            .filter(|helper| helper.id == id && (helper.reviews() || helper.set.negative_sentiment_priority.is_some()));
+        let (used, kept) = counters::read::<Used>(core, tenant, &id).await?;
+        let mut noted = used.read.max(kept.begins_after);
+        let mut read = noted;
+        loop {
+            let (before, mut has_asked) = (read, false);
+            match &helper {
+                Some(helper) => {
+                    let items = subscription.read_feed(read, PAGE).await?;
+                    read = items.last().map_or(read, |item| item.number);
+                    let due = helper.due(items.into_iter().filter_map(|item| item.entry).collect());
+                    let mut calls = Vec::new();
+                    for (conversation, due) in due {
+                        calls.push(self.attend(helper, &subscription.effects, conversation, due));
+                    }
+                    let asked: Vec<bool> = stream::iter(calls).buffer_unordered(AT_ONCE).collect().await;
+                    has_asked = asked.contains(&true);
+                }
+                // Work that is switched on later does not apply to earlier events.
+                None => read = subscription.feed_end(),
+            }
+            if read == before {
+                subscription.changed().await;
+            }
+            let is_stopping = subscription.is_stopping();
+            let is_far_behind = helper.is_some() && read > noted + PAGE as u64;
+            if read > noted && (has_asked || is_stopping || is_far_behind) {
+                let until = read;
+                let note = |used: &mut Used| std::mem::replace(&mut used.read, until) < until;
+                patiently(|| async { Ok(counters::change(core, tenant, &id, note).await?) }).await;
+                noted = until;
+            }
+            if is_stopping {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Runs the model calls that are due in the conversation's actor. Returns whether the model may have been asked.
+    async fn attend(&self, helper: &Helper<'_>, effects: &Effects, conversation: ConversationId, due: Due) -> bool {
+        let (tenant, version) = (helper.tenant, helper.version);
+        loop {
+            let owned = (self.core.clone(), helper.id.clone(), helper.set.clone(), due.clone());
+            let call = move || {
+                let (core, id, set, due) = owned.clone();
+                async move {
+                    let helper = Helper {
+                        core: &*core,
+                        tenant,
+                        id,
+                        version,
+                        set,
+                    };
+                    helper.attend(conversation, due).await
+                }
+            };
+            match effects.perform(conversation, call).await {
+                Ok(asked) => return asked,
+                Err(EffectError::Unavailable) => {}
+                // Further retries would cost model calls and delay every later conversation.
+                Err(EffectError::Panicked) => {
+                    tracing::error!(%tenant, %conversation, "skipped the model calls for a conversation");
+                    return true;
+                }
+            }
+        }
+    }
+}
+
+/// Repeats one step for as long as the cluster says that it may work later, so that the model is not paid again for the steps before it. `None`: it
+/// will not work. The task ends when its node no longer leads.
+async fn patiently<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() -> F) -> Option<T> {
+    loop {
+        let problem = match step().await {
+            Ok(done) => return Some(done),
+            Err(problem) => problem,
+        };
+        tracing::debug!(why = problem.detail, "a model's work on a conversation was not done");
+        tokio::time::sleep(Duration::from_millis(problem.retry_after_ms?)).await;
+    }
+}
+
+impl Helper<'_> {
+    fn reviews(&self) -> bool {
+        self.set.summaries || !self.set.tags.is_empty()
+    }
+
+    /// Returns the work that these entries call for, by conversation.
+    fn due(&self, entries: Vec<Entry>) -> BTreeMap<ConversationId, Due> {
+        let mut due: BTreeMap<ConversationId, Due> = BTreeMap::new();
+        for entry in entries {
+            match entry.kind {
+                _ if entry.at_ms + AGE_MAX_MS < now_ms() => {}
+                EntryKind::Left {
+                    reason: UnassignReason::Transferred,
+                    ..
+                }
+                | EntryKind::Closed { .. }
+                    if self.reviews() =>
+                {
+                    due.entry(entry.conversation).or_default().review = true;
+                }
+                EntryKind::Message {
+                    author: Author::Customer,
+                    ..
+                } if self.set.negative_sentiment_priority.is_some() => {
+                    due.entry(entry.conversation).or_default().messages.push(entry);
+                }
+                _ => {}
+            }
+        }
+        due
+    }
+
+    /// Whether the model may have been asked.
+    async fn attend(&self, conversation: ConversationId, due: Due) -> bool {
+        let (core, tenant) = (self.core, self.tenant);
+        let found = patiently(|| async { Ok(core.query(tenant, query::Conversation(conversation)).await?) });
+        let Some(Some(view)) = found.await else {
+            return false;
+        };
+        let has_felt = patiently(|| self.feel(&view, &due.messages)).await != Some(false);
+        if due.review
+            && let Some(entries) = patiently(|| recent(core, tenant, &view)).await
+        {
+            patiently(|| self.sum_up(&view, &entries)).await;
+            patiently(|| self.tag(&view, &entries)).await;
+        }
+        has_felt || due.review
+    }
+
+    /// Whether it mattered how they feel.
+    async fn feel(&self, view: &ConversationView, messages: &[Entry]) -> Result<bool, Problem> {
+        let owner = view.agent.and_then(|agent| self.core.settings_of(self.tenant, agent));
+        // With a person, a priority decides nothing.
+        let matters = view.ended_at_ms.is_none()
+            && (matches!(view.phase, Phase::Waiting | Phase::Offered) || owner.is_some_and(|owner| owner.is_bot()));
+        // The first was labelled when it came.
+        let later: Vec<_> = messages
+            .iter()
+            .filter(|entry| entry.at_ms > view.started_at_ms)
+            .collect();
+        let higher = self
+            .set
+            .negative_sentiment_priority
+            .filter(|priority| matters && *priority > view.priority);
+        let (Some(priority), Some(last)) = (higher, later.last()) else {
+            return Ok(false);
+        };
+        let said = later.iter().filter_map(|entry| spoken(entry));
+        let text = said.flat_map(|(_, text)| [text, "\n".to_owned()]).collect();
+        let (labels, by) = self.labels(&view.customer, text, &[sentiment()]).await?;
+        if labels.values().any(|label| label == ANGRY) {
+            let why = format!(
+                "from {} to {priority}: entry {} is angry, by {by}",
+                view.priority, last.seq
+            );
+            let found = [
+                (SENTIMENT.to_owned(), attribute(ANGRY)),
+                (RAISED.to_owned(), attribute(&why)),
+            ];
+            self.record(view, found.into(), BTreeSet::new(), Some(priority)).await;
+        }
+        Ok(true)
+    }
+
+    async fn sum_up(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
+        if !self.set.summaries || entries.iter().filter_map(spoken).count() < 2 {
+            return Ok(());
+        }
+        self.allow(&view.customer)?;
+        let task = "Summarize this support conversation for the next agent in at most three sentences: what the customer wants, what was done, and what is still open.";
+        let mut text = transcript(entries, TEXT_MAX_BYTES - REQUEST.len());
+        text.push(REQUEST.to_owned());
+        let prompt = Prompt {
+            task: task.to_owned(),
+            text,
+            tokens_max: 200,
+            schema: None,
+        };
+        let said = self.ask(prompt).await?;
+        self.record(
+            view,
+            vec![(SUMMARY.to_owned(), attribute(&said.text))],
+            BTreeSet::new(),
+            None,
+        )
+        .await;
+        Ok(())
+    }
+
+    /// It adds tags, and takes none away.
+    async fn tag(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
+        let mut wanted = Vec::new();
+        for name in &self.set.tags {
+            if let Some(Tag {
+                description,
+                archived: false,
+            }) = self.document(Some(name)).await?
+            {
+                wanted.push((
+                    name.as_str(),
+                    format!("whether this is true: {description}"),
+                    vec!["no", "yes"],
+                ));
+            }
+        }
+        let text = transcript(entries, TEXT_MAX_BYTES);
+        if wanted.is_empty() || text.is_empty() {
+            return Ok(());
+        }
+        let (mut labels, by) = self.labels(&view.customer, text, &wanted).await?;
+        labels.retain(|_, said| said == "yes");
+        let names: Vec<_> = labels.into_keys().collect();
+        if !names.is_empty() {
+            let source = (TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", "))));
+            // Two commands, so that the tags are added even if there is no room for another attribute.
+            self.record(view, vec![source], BTreeSet::new(), None).await;
+            self.record(view, Vec::new(), names.into_iter().collect(), None).await;
+        }
+        Ok(())
+    }
+
+    async fn record(
+        &self,
+        view: &ConversationView,
+        found: Vec<(String, Value)>,
+        tags: BTreeSet<String>,
+        priority: Option<u8>,
+    ) {
+        let command = Command::Turn(Box::new(Turn {
+            conversation: view.conversation,
+            after: None,
+            attributes: found.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+            tags,
+            priority,
+            owner: None,
+        }));
+        patiently(|| async { Ok(self.core.command(self.tenant, None, command.clone()).await?) }).await;
+    }
+}

@@ -1,0 +1,91 @@
+//! Outbound delivery as a sink. Each channel account follows the feed with the checkpoint, retry schedule and dead letters of
+//! [`webhooks`], and each attempt runs in the actor of its conversation.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_trait::async_trait;
+use engine::actors::effect::Effects;
+use engine::actors::sink::{PerTenant, Sink, Subscription};
+use policy::documents::{ChannelAccount, Document, Secret};
+use webhooks::{Destination, Event, Outcome, deliver};
+use webhooks::pages::Pages;
+
+use crate::outbound::Sender;
+
+/// Sends messages through channel accounts.
+pub struct OutboundChannels {
+    /// The feed cache, shared with webhooks.
+    pub pages: Arc<PerTenant<Pages>>,
+}
+
+#[async_trait]
+impl Sink for OutboundChannels {
+    fn kind(&self) -> &'static str {
+        ChannelAccount::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        // Other accounts decide which one continues web chats.
+        &[Secret::KIND, ChannelAccount::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);
+        let pages = self.pages.get_or_create(tenant, || Pages::new(&leader, tenant));
+        let name = &subscription.resource.name;
+        let Some(account) = pages
+            .document::<ChannelAccount>(name)?
+            .filter(|account| !account.paused)
+        else {
+            return Ok(());
+        };
+        let destination = AccountDestination {
+            sender: Arc::new(Sender::new(leader, pages.clone(), tenant, name, account)?),
+            effects: subscription.effects.clone(),
+        };
+        deliver(subscription, &pages, &destination).await
+    }
+}
+
+struct AccountDestination {
+    sender: Arc<Sender>,
+    effects: Effects,
+}
+
+#[async_trait]
+impl Destination for AccountDestination {
+    fn wants(&self, event: &Event) -> bool {
+        !self.sender.going(event).is_empty()
+    }
+
+    fn wants_if_customer_leaves(&self, event: &Event) -> bool {
+        self.sender.may_yet_want(event)
+    }
+
+    fn is_idempotent(&self) -> bool {
+        self.sender.repeats()
+    }
+
+    async fn send(&self, event: Arc<Event>, may_have_left: bool) -> Outcome {
+        let Ok(conversation) = event.subject.parse() else {
+            return Outcome::Refused("the event belongs to no conversation".to_owned());
+        };
+        let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
+        let attempt = move || {
+            let (sender, event) = (sender.clone(), event.clone());
+            // A second call follows a panic, which may have come after the provider accepted the message.
+            let is_uncertain = started.swap(true, Ordering::Relaxed) && !sender.repeats();
+            async move {
+                if is_uncertain {
+                    sender.unknown(&event).await;
+                    return Outcome::Delivered;
+                }
+                sender.send(event).await.1
+            }
+        };
+        let result = self.effects.perform(conversation, attempt).await;
+        // A refusal delays only this conversation.
+        result.unwrap_or_else(|error| Outcome::Refused(error.to_string()))
+    }
+}

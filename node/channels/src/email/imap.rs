@@ -1,0 +1,199 @@
+//! Mail is fetched out of a mailbox, where no mail server can bring it ([`crate::email::lmtp`]). What has been taken is marked as read there.
+
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use async_imap::Client;
+use engine::{AppState, Engine};
+use futures::{FutureExt, TryStreamExt};
+use mail_parser::DateTime;
+use policy::documents::{ChannelAccount, Document, Secret};
+use runtime::clock::now_ms;
+use runtime::limits::MAIL_MAX_BYTES;
+use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
+
+use super::{header_of, untagged};
+use super::inbound::{Intake, MailboxCache, TenantMailbox, take};
+
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// A visit to a mailbox; what is left is fetched by the next.
+const VISIT_MAX: Duration = Duration::from_secs(120);
+const MAILS_AT_ONCE: usize = 50;
+/// Unread mail from before is somebody else's, or long forgotten.
+const AGE_MAX_S: u64 = 7 * 24 * 3_600;
+/// Headers that name whom a mail was for, the surest first.
+const TO: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
+
+/// Looks after the mailboxes of tenants whose shard this node leads, until the process ends.
+pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
+    let mut troubles: HashMap<String, String> = HashMap::new();
+    loop {
+        sleep(LOOK_EVERY).await;
+        // Most clusters have none: their tenants are not asked for it every time.
+        if !engine.has_documents(ChannelAccount::KIND) {
+            continue;
+        }
+        let status = state.backend.status();
+        let directory = state.backend.directory();
+        let leads = |one: &TenantMailbox| {
+            let shard = directory.shard_of(one.tenant);
+            let mut shards = status.shards.iter();
+            shards.any(|known| Some(known.shard) == shard && known.leader == Some(status.node))
+        };
+        let all = boxes.all(&state).await.unwrap_or_default();
+        let ours = all.iter().filter(|(_, one)| one.said.imap.is_some() && leads(one));
+        let visits = ours.map(async |(address, one)| {
+            // One mail that nobody thought of must not end it for all.
+            let visit = AssertUnwindSafe(timeout(VISIT_MAX, visit(&state, address, one))).catch_unwind();
+            let done = match visit.await {
+                Ok(Ok(done)) => done,
+                Ok(Err(_)) => Err(anyhow::anyhow!("nothing came for {} s", VISIT_MAX.as_secs())),
+                Err(_) => Err(anyhow::anyhow!("a mail could not be read: the log has the panic")),
+            };
+            (address, one, done)
+        });
+        for (address, one, done) in futures::future::join_all(visits).await {
+            let why = done.err().map(|error| format!("{error:#}"));
+            // Once, not every ten seconds.
+            match why {
+                Some(why) if troubles.get(address) != Some(&why) => {
+                    tracing::warn!(tenant = %one.tenant, account = one.account, why, "a mailbox cannot be read; it is tried again");
+                    troubles.insert(address.clone(), why);
+                }
+                Some(_) => {}
+                None => {
+                    if troubles.remove(address).is_some() {
+                        tracing::info!(tenant = %one.tenant, account = one.account, "the mailbox is read again");
+                    }
+                }
+            }
+        }
+    }
+}
+
+async fn visit(state: &AppState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
+    let url: reqwest::Url = one.said.imap.as_deref().unwrap_or_default().parse()?;
+    let host = url.host_str().context("`imap` names no server")?.to_owned();
+    let is_plain = url.scheme() == "imap";
+    let port = url.port().unwrap_or(if is_plain { 143 } else { 993 });
+    let socket = TcpStream::connect((host.as_str(), port)).await?;
+    if is_plain {
+        return read_all(state, address, one, socket).await;
+    }
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let connector = TlsConnector::from(Arc::new(config));
+    let socket = connector.connect(ServerName::try_from(host)?, socket).await?;
+    read_all(state, address, one, socket).await
+}
+
+async fn read_all<S>(state: &AppState, address: &str, one: &TenantMailbox, socket: S) -> anyhow::Result<()>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Debug + Send,
+{
+    let mut client = Client::new(socket);
+    client.read_response().await?.context("the server says nothing")?;
+    let password = match &one.said.password {
+        Some(name) => state.document::<Secret>(one.tenant, name).await,
+        None => Ok(None),
+    };
+    let password = password.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;
+    let password = password.map(|secret| secret.value).unwrap_or_default();
+    let user = one.said.user.as_deref().unwrap_or(address);
+    let session = client.login(user, password).await;
+    let mut session = session.map_err(|(error, _)| error).context("the login")?;
+    session.select("INBOX").await?;
+    let since = day(now_ms() / 1_000 - AGE_MAX_S);
+    let mut new: Vec<u32> = session
+        .uid_search(format!("UNSEEN SINCE {since} SMALLER {MAIL_MAX_BYTES}"))
+        .await?
+        .into_iter()
+        .collect();
+    new.sort_unstable();
+    for number in new.into_iter().take(MAILS_AT_ONCE) {
+        // Looking at it does not mark it.
+        let found = session.uid_fetch(number.to_string(), "BODY.PEEK[]").await?;
+        let found: Vec<_> = found.try_collect().await?;
+        let Some(mail) = found.iter().find_map(|one| one.body()) else {
+            continue;
+        };
+        let (to, sender) = envelope(mail, address);
+        let flags = match take(state, one, (&to, &sender), mail).await {
+            Intake::Accepted => "+FLAGS.SILENT (\\Seen)",
+            // For somebody to find there.
+            Intake::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
+            Intake::Retry(why) => bail!("a mail was not taken: {why}"),
+        };
+        let marked = session.uid_store(number.to_string(), flags).await?;
+        marked.try_collect::<Vec<_>>().await?;
+    }
+    session.logout().await?;
+    Ok(())
+}
+
+/// As IMAP writes it: `3-Aug-2026`.
+fn day(unix_s: u64) -> String {
+    const MONTHS: [&str; 12] = [
+        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+    ];
+    let date = DateTime::from_timestamp(i64::try_from(unix_s).unwrap_or_default());
+    let month = MONTHS[usize::from(date.month.clamp(1, 12)) - 1];
+    format!("{}-{month}-{}", date.day, date.year)
+}
+
+/// What a mail server would have said beside the mail: to which of the mailbox's addresses it went, and from whom.
+fn envelope(mail: &[u8], mailbox: &str) -> (String, String) {
+    let words = TO.iter().filter_map(|name| header_of(mail, name));
+    let words = words.flat_map(|header| {
+        let parts = header.split([' ', ',', '<', '>', '"', ';']);
+        parts.map(str::to_owned).collect::<Vec<_>>()
+    });
+    let to = words.filter(|word| untagged(word).0 == mailbox).max_by_key(String::len);
+    // `<>` is a sender, too: what nobody may answer.
+    let sender = header_of(mail, "return-path").or_else(|| header_of(mail, "from"));
+    let sender = sender.unwrap_or_default();
+    let sender = sender
+        .rsplit('<')
+        .next()
+        .unwrap_or_default()
+        .trim_end_matches('>')
+        .trim();
+    (to.unwrap_or_else(|| mailbox.to_owned()), sender.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_day_is_written_as_imap_wants_it() {
+        assert_eq!(day(1_785_715_200), "3-Aug-2026");
+    }
+
+    #[test]
+    fn a_mail_tells_its_own_envelope() {
+        let tagged = format!("support+{:032x}@shop.example", 42);
+        let mail = format!("Return-Path: <>\r\nTo: Shop <support@shop.example>, <{tagged}>\r\n\r\nhello");
+        let found = envelope(mail.as_bytes(), "support@shop.example");
+        assert_eq!(found, (tagged, String::new()));
+        let mail = b"From: Hana <hana@mail.example>\r\nTo: undisclosed-recipients:;\r\n\r\nhello";
+        let found = envelope(mail, "support@shop.example");
+        assert_eq!(
+            found,
+            ("support@shop.example".to_owned(), "hana@mail.example".to_owned())
+        );
+    }
+}

@@ -1,0 +1,62 @@
+//! Connects this crate to a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::{AppState, Engine, Feature};
+use engine::actors::sink::Sink;
+use utoipa_axum::router::OpenApiRouter;
+use engine::service::addresses::ChannelDrivers;
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use webhooks::pages::SharedPages;
+
+use crate::delivery::OutboundChannels;
+use crate::email::inbound::MailboxCache;
+use crate::email::{imap, lmtp};
+use crate::recipient::RegisteredDrivers;
+use crate::widget::{self, Widgets};
+use crate::{Channels, routes};
+
+/// Asynchronous channels and the widget. Needs the files and webhooks features.
+#[derive(Default)]
+pub struct ChannelsFeature {
+    /// Set if the node accepts email over LMTP.
+    pub lmtp: Option<Lmtp>,
+}
+
+/// A bound LMTP port.
+pub struct Lmtp {
+    /// The listening socket.
+    pub listener: Arc<TcpListener>,
+    /// The runtime that serves its connections.
+    pub runtime: Handle,
+}
+
+impl Feature for ChannelsFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(Channels::default());
+        extensions.insert(Widgets::default());
+        extensions.insert::<Arc<dyn ChannelDrivers>>(Arc::new(RegisteredDrivers));
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        routes::routes().merge(widget::routes())
+    }
+
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(OutboundChannels { pages: state.extension::<SharedPages>().clone() })]
+    }
+
+    fn start(&self, engine: &Engine, state: &AppState) {
+        let mailboxes = Arc::new(MailboxCache::default());
+        let arguments = (engine.clone(), state.clone(), Arc::clone(&mailboxes));
+        engine.workers().spawn_with("imap", arguments, |(engine, state, mailboxes)| imap::keep(engine, state, mailboxes));
+        if let Some(Lmtp { listener, runtime }) = &self.lmtp {
+            // A worker runs on the runtime that starts it.
+            let _runtime = runtime.enter();
+            let arguments = (Arc::clone(listener), state.clone(), mailboxes);
+            engine.workers().spawn_with("lmtp", arguments, |(listener, state, mailboxes)| lmtp::serve(listener, state, mailboxes));
+        }
+    }
+}

@@ -1,0 +1,503 @@
+//! The `http` driver: a provider whose webhooks and API are described by CEL expressions ([`HttpService`]). SMS gateways use it too.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use engine::service::addresses::normalize_email;
+use hmac::{Hmac, Mac};
+use parking_lot::Mutex;
+use policy::documents::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
+use policy::mapping::Mapping;
+use reqwest::{Url, header};
+use runtime::http_client::{Request, RequestError, at_most, client, expression, short};
+use serde_json::{Map, Value, json};
+use sha1::Sha1;
+use sha2::Sha256;
+use subtle::ConstantTimeEq;
+use text::phone::{Country, self};
+use tokio::time::{Instant, sleep_until};
+
+use crate::Account;
+use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, DeliveryReceipt, DeliveryStatus, FileDelivery, RemoteFile, SendResult, WebhookError, WebhookPayload, WebhookRequest};
+use crate::message::{InboundMessage, OutboundMessage};
+
+/// A picture or a file that comes with a message, in bytes.
+const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
+/// Files of one message.
+const FILES_MAX: usize = 20;
+
+impl ChannelConfig for HttpService {
+    fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
+        Ok(Box::new(HttpChannel::new(self, account)?))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        let uses_numbers = self.country.is_some() || self.send.sms;
+        Capabilities {
+            address_kind: if uses_numbers {
+                AddressKind::Phone
+            } else {
+                AddressKind::Opaque
+            },
+            idempotent: self.send.idempotent,
+            sms: self.send.sms,
+            reply_window_hours: self.window_hours,
+            ..Capabilities::default()
+        }
+    }
+
+    fn normalize_address(&self, address: String) -> String {
+        match self.country.as_deref().map(str::parse::<Country>) {
+            Some(Ok(country)) => phone::normalize_address(address, country),
+            _ => normalize_email(address),
+        }
+    }
+}
+
+/// Reads the result of `receive.file`: a URL, an object with `url` and `name`, or a list of them.
+fn remote_files(given: &Value) -> Vec<RemoteFile> {
+    let word = |value: &Value| value.as_str().filter(|word| !word.is_empty()).map(str::to_owned);
+    let one = |one: &Value| {
+        Some(RemoteFile {
+            url: word(one).or_else(|| word(&one["url"]))?,
+            name: word(&one["name"]),
+        })
+    };
+    let all = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
+    all.iter().filter_map(one).take(FILES_MAX).collect()
+}
+
+struct Receiving {
+    events: Vec<Mapping>,
+    when: Option<Mapping>,
+    id: Mapping,
+    from: Mapping,
+    text: Mapping,
+    name: Option<Mapping>,
+    file: Option<Mapping>,
+    file_download_url: Option<Mapping>,
+}
+
+struct Receipts {
+    events: Vec<Mapping>,
+    when: Option<Mapping>,
+    id: Mapping,
+    to: Mapping,
+    state: Mapping,
+    why: Option<Mapping>,
+}
+
+/// An [`HttpService`] with its expressions compiled.
+struct HttpChannel {
+    content: ContentSupport,
+    idempotent: bool,
+    /// The time between two calls, and when the next may be made.
+    pace: Option<(Duration, Mutex<Instant>)>,
+    allowed_file_hosts: Vec<String>,
+    secrets: Value,
+    signature: Signature,
+    before: Option<Mapping>,
+    hello: Option<Mapping>,
+    receives: Receiving,
+    receipts: Option<Receipts>,
+    request: Request,
+    taken: Option<Mapping>,
+    id: Option<Mapping>,
+}
+
+type Item = (Value, Vec<Value>);
+
+impl HttpChannel {
+    fn new(config: &HttpService, account: &Account) -> Result<Self, String> {
+        use variables::{ANSWER, CALL, EVENT, FILE, FILE_DOWNLOAD_URL, ITEM, SEND};
+        let HttpService {
+            secrets,
+            signature,
+            verification,
+            receive,
+            receipts,
+            send,
+            ..
+        } = config;
+        let of = |text: &String, over: &[&str]| expression(text, over);
+        let some = |text: &Option<String>, over: &[&str]| text.as_ref().map(|text| of(text, over)).transpose();
+        let all = |texts: &[String], over: &[&str]| texts.iter().map(|text| of(text, over)).collect::<Result<_, _>>();
+        let known = |(name, document): (&String, &String)| (name.clone(), json!(account.secrets.get(document)));
+        let request = Request::new((&send.url, Some(&send.body)), &send.headers, send.encoding, &SEND)?;
+        let receipts = receipts.as_ref().map(|receipts| {
+            Ok::<_, String>(Receipts {
+                events: all(&receipts.events, &ITEM)?,
+                when: some(&receipts.when, &EVENT)?,
+                id: of(&receipts.id, &EVENT)?,
+                to: of(&receipts.to, &EVENT)?,
+                state: of(&receipts.state, &EVENT)?,
+                why: some(&receipts.reason, &EVENT)?,
+            })
+        });
+        let (choices_max, choice_max_chars) = match send.choices_max {
+            Some((count, chars)) => (usize::from(count), usize::from(chars)),
+            None => (usize::MAX, usize::MAX),
+        };
+        Ok(Self {
+            content: ContentSupport {
+                text_max_chars: send.length_max.map(usize::from),
+                choices_max,
+                choice_max_chars,
+                files: if request.uses("file") {
+                    FileDelivery::Url
+                } else {
+                    FileDelivery::LinkInText
+                },
+                locations: request.uses("place"),
+                stickers: true,
+            },
+            idempotent: send.idempotent,
+            allowed_file_hosts: receive.allowed_file_hosts.clone(),
+            secrets: Value::Object(secrets.iter().map(known).collect()),
+            signature: signature.clone(),
+            before: some(&signature.signed_prefix, &CALL)?,
+            hello: some(verification, &CALL)?,
+            receives: Receiving {
+                events: all(&receive.events, &ITEM)?,
+                when: some(&receive.when, &EVENT)?,
+                id: of(&receive.id, &EVENT)?,
+                from: of(&receive.from, &EVENT)?,
+                text: of(&receive.text, &EVENT)?,
+                name: some(&receive.name, &EVENT)?,
+                file: some(&receive.file, &FILE)?,
+                file_download_url: some(&receive.file_download_url, &FILE_DOWNLOAD_URL)?,
+            },
+            receipts: receipts.transpose()?,
+            pace: send.per_second_max.map(|most| {
+                (
+                    Duration::from_secs(1) / u32::from(most.max(1)),
+                    Mutex::new(Instant::now()),
+                )
+            }),
+            request,
+            taken: some(&send.success_when, &ANSWER)?,
+            id: some(&send.id, &ANSWER)?,
+        })
+    }
+
+    fn is_signed(&self, call: &WebhookRequest<'_>, over: &[(&str, &Value)]) -> bool {
+        let Signature {
+            header,
+            algorithm,
+            format,
+            prefix,
+            secret,
+            ..
+        } = &self.signature;
+        let given = match header.strip_prefix('?') {
+            Some(name) => call
+                .query
+                .iter()
+                .find(|(known, _)| known == name)
+                .map(|(_, value)| value.as_str()),
+            None => call.headers.get(header.as_str()).and_then(|value| value.to_str().ok()),
+        };
+        let secret = self.secrets[secret].as_str().unwrap_or_default();
+        let Some(given) = given
+            .and_then(|given| given.strip_prefix(prefix.as_str()))
+            .filter(|_| !secret.is_empty())
+        else {
+            return false;
+        };
+        let before = match &self.before {
+            Some(before) => match before.text(over) {
+                Ok(before) => before.unwrap_or_default(),
+                Err(_) => return false,
+            },
+            None => String::new(),
+        };
+        let bytes = || match format {
+            SignatureFormat::Base64 => STANDARD.decode(given).unwrap_or_default(),
+            SignatureFormat::Hex => unhex(given),
+        };
+        match algorithm {
+            SignatureAlgorithm::Secret => given.as_bytes().ct_eq(secret.as_bytes()).into(),
+            SignatureAlgorithm::HmacSha256 => signs::<Hmac<Sha256>>(secret, &before, call.body, &bytes()),
+            SignatureAlgorithm::HmacSha1 => signs::<Hmac<Sha1>>(secret, &before, call.body, &bytes()),
+        }
+    }
+
+    /// Returns the variables of the `send` expressions, except for `secrets`.
+    fn send_variables(message: &OutboundMessage) -> Vec<(&'static str, Value)> {
+        let mut part = json!({ "number": message.part.number, "of": message.part.count });
+        if let Some(segment) = &message.part.sms {
+            part["header"] = json!(segment.header);
+            part["seven_bits"] = json!(segment.seven_bits);
+        }
+        let file = match &message.file {
+            Some(file) => json!({ "name": file.name, "media_type": file.media_type, "url": file.url }),
+            None => json!({}),
+        };
+        let place = match message.extras.coordinates() {
+            Some((latitude, longitude)) => json!({ "latitude": latitude, "longitude": longitude }),
+            None => json!({}),
+        };
+        let sticker = message.sticker().unwrap_or_default();
+        vec![
+            ("to", json!(&*message.to.address)),
+            ("text", json!(message.text)),
+            ("choices", json!(message.choices)),
+            ("key", json!(message.idempotency_key())),
+            ("part", part),
+            ("file", file),
+            ("place", place),
+            ("sticker", sticker.split_whitespace().collect()),
+        ]
+    }
+
+    /// Waits until the service may be called again.
+    async fn turn(&self) {
+        let Some((between, next)) = &self.pace else { return };
+        let at = {
+            let mut next = next.lock();
+            let at = Instant::now().max(*next);
+            *next = at + *between;
+            at
+        };
+        sleep_until(at).await;
+    }
+
+    async fn get(&self, url: &str) -> Result<Bytes, String> {
+        let url: Url = url.parse().map_err(|_| "its address is none".to_owned())?;
+        let host = url.host_str().unwrap_or_default();
+        let is_theirs = |from: &String| match from.strip_prefix('.') {
+            Some(above) => host == above || host.ends_with(from.as_str()),
+            None => host == from,
+        };
+        let is_named = self.allowed_file_hosts.contains(&url.origin().ascii_serialization());
+        if !is_named && (url.scheme() != "https" || !self.allowed_file_hosts.iter().any(is_theirs)) {
+            return Err(format!("`{host}` is not in `allowed_file_hosts`"));
+        }
+        let nothing = Value::Null;
+        let over = ["to", "text", "choices", "key", "part", "file"].map(|name| (name, &nothing));
+        let over = [&over[..], &[("secrets", &self.secrets)]].concat();
+        let answer = self
+            .request
+            .with_headers(client()?.get(url), &over)
+            .send()
+            .await
+            .map_err(|error| short(&error))?;
+        if !answer.status().is_success() {
+            return Err(answer.status().to_string());
+        }
+        at_most(answer, FILE_MAX_BYTES).await.map(Bytes::from)
+    }
+}
+
+#[async_trait]
+impl Channel for HttpChannel {
+    fn content(&self) -> ContentSupport {
+        self.content
+    }
+
+    fn parse_webhook(&self, call: &WebhookRequest<'_>) -> Result<WebhookPayload, WebhookError> {
+        let query = map(call.query.iter().cloned());
+        let headers = call.headers.iter();
+        let headers =
+            map(headers.filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned()))));
+        let is_form = call.headers.get(header::CONTENT_TYPE);
+        let is_form = is_form.is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
+        let body = match call.body {
+            [] => query.clone(),
+            _ if is_form => form(call.body),
+            bytes => serde_json::from_slice(bytes).unwrap_or(Value::Null),
+        };
+        let over = [
+            ("body", &body),
+            ("query", &query),
+            ("headers", &headers),
+            ("secrets", &self.secrets),
+        ];
+        // A service that tries an address signs nothing yet, but knows something that only it was told.
+        let hello = self.hello.as_ref().and_then(|hello| hello.text(&over).ok().flatten());
+        if let Some(hello) = hello.filter(|hello| !hello.is_empty()) {
+            return Ok(WebhookPayload {
+                challenge: Some(hello),
+                ..WebhookPayload::default()
+            });
+        }
+        if !self.is_signed(call, &over) {
+            return Err(WebhookError::BadSignature);
+        }
+        let receives = &self.receives;
+        let mut without_sender = 0;
+        let messages = events(&receives.events, &body)
+            .into_iter()
+            .filter_map(|(event, outer)| {
+                let outer = Value::Array(outer);
+                let over = [("event", &event), ("outer", &outer), ("body", &body)];
+                if !is(receives.when.as_ref(), &over) {
+                    return None;
+                }
+                let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
+                let Some(from) = text(&receives.from).filter(|from| !from.is_empty()) else {
+                    without_sender += 1;
+                    return None;
+                };
+                let said = receives.text.text(&over);
+                let message = InboundMessage {
+                    // Without one, a repeat is known by being the same.
+                    id: text(&receives.id).unwrap_or_else(|| event.to_string()),
+                    from,
+                    text: said
+                        .ok()
+                        .flatten()
+                        .unwrap_or_else(|| "(a message of a kind that cannot be shown here)".to_owned()),
+                    name: receives.name.as_ref().and_then(text),
+                    continues_latest: true,
+                    ..InboundMessage::default()
+                };
+                let over = [&over[..], &[("secrets", &self.secrets)]].concat();
+                let files = receives.file.as_ref().and_then(|file| file.of(&over).ok());
+                Some((message, remote_files(&files.unwrap_or_default())))
+            });
+        let messages = messages.collect();
+        let receipts = self.receipts.iter().flat_map(|receipts| {
+            let found = events(&receipts.events, &body).into_iter();
+            found.filter_map(|(event, outer)| receipt(receipts, &event, &Value::Array(outer), &body))
+        });
+        Ok(WebhookPayload {
+            challenge: None,
+            messages,
+            receipts: receipts.collect(),
+            without_sender,
+        })
+    }
+
+    async fn send(&self, message: &OutboundMessage) -> SendResult {
+        self.turn().await;
+        let values = Self::send_variables(message);
+        let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
+        over.push(("secrets", &self.secrets));
+        let answer = match self.request.call(&over).await {
+            Ok(answer) => answer,
+            Err(RequestError::Invalid(why)) => return SendResult::Rejected(why),
+            // Nothing has left: the same may be tried again.
+            Err(RequestError::NotSent(why)) => return SendResult::Retry(why, 0),
+            Err(RequestError::NoResponse(why)) if self.idempotent => return SendResult::Retry(why, 0),
+            Err(RequestError::NoResponse(why)) => return SendResult::Unknown(why),
+        };
+        let key = json!(message.idempotency_key());
+        let over = [("answer", &answer.said), ("key", &key)];
+        let taken = self
+            .taken
+            .as_ref()
+            .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
+        match answer.status {
+            200..300 if taken => SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
+            // A repeat that it knows.
+            409 if self.idempotent => SendResult::Accepted(None),
+            // It may have taken it before it failed.
+            408 | 500..=502 | 504..600 if !self.idempotent => SendResult::Unknown(answer.brief()),
+            // 401: a token that has to be set anew, and no fault of the message.
+            401 | 408 | 429 | 500..600 => SendResult::Retry(answer.brief(), answer.retry_after_ms),
+            _ => SendResult::Rejected(answer.brief()),
+        }
+    }
+
+    async fn download(&self, url: &str) -> Result<Bytes, String> {
+        let first = self.get(url).await?;
+        let Some(then) = &self.receives.file_download_url else {
+            return Ok(first);
+        };
+        let answer = serde_json::from_slice(&first).unwrap_or_default();
+        let url = then.text(&[("answer", &answer), ("secrets", &self.secrets)])?;
+        self.get(&url.unwrap_or_default()).await
+    }
+}
+
+fn receipt(receipts: &Receipts, event: &Value, outer: &Value, body: &Value) -> Option<DeliveryReceipt> {
+    let over = [("event", event), ("outer", outer), ("body", body)];
+    let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
+    is(receipts.when.as_ref(), &over).then_some(())?;
+    Some(DeliveryReceipt {
+        id: text(&receipts.id)?,
+        to: text(&receipts.to)?,
+        status: match text(&receipts.state)?.as_str() {
+            "delivered" => DeliveryStatus::Delivered,
+            "read" => DeliveryStatus::Read,
+            "failed" => DeliveryStatus::Failed(receipts.why.as_ref().and_then(text).unwrap_or_default()),
+            _ => return None,
+        },
+    })
+}
+
+fn is(when: Option<&Mapping>, over: &[(&str, &Value)]) -> bool {
+    when.is_none_or(|when| when.of(over) == Ok(Value::Bool(true)))
+}
+
+/// The last items, each with those around it.
+fn events(steps: &[Mapping], body: &Value) -> Vec<Item> {
+    let mut items: Vec<Item> = vec![(body.clone(), Vec::new())];
+    for step in steps {
+        let inner = |(item, outer): Item| {
+            let around = Value::Array(outer.clone());
+            let found = step.of(&[("body", body), ("item", &item), ("outer", &around)]);
+            let found = match found {
+                Ok(Value::Array(found)) => found,
+                _ => Vec::new(),
+            };
+            let outer = [outer, vec![item]].concat();
+            found.into_iter().map(move |one| (one, outer.clone()))
+        };
+        items = items.into_iter().flat_map(inner).collect();
+    }
+    items
+}
+
+/// Its fields; or the JSON object that is its only field, as Slack tells of a click.
+fn form(body: &[u8]) -> Value {
+    let fields: Vec<_> = form_urlencoded::parse(body).into_owned().collect();
+    match &fields[..] {
+        [(_, only)] => serde_json::from_str(only).ok().map(Value::Object),
+        _ => None,
+    }
+    .unwrap_or_else(|| map(fields.into_iter()))
+}
+
+fn map(pairs: impl Iterator<Item = (String, String)>) -> Value {
+    Value::Object(
+        pairs
+            .map(|(name, value)| (name, Value::String(value)))
+            .collect::<Map<_, _>>(),
+    )
+}
+
+fn signs<M: Mac + hmac::digest::KeyInit>(secret: &str, before: &str, body: &[u8], given: &[u8]) -> bool {
+    let Ok(mut mac) = <M as hmac::digest::KeyInit>::new_from_slice(secret.as_bytes()) else {
+        return false;
+    };
+    mac.update(before.as_bytes());
+    mac.update(body);
+    mac.verify_slice(given).is_ok()
+}
+
+fn unhex(text: &str) -> Vec<u8> {
+    let pairs = text.as_bytes().chunks(2);
+    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
+    pairs.map(byte).collect::<Option<_>>().unwrap_or_default()
+}
+
+/// Documents that come with kaiwa, as examples for people and for tests.
+#[cfg(test)]
+pub(crate) fn shipped() -> [(&'static str, &'static str); 6] {
+    [
+        ("line", include_str!("../../../../ops/channels/line.toml")),
+        ("whatsapp", include_str!("../../../../ops/channels/whatsapp.toml")),
+        ("messenger", include_str!("../../../../ops/channels/messenger.toml")),
+        ("telegram", include_str!("../../../../ops/channels/telegram.toml")),
+        ("slack", include_str!("../../../../ops/channels/slack.toml")),
+        ("sms", include_str!("../../../../ops/channels/sms.toml")),
+    ]
+}

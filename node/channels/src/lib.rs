@@ -1,0 +1,389 @@
+//! Asynchronous channels, such as email, SMS and messaging apps.
+//!
+//! Each kind of channel implements the traits in [`channel`] and is listed in the [`registry`]. Any node commits inbound messages
+//! ([`receive`]). The leader of the tenant's shard sends outbound messages ([`out`]).
+
+pub mod channel;
+pub mod delivery;
+pub mod email;
+pub mod http_provider;
+pub mod message;
+pub mod outbound;
+pub mod recipient;
+pub mod registry;
+pub mod routes;
+#[cfg(test)]
+mod tests;
+pub mod web_push;
+pub mod widget;
+mod feature;
+
+pub use self::feature::{ChannelsFeature, Lmtp};
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::AppState;
+use engine::http::caller::RequestKey;
+use engine::query::{is_full, self};
+use engine::service::addresses::generated_customer_id;
+use engine::service::commands::{Continues, Start, documents_of, self};
+use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
+use policy::documents::{Campaign, ChannelAccount, Document, Secret};
+use policy::rules::Wishes;
+use protocol::access::{Identity, Who};
+use protocol::attribute::Attribute;
+use protocol::frames::Text;
+use routing::channels::{Fate, Reach, SUBJECT, Sent, provider_id};
+use routing::command::Command;
+use routing::customers::Known;
+use routing::event::EntryKind;
+use routing::ids::{Channel, ConversationId, TenantId};
+use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
+use routing::settings::Classification;
+use runtime::cache::ResourceCache;
+use runtime::limits::ENTRIES_PAGE_MAX;
+use runtime::problem::Problem;
+use serde::Deserialize;
+
+use crate::message::InboundMessage;
+use crate::registry::ActiveChannel;
+
+/// As much of a text as there is room for; whole characters.
+fn fit(text: &str, most: usize) -> &str {
+    &text[..text.floor_char_boundary(most)]
+}
+
+/// Commits an inbound message and returns its conversation. Messages are deduplicated by provider ID.
+///
+/// # Errors
+/// Returns an error if the message was rejected or the outcome is unknown. The provider should redeliver it.
+pub async fn receive(
+    state: &AppState,
+    tenant: TenantId,
+    (account, channel): (&str, &str),
+    message: InboundMessage,
+) -> Result<ConversationId, Problem> {
+    files::routes::can_be_told(state, tenant).await?;
+    let channel = Channel(channel.to_owned());
+    let address = message.from.clone();
+    let question = query::ContactsByAddress {
+        channel: channel.clone(),
+        address: address.clone(),
+    };
+    let known = state.ask(tenant, question).await?.into_iter().next();
+    let is_known = known.is_some();
+    // Of whom nothing is known: it follows from the address, so that two messages at once are one customer's.
+    let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
+    let identity = Identity {
+        tenant,
+        who: Who::Customer(customer.clone()),
+        signed: Arc::default(),
+    };
+    let mut attributes = message.attributes;
+    let name = message.name.as_deref().unwrap_or(&address);
+    attributes.insert(
+        "name".to_owned(),
+        Attribute::Text(fit(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
+    );
+    let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
+    start.message = Some(Text::plain(fit(&message.text, BODY_MAX_BYTES)));
+    start.unless = message
+        .thread
+        .map(Continues::Thread)
+        .or(message.continues_latest.then_some(Continues::Last));
+    let classification = classify(state, &identity, &mut start).await?;
+    let text = match message.text.trim() {
+        "" => "–",
+        text => fit(text, BODY_MAX_BYTES),
+    };
+    let from = Reach {
+        account: account.into(),
+        address: address.as_str().into(),
+    };
+    // Before the message is taken: it comes again when this fails.
+    let stops = says_stop(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
+    let says_more = message.text.trim().lines().count() > 1;
+    let command = Command::Receive {
+        from: from.clone(),
+        provider: provider_id(account, &message.id),
+        thread: message.thread,
+        goes_on: message.continues_latest,
+        stops: stops && !says_more,
+        conversation: start.conversation,
+        channel: channel.clone(),
+        customer: customer.clone(),
+        attributes: start.attributes,
+        classification,
+        body: Text::plain(text).into(),
+    };
+    let RequestKey { instance, number } = RequestKey::own();
+    let key = Some(identity.key(instance, number));
+    let receipt = commands::submit(&*state.backend, &identity, key, command).await?;
+    let conversation = receipt.conversation.ok_or_else(Problem::internal)?;
+    let mut there = match receipt.repeated && !message.files.is_empty() {
+        true => files_in(state, tenant, conversation).await?,
+        false => Vec::new(),
+    };
+    // Customers see what is in their conversation, and others' addresses are not theirs to know.
+    let is_beside = !message.files.is_empty() && takes_part(state, tenant, conversation, &from).await?;
+    for (name, content) in message.files {
+        // Each stands for one: a message may have two of a size.
+        let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
+        if kept.map(|at| there.swap_remove(at)).is_some() || (is_beside && name == ORIGINAL_EMAIL) {
+            continue;
+        }
+        match files::routes::keep(state, &identity, conversation, &name, content).await {
+            Ok(()) => {}
+            // The words are there, and a repeat brings what is missing.
+            Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
+            Err(problem) => {
+                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "a file that came with a message was not kept");
+            }
+        }
+    }
+    if !is_known && !receipt.repeated {
+        let known = Known::Address {
+            channel,
+            address,
+            theirs: true,
+        };
+        let by = identity.principal();
+        let news = vec![(customer, known)];
+        let learnt = state
+            .act(&identity, RequestKey::own(), Command::LearnOfCustomers { news, by })
+            .await;
+        if let Err(problem) = learnt {
+            tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
+        }
+    }
+    Ok(conversation)
+}
+
+/// Applies the tenant's rules. A message that matches none, without a fallback, goes to the first queue in which an agent takes
+/// its channel, or else to the first queue. Fails with `no_queue` only if the tenant has no queue.
+async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> Result<Classification, Problem> {
+    let unmatched = match state.classify(identity, start, &Wishes::default()).await {
+        Err(problem) if problem.code == "no_queue" => problem,
+        classified => return classified,
+    };
+    let tenant = identity.tenant;
+    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let serving = agents.iter().filter(|(_, agent)| agent.capacity.serves(&start.channel));
+    let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
+    let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
+    tracing::warn!(%tenant, %queue, "no rule matches an inbound message and there is no fallback, so it goes to this queue");
+    let wishes = Wishes {
+        queues: vec![queue],
+        ..Wishes::default()
+    };
+    state.classify(identity, start, &wishes).await
+}
+
+/// Has the log note what somebody tells of a message that went out; `by` is their name. What is not known here any more was long ago, or somebody else's.
+pub(crate) async fn note_fate(
+    state: &AppState,
+    (tenant, by): (TenantId, &str),
+    sent: Sent,
+    fate: Fate,
+) -> Result<(), Problem> {
+    let identity = Identity {
+        tenant,
+        who: Who::Admin(by.to_owned()),
+        signed: Arc::default(),
+    };
+    let command = Command::Fate { sent, fate: fate.fit() };
+    match state.act(&identity, RequestKey::own(), command).await {
+        Err(problem) if problem.retry_after_ms.is_none() => Ok(()),
+        done => done.map(drop),
+    }
+}
+
+/// Whether a message would be refused for ever: for what it is, and not for how the tenant is set up, which somebody can mend while it comes again.
+pub(crate) fn is_hopeless(problem: &Problem) -> bool {
+    matches!(problem.code, "invalid_value" | "too_large")
+}
+
+/// Whether somebody asks for no more messages, in the words that networks tell their customers. Of a mail, its subject or first line says so: below stands
+/// what it answers.
+fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
+    const WORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
+    let is_stop = |text: &str| {
+        let said = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();
+        WORDS.contains(&said.as_str())
+    };
+    match attributes.get(SUBJECT) {
+        Some(routing::command::Value::Text(subject)) => {
+            let first = text.lines().find(|line| !line.trim().is_empty());
+            is_stop(subject) || first.is_some_and(is_stop)
+        }
+        _ => is_stop(text),
+    }
+}
+
+/// Withdraws a customer's consent to the campaigns of `account`. Returns whether this stops all of them. If it does not, an agent
+/// must read the request.
+async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result<bool, Problem> {
+    let tenant = customer.tenant;
+    let Who::Customer(known) = &customer.who else {
+        return Ok(false);
+    };
+    let all = documents_of(&*state.backend, tenant, Campaign::KIND).await?;
+    let all = all.iter().filter_map(|document| document.body.as_deref());
+    let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
+    let (fields, others): (Vec<_>, Vec<_>) = all
+        .filter(|campaign| campaign.account == account)
+        .map(|campaign| campaign.consent_field)
+        .partition(Option::is_some);
+    if fields.is_empty() {
+        return Ok(false);
+    }
+    let fields = fields
+        .into_iter()
+        .flatten()
+        .map(|field| (field, Some(routing::command::Value::Bool(false))));
+    let command = Command::LearnOfCustomers {
+        news: vec![(known.clone(), Known::Fields(fields.collect()))],
+        by: customer.principal(),
+    };
+    state.act(customer, RequestKey::own(), command).await.map(drop)?;
+    Ok(others.is_empty())
+}
+
+/// Whether somebody takes part in a conversation whose customer is another.
+async fn takes_part(
+    state: &AppState,
+    tenant: TenantId,
+    conversation: ConversationId,
+    from: &Reach,
+) -> Result<bool, Problem> {
+    match state.ask(tenant, query::Conversation(conversation)).await? {
+        Some(view) => Ok(view.features.external_participants.iter().any(|one| one.reach == *from)),
+        _ => Ok(false),
+    }
+}
+
+/// The sizes of files that a conversation has.
+async fn files_in(state: &AppState, tenant: TenantId, conversation: ConversationId) -> Result<Vec<u64>, Problem> {
+    let (mut after, mut found) = (0, Vec::new());
+    loop {
+        let limit = ENTRIES_PAGE_MAX;
+        let question = query::Entries {
+            conversation,
+            after,
+            limit,
+        };
+        let page = state.ask(tenant, question).await?;
+        found.extend(page.iter().filter_map(|entry| match entry.kind {
+            EntryKind::File { bytes, .. } => Some(bytes),
+            _ => None,
+        }));
+        match page.last().filter(|_| is_full(&page, limit)) {
+            Some(last) => after = last.seq,
+            None => return Ok(found),
+        }
+    }
+}
+
+
+
+
+/// Rich content that only some channels can show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Extras {
+    /// Latitude and longitude, with a comma between them.
+    pub place: Option<String>,
+    /// The providers' IDs of a sticker, by channel name.
+    pub sticker: BTreeMap<String, String>,
+}
+
+impl Extras {
+    fn of(body: &Text) -> Self {
+        let said = (body.media_type == RICH).then(|| serde_json::from_str(&body.text).ok());
+        said.flatten().unwrap_or_default()
+    }
+
+    /// Returns the latitude and longitude of `place` in degrees, if they are valid.
+    pub fn coordinates(&self) -> Option<(f64, f64)> {
+        let (latitude, longitude) = self.place.as_ref()?.split_once(',')?;
+        let degrees = |text: &str, most: f64| text.trim().parse::<f64>().ok().filter(|given| given.abs() <= most);
+        Some((degrees(latitude, 90.0)?, degrees(longitude, 180.0)?))
+    }
+}
+
+/// A channel account with the values of its secrets.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// The name of the `channel` resource.
+    pub name: String,
+    /// The content of the resource.
+    pub settings: ChannelAccount,
+    /// The values of the secrets, by resource name.
+    pub secrets: BTreeMap<String, String>,
+}
+
+impl Account {
+    /// Creates an account, and looks up each of its secrets with `find`.
+    ///
+    /// # Errors
+    /// Returns the first error of `find`.
+    pub fn read<E>(
+        name: &str,
+        settings: ChannelAccount,
+        mut find: impl FnMut(&str) -> Result<Option<Secret>, E>,
+    ) -> Result<Self, E> {
+        let mut secrets = BTreeMap::new();
+        for secret in settings.secrets() {
+            if let Some(found) = find(secret)? {
+                secrets.insert(secret.to_owned(), found.value);
+            }
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            settings,
+            secrets,
+        })
+    }
+
+    /// Returns the value of the secret that `driver.secrets` lists under `key`.
+    ///
+    /// # Errors
+    /// Returns a message that names the missing secret.
+    pub fn secret(&self, key: &str) -> Result<&str, String> {
+        let resource = self.settings.driver.as_ref().and_then(|driver| driver.secrets.get(key));
+        let value = resource.and_then(|resource| self.secrets.get(resource));
+        value
+            .map(String::as_str)
+            .ok_or_else(|| format!("the secret `{key}` is missing"))
+    }
+}
+
+/// A cache of the channels that have received webhook requests, by tenant and account name.
+pub type Channels = ResourceCache<ActiveChannel>;
+
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_channel_cannot_show_is_written_out() {
+        let rich = Text {
+            text: r#"{"text": "Which?", "choices": ["Blue", "Red"], "cards": [{"title": "Mug", "text": "€ 9"}]}"#
+                .to_owned(),
+            media_type: RICH.to_owned(),
+        };
+        let blue_or_red = vec!["Blue".to_owned(), "Red".to_owned()];
+        assert_eq!(text_and_choices(&rich), ("Which?\n\nMug\n€ 9".to_owned(), blue_or_red));
+        assert_eq!(text_and_choices(&Text::plain("{}")), ("{}".to_owned(), Vec::new()));
+    }
+
+    #[test]
+    fn an_address_is_always_the_same_customer() {
+        assert_eq!(generated_customer_id("line", "U1").0, "line:U1");
+        let long = "x".repeat(200);
+        assert_eq!(generated_customer_id("line", &long), generated_customer_id("line", &long));
+        assert!(generated_customer_id("line", &long).0.len() <= CUSTOMER_MAX_BYTES);
+    }
+}

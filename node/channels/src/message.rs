@@ -1,0 +1,266 @@
+//! The messages that channels exchange with the rest of the node, and their conversion to what a channel supports.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use protocol::attribute::Attributes;
+use routing::channels::{Reach, provider_id};
+use routing::features::PushSubscription;
+use routing::ids::{ConversationId, FileId, Seq};
+use text::sms;
+
+use crate::Extras;
+use crate::channel::{ContentSupport, FileDelivery};
+
+/// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
+const NO_CONTENT: &str = "the message has no content that this channel supports";
+/// The longest text that is sent together with a location or a sticker. It is LINE's limit.
+const CAPTION_CHARS: usize = 100;
+
+/// A message from a customer.
+#[derive(Clone, Debug, Default)]
+pub struct InboundMessage {
+    /// The provider's ID, by which redeliveries are dropped.
+    pub id: String,
+    /// The sender's address, to which replies go.
+    pub from: String,
+    /// The plain text.
+    pub text: String,
+    /// The sender's display name.
+    pub name: Option<String>,
+    /// The conversation that the message replies to, if it names one.
+    pub thread: Option<ConversationId>,
+    /// Whether the message continues the sender's latest conversation, even one that was closed recently.
+    pub continues_latest: bool,
+    /// Conversation attributes, which routing rules can read.
+    pub attributes: Attributes,
+    /// Attachments, as file name and content.
+    pub files: Vec<(String, Bytes)>,
+}
+
+/// A message to one recipient.
+#[derive(Clone, Debug)]
+pub struct OutboundMessage {
+    /// The conversation.
+    pub conversation: ConversationId,
+    /// The sequence number of the message in the conversation.
+    pub seq: Seq,
+    /// The account and the recipient's address.
+    pub to: Reach,
+    /// The plain text. It may be empty if there is other content.
+    pub text: String,
+    /// Quick replies.
+    pub choices: Vec<String>,
+    /// A location or a sticker.
+    pub extras: Extras,
+    /// An attachment.
+    pub file: Option<OutboundFile>,
+    /// Whether a bot or the system wrote the message.
+    pub is_automatic: bool,
+    /// Whether the message starts the conversation.
+    pub is_unsolicited: bool,
+    /// The recipient's name, if the recipient is an external participant and not the customer.
+    pub outsider: Option<String>,
+    /// The conversation's text attributes, such as `subject`. They are filled in just before sending.
+    pub attributes: BTreeMap<String, String>,
+    /// The customer's Web Push subscription. It is filled in just before sending.
+    pub push_subscription: Option<PushSubscription>,
+    /// The position of this part, if a long text was split.
+    pub part: MessagePart,
+}
+
+/// The position of an [`OutboundMessage`] among the parts of a split text.
+#[derive(Clone, Debug)]
+pub struct MessagePart {
+    /// The number of this part, from 1.
+    pub number: usize,
+    /// The number of parts.
+    pub count: usize,
+    /// The segment's header and alphabet, on SMS channels.
+    pub sms: Option<sms::Part>,
+}
+
+impl MessagePart {
+    /// The position of a message that is not split.
+    pub const WHOLE: Self = Self {
+        number: 1,
+        count: 1,
+        sms: None,
+    };
+}
+
+/// The attachment of an [`OutboundMessage`].
+#[derive(Clone, Debug)]
+pub struct OutboundFile {
+    /// The ID of the stored file.
+    pub file: FileId,
+    /// The file name.
+    pub name: String,
+    /// The media type, such as `image/png`.
+    pub media_type: String,
+    /// A signed download URL that is valid for a week. It is empty unless the channel asks for [`FileDelivery::Url`].
+    pub url: String,
+    /// The file's bytes. They are empty unless the channel asks for [`FileDelivery::Content`].
+    pub content: Bytes,
+}
+
+impl OutboundMessage {
+    /// Returns a UUID that is the same for every retry, and differs between messages, parts and recipients.
+    pub fn idempotency_key(&self) -> String {
+        let recipient = self.outsider.as_ref().map_or(0, |_| provider_id("", &self.to.address));
+        let position = (u128::from(self.seq) << 8) ^ self.part.number as u128 ^ (u128::from(recipient) << 40);
+        uuid::Uuid::from_u128(self.conversation.0 ^ position).to_string()
+    }
+
+    /// Returns the provider's ID of the sticker, after [`Self::downgrade`] has removed those of other channels.
+    pub fn sticker(&self) -> Option<&str> {
+        self.extras.sticker.values().next().map(String::as_str)
+    }
+
+    /// Converts the content that the channel named `channel` does not support to text. Stickers of other channels are removed.
+    ///
+    /// # Errors
+    /// Returns the failure reason if nothing is left to send.
+    pub fn downgrade(&mut self, support: &ContentSupport, channel: &str) -> Result<(), String> {
+        // Locations and stickers have no room for quick replies or a long text.
+        let is_brief = self.choices.is_empty() && self.text.chars().count() <= CAPTION_CHARS;
+        let shows_sticker = support.stickers && is_brief && self.extras.place.is_none();
+        self.extras.sticker.retain(|name, _| shows_sticker && name == channel);
+        let has_text = !self.text.trim().is_empty() || !self.choices.is_empty();
+        if !has_text && self.file.is_none() && self.extras == Extras::default() {
+            return Err(NO_CONTENT.to_owned());
+        }
+        let shows_location = support.locations && is_brief && self.extras.coordinates().is_some();
+        if let Some(place) = self.extras.place.take_if(|_| !shows_location) {
+            self.text = format!("{}\n{place}", self.text);
+        }
+        let is_too_long = |choice: &String| choice.chars().count() > support.choice_max_chars;
+        if self.choices.len() > support.choices_max || self.choices.iter().any(is_too_long) {
+            for choice in std::mem::take(&mut self.choices) {
+                self.text = format!("{}\n– {choice}", self.text);
+            }
+        }
+        if let Some(file) = self.file.take_if(|_| support.files == FileDelivery::LinkInText) {
+            self.text = format!("{}{}\n{}", self.text, file.name, file.url);
+        }
+        Ok(())
+    }
+
+    /// Splits the text into SMS segments if `is_sms`, or else into parts of at most `max_chars`. The last part has the quick replies.
+    ///
+    /// # Errors
+    /// Returns the failure reason if the text needs more segments than an SMS can have.
+    pub fn split(&self, max_chars: Option<usize>, is_sms: bool) -> Result<Vec<Self>, String> {
+        let pieces: Vec<(String, Option<sms::Part>)> = if is_sms {
+            let segments = sms::parts(&self.text, self.seq as u8).into_iter();
+            segments.map(|segment| (segment.text.clone(), Some(segment))).collect()
+        } else {
+            let texts = split_text(&self.text, max_chars).into_iter();
+            texts.map(|text| (text, None)).collect()
+        };
+        let count = pieces.len();
+        if is_sms && count > sms::PARTS_MAX {
+            return Err(format!("it is too long: {count} text messages"));
+        }
+        let parts = (1..).zip(pieces).map(|(number, (text, sms))| Self {
+            text,
+            choices: if number == count {
+                self.choices.clone()
+            } else {
+                Vec::new()
+            },
+            part: MessagePart { number, count, sms },
+            ..self.clone()
+        });
+        Ok(parts.collect())
+    }
+}
+
+/// Splits `text` into parts of at most `max_chars` characters, between words where possible.
+fn split_text(text: &str, max_chars: Option<usize>) -> Vec<String> {
+    let Some(max_chars) = max_chars else {
+        return vec![text.to_owned()];
+    };
+    let mut parts = Vec::new();
+    let mut rest = text.trim();
+    // A limit of zero would never advance.
+    while let Some((end, _)) = rest.char_indices().nth(max_chars.max(1)) {
+        let space = rest[..end].rfind(char::is_whitespace).filter(|at| *at > end / 2);
+        let (part, more) = rest.split_at(space.unwrap_or(end));
+        parts.push(part.trim_end().to_owned());
+        rest = more.trim_start();
+    }
+    parts.push(rest.to_owned());
+    parts
+}
+
+#[cfg(test)]
+impl OutboundMessage {
+    /// Returns a plain message as entry 3 of conversation 42.
+    pub(super) fn example(to: &str, text: &str) -> Self {
+        Self {
+            conversation: ConversationId(42),
+            seq: 3,
+            to: Reach {
+                account: "account".into(),
+                address: to.into(),
+            },
+            text: text.to_owned(),
+            choices: Vec::new(),
+            extras: Extras::default(),
+            file: None,
+            is_automatic: false,
+            is_unsolicited: false,
+            outsider: None,
+            attributes: BTreeMap::new(),
+            push_subscription: None,
+            part: MessagePart::WHOLE,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_are_cut_between_words_and_never_inside_a_character() {
+        assert_eq!(split_text("one two three", Some(8)), ["one two", "three"]);
+        assert_eq!(split_text("納期はいつですか", Some(5)), ["納期はいつ", "ですか"]);
+        assert_eq!(split_text("short", None), ["short"]);
+        assert_eq!(split_text("", Some(5)), [""]);
+    }
+
+    #[test]
+    fn unsupported_content_becomes_text() {
+        let mut message = OutboundMessage::example("U1", "Here?");
+        message.extras.place = Some("35.6,139.7".to_owned());
+        message.choices = vec!["Yes".to_owned(), "No".to_owned()];
+        message.downgrade(&ContentSupport::default(), "toy").unwrap();
+        assert_eq!(message.text, "Here?\n35.6,139.7\n– Yes\n– No");
+        assert!(message.choices.is_empty() && message.extras.place.is_none());
+    }
+
+    #[test]
+    fn a_sticker_is_sent_only_on_its_own_channel() {
+        let support = ContentSupport {
+            stickers: true,
+            ..ContentSupport::default()
+        };
+        let mut message = OutboundMessage::example("U1", "");
+        message.extras.sticker.insert("line".to_owned(), "1 2".to_owned());
+        message.downgrade(&support, "line").unwrap();
+        assert_eq!(message.sticker(), Some("1 2"));
+        assert_eq!(message.downgrade(&support, "telegram").unwrap_err(), NO_CONTENT);
+    }
+
+    #[test]
+    fn parts_have_their_own_keys_and_the_last_has_the_quick_replies() {
+        let mut message = OutboundMessage::example("U1", "one two three");
+        message.choices = vec!["Yes".to_owned()];
+        let parts = message.split(Some(8), false).unwrap();
+        let choices: Vec<usize> = parts.iter().map(|part| part.choices.len()).collect();
+        assert_eq!(choices, [0, 1]);
+        assert_ne!(parts[0].idempotency_key(), parts[1].idempotency_key());
+    }
+}

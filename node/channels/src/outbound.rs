@@ -1,0 +1,471 @@
+//! Outbound delivery for one channel account: finds the recipients of a message, sends it through the account's driver, and records
+//! the result in the log.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cluster::shards::Lane;
+use engine::actors::supervisor::LeaderContext;
+use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
+use parking_lot::Mutex;
+use policy::documents::{ChannelAccount, Document, Secret, id_of};
+use protocol::conversation::{EntryContent, Party, TranscriptEntry};
+use routing::channels::{AUTOMATIC, EMAIL, Fate, Reach, Route, Sent, provider_id};
+use routing::command::{Command, Reader, Value};
+use routing::event::ConversationView;
+use routing::ids::{Seq, TenantId};
+use routing::limits::FILE_MAX_BYTES;
+use routing::state::Tenant;
+use runtime::metrics;
+use runtime::http_client::{at_most, client, short};
+use serde::Deserialize;
+use webhooks::{Event, Outcome};
+use webhooks::pages::Pages;
+
+use crate::{Account, Extras};
+use crate::channel::{Capabilities, FileDelivery, SendResult};
+use crate::message::{MessagePart, OutboundFile, OutboundMessage};
+use crate::registry::{ActiveChannel, self};
+
+/// The timeout of one attempt to record a delivery result in the log.
+const NOTED_WITHIN: Duration = Duration::from_secs(10);
+/// The pause between two such attempts.
+const NOTE_RETRY: Duration = Duration::from_millis(100);
+/// How long customers can open a file that was sent to them, in seconds.
+const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
+
+/// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
+const OUTSIDER_TRIED_FOR: Duration = Duration::from_secs(600);
+/// Who speaks to somebody by a channel when nobody knows the name.
+const NAMELESS: &str = "Customer";
+
+/// The sending side of one channel account.
+pub struct Sender {
+    leader: Arc<LeaderContext>,
+    pages: Arc<Pages>,
+    tenant: TenantId,
+    name: String,
+    capabilities: Capabilities,
+    /// An error if the account's settings or secrets are invalid. Every message then fails with this reason.
+    active: Result<ActiveChannel, String>,
+    /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
+    tried: Mutex<HashMap<(u64, Reach), Tried>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tried {
+    Done,
+    Since(Instant),
+}
+
+impl Sender {
+    /// # Errors
+    /// The documents cannot be read.
+    pub(crate) fn new(
+        leader: Arc<LeaderContext>,
+        pages: Arc<Pages>,
+        tenant: TenantId,
+        name: &str,
+        said: ChannelAccount,
+    ) -> anyhow::Result<Self> {
+        let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
+        let active = ActiveChannel::build(&account).map_err(|why| {
+            tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
+            format!("the channel account `{name}` is misconfigured: {why}")
+        });
+        let mut capabilities = registry::capabilities(&account.settings);
+        if capabilities.email_continuity {
+            // Two would answer twice: the first by name does it.
+            let before: Vec<String> = {
+                let state = leader.state.read();
+                let all = state.tenant(tenant).into_iter();
+                let all = all.flat_map(|tenant| tenant.documents(ChannelAccount::KIND, ""));
+                all.map(|(document, _)| document.name.clone())
+                    .take_while(|other| other != name)
+                    .collect()
+            };
+            for other in before {
+                let other: Option<ChannelAccount> = pages.document(&other)?;
+                let other = other.filter(|other| !other.paused);
+                capabilities.email_continuity &=
+                    !other.is_some_and(|other| registry::capabilities(&other).email_continuity);
+            }
+        }
+        Ok(Self {
+            leader,
+            pages,
+            tenant,
+            name: name.to_owned(),
+            capabilities,
+            active,
+            tried: Mutex::default(),
+        })
+    }
+
+    /// Whether a message is sent again when nobody knows whether it has left.
+    pub fn repeats(&self) -> bool {
+        self.active.is_ok() && self.capabilities.idempotent
+    }
+
+    /// The message of an event, for each of this account's people who are to have it: the customer first.
+    pub fn going(&self, event: &Event) -> Vec<OutboundMessage> {
+        self.going_when(event, false)
+    }
+
+    /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
+    pub fn may_yet_want(&self, event: &Event) -> bool {
+        let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
+        follows_chats && !self.going_when(event, true).is_empty()
+    }
+
+    fn going_when(&self, event: &Event, leaves: bool) -> Vec<OutboundMessage> {
+        #[derive(Deserialize)]
+        struct Told {
+            data: TranscriptEntry,
+        }
+        if !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
+            return Vec::new();
+        }
+        let Ok(Told { data: entry }) = serde_json::from_slice(&event.body) else {
+            return Vec::new();
+        };
+        let (author, text, choices, extras, file) = match entry.content {
+            EntryContent::Message { author, body } => {
+                let (text, choices) = text_and_choices(&body);
+                let mut extras = Extras::of(&body);
+                if author == Party::Customer {
+                    // It would go without their name, as if the house had sent it.
+                    extras.sticker.clear();
+                }
+                (author, text, choices, extras, None)
+            }
+            EntryContent::File {
+                author,
+                file,
+                name,
+                media_type,
+                ..
+            } => {
+                let file = OutboundFile {
+                    file,
+                    name,
+                    media_type,
+                    url: String::new(),
+                    content: Bytes::new(),
+                };
+                (author, String::new(), Vec::new(), Extras::default(), Some(file))
+            }
+            _ => return Vec::new(),
+        };
+        let state = self.leader.state.read();
+        let Some(tenant) = state.tenant(self.tenant) else {
+            return Vec::new();
+        };
+        let Some(view) = tenant.conversation(entry.conversation) else {
+            return Vec::new();
+        };
+        // What programs answer on their own would be answered by others, and so on.
+        let is_inbound = matches!(author, Party::Customer | Party::External { .. });
+        let original = |file: &OutboundFile| is_inbound && file.name == ORIGINAL_EMAIL;
+        let is_said = !tenant.is_by_program(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
+        let is_automatic = match &author {
+            Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
+            author => *author == Party::System,
+        };
+        let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
+        // Two programs would go on for ever.
+        let is_for_customer = author != Party::Customer && is_said && !(is_automatic && began_so);
+        let customer = match tenant.route(entry.conversation, entry.seq) {
+            Route::Unsent(to) => Some(to.clone()),
+            Route::Untracked if is_for_customer => self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves)),
+            Route::Untracked | Route::Settled => None,
+        };
+        let beside = (view.features.external_participants.iter())
+            .filter(|outsider| is_said && !is_automatic && outsider.since < entry.seq)
+            .filter(|outsider| !matches!(&author, Party::External { name } if *name == outsider.name))
+            .map(|outsider| (Some(outsider.name.clone()), outsider.reach.clone()));
+        let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);
+        // Among several, it has to be said who speaks; nobody else speaks for the house.
+        let speaker = match &author {
+            Party::External { name } => Some(name.clone()),
+            Party::Customer => Some(self.name_for_others(tenant, &view)),
+            _ => None,
+        };
+        let text = match speaker {
+            Some(speaker) => format!("{speaker}: {text}"),
+            None => text,
+        };
+        all.filter(|(_, reach)| *reach.account == *self.name)
+            .map(|(outsider, to)| OutboundMessage {
+                conversation: entry.conversation,
+                seq: entry.seq,
+                to,
+                text: text.clone(),
+                choices: choices.clone(),
+                extras: extras.clone(),
+                file: file.clone(),
+                is_automatic,
+                is_unsolicited: entry.seq == 1,
+                outsider,
+                attributes: BTreeMap::new(),
+                push_subscription: None,
+                part: MessagePart::WHOLE,
+            })
+            .collect()
+    }
+
+    /// What a customer is called to those who may not know where they are reached.
+    fn name_for_others(&self, tenant: &Tenant, view: &ConversationView) -> String {
+        let is_address = |name: &String| {
+            let reach = tenant.reach(view.conversation);
+            let is_number = !name.chars().any(char::is_alphabetic);
+            is_number || name.contains('@') || reach.is_some_and(|reach| *reach.address == **name)
+        };
+        let name = word(view, "name").filter(|name| !is_address(name));
+        name.unwrap_or_else(|| NAMELESS.to_owned())
+    }
+
+    /// Where the customer has what is said: where they last wrote, or, when they have left the page of their chat, where they wanted to be told.
+    fn customer_at(
+        &self,
+        tenant: &Tenant,
+        view: &ConversationView,
+        (seq, is_automatic, leaves): (Seq, bool, bool),
+    ) -> Option<Reach> {
+        if let Some(reach) = tenant.reach(view.conversation) {
+            return Some(reach.clone());
+        }
+        let mut read = view.read.iter();
+        let has_seen = read.any(|(reader, read)| *reader == Reader::Customer && *read >= seq);
+        if is_automatic || has_seen || !(leaves || tenant.has_left(view.conversation)) {
+            return None;
+        }
+        let notified = view.features.push_subscription.as_ref().and_then(|subscription| {
+            let account = id_of::<ChannelAccount>(&subscription.account);
+            tenant
+                .document(&account)
+                .map(|_| (subscription.account.clone(), subscription.endpoint.clone()))
+        });
+        let (account, address) = match notified {
+            Some(notified) if self.capabilities.is_notification_only() => notified,
+            None if self.capabilities.email_continuity => {
+                let address = word(view, EMAIL).filter(|address| address.contains('@'))?;
+                (self.name.clone(), address)
+            }
+            _ => return None,
+        };
+        Some(Reach {
+            account: account.into(),
+            address: address.into(),
+        })
+    }
+
+    /// Sends it to all who are to have it, and has the log note what became of it.
+    pub async fn send(&self, event: Arc<Event>) -> (u64, Outcome) {
+        let number = event.number;
+        let all = self.going(&event);
+        let mut held = None;
+        for going in &all {
+            let this = (number, going.to.clone());
+            let tried = self.tried.lock().get(&this).copied();
+            // Another node may have sent it, and died before it told the others.
+            let has_it = all.len() > 1 && going.outsider.is_none() && self.is_taken(going);
+            if tried == Some(Tried::Done) || has_it {
+                continue;
+            }
+            let since = match tried {
+                Some(Tried::Since(since)) => since,
+                _ => Instant::now(),
+            };
+            let now = match self.send_to(going).await {
+                Ok(()) => Tried::Done,
+                Err((why, _)) if going.outsider.is_some() && since.elapsed() > OUTSIDER_TRIED_FOR => {
+                    self.note(going, Fate::Failed(why)).await;
+                    Tried::Done
+                }
+                // It says nothing of the account: others have another browser, another number.
+                Err((why, _)) if going.outsider.is_some() || self.capabilities.is_notification_only() => {
+                    held = Some(why);
+                    Tried::Since(since)
+                }
+                Err((why, retry_after_ms)) => return (number, Outcome::Silent(why, retry_after_ms)),
+            };
+            self.tried.lock().insert(this, now);
+        }
+        if let Some(why) = held {
+            return (number, Outcome::Refused(why));
+        }
+        self.tried.lock().retain(|(done, _), _| *done != number);
+        (number, Outcome::Delivered)
+    }
+
+    /// Sends a message to one recipient and records the result. An error asks for a retry, with the reason and the minimum delay in
+    /// milliseconds.
+    async fn send_to(&self, going: &OutboundMessage) -> Result<(), (String, u64)> {
+        let mut parts = Vec::new();
+        let result = match &self.active {
+            Ok(active) => match self.prepare(active, going).await {
+                Ok(prepared) => self.send_parts(active, &prepared, &mut parts).await,
+                Err(result) => result,
+            },
+            Err(why) => SendResult::Rejected(why.clone()),
+        };
+        metrics::channel_sent(result.label());
+        let fate = match result {
+            SendResult::Accepted(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
+            SendResult::Rejected(why) => Fate::Failed(why),
+            SendResult::Unknown(why) => Fate::Failed(format!("it may have been sent: {why}")),
+            SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
+            SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => Fate::Failed(why),
+            SendResult::AddressGone(why) => {
+                // The next answer finds another way to them.
+                let command = Command::SetPushSubscription {
+                    conversation: going.conversation,
+                    subscription: None,
+                };
+                self.leader.propose(self.tenant, command);
+                Fate::Failed(why)
+            }
+        };
+        // Any `Taken` removes the message from the outbox, so earlier parts are recorded only when the last one was accepted too.
+        if matches!(fate, Fate::Taken(_)) {
+            for id in parts {
+                self.note(going, Fate::Taken(Some(provider_id(&self.name, &id)))).await;
+            }
+        }
+        self.note(going, fate).await;
+        Ok(())
+    }
+
+    /// Returns the parts to send, converted to what the channel supports, or else the result of the attempt.
+    async fn prepare(
+        &self,
+        active: &ActiveChannel,
+        message: &OutboundMessage,
+    ) -> Result<Vec<OutboundMessage>, SendResult> {
+        let support = active.channel.content();
+        let mut message = message.clone();
+        self.add_conversation_state(&mut message);
+        if let Some(file) = &mut message.file {
+            match support.files {
+                FileDelivery::LinkInText | FileDelivery::Url => {
+                    file.url = self.file_url(file).map_err(|why| SendResult::Retry(why, 0))?;
+                }
+                FileDelivery::Content => {
+                    let content = self.file_content(file).await;
+                    let content = content.map_err(|why| format!("the file could not be read: {why}"));
+                    file.content = content.map_err(SendResult::Rejected)?.into();
+                }
+                FileDelivery::NameOnly => {}
+            }
+        }
+        message
+            .downgrade(&support, &active.channel_name)
+            .map_err(SendResult::Rejected)?;
+        message
+            .split(support.text_max_chars, self.capabilities.sms)
+            .map_err(SendResult::Rejected)
+    }
+
+    /// Sends parts in order until one is not accepted. The provider's ID of the last part is in the result, and the others are in `ids`.
+    async fn send_parts(&self, active: &ActiveChannel, parts: &[OutboundMessage], ids: &mut Vec<String>) -> SendResult {
+        for message in parts {
+            match active.channel.send(message).await {
+                SendResult::Accepted(id) => ids.extend(id),
+                // A retry would duplicate the earlier parts.
+                SendResult::Retry(why, _) if message.part.number > 1 && !self.capabilities.idempotent => {
+                    return SendResult::Rejected(format!("only a part was taken: {why}"));
+                }
+                other => return other,
+            }
+        }
+        SendResult::Accepted(ids.pop())
+    }
+
+    fn add_conversation_state(&self, message: &mut OutboundMessage) {
+        let state = self.leader.state.read();
+        let tenant = state.tenant(self.tenant);
+        let Some(view) = tenant.and_then(|tenant| tenant.conversation(message.conversation)) else {
+            return;
+        };
+        let names = view.attributes.keys();
+        message.attributes = names
+            .filter_map(|name| Some((name.clone(), word(&view, name)?)))
+            .collect();
+        message.push_subscription = view.features.push_subscription.clone();
+    }
+
+    /// Reads a file from the shard, or downloads it if it is in an object store.
+    async fn file_content(&self, file: &OutboundFile) -> Result<Vec<u8>, String> {
+        if let Ok(Some(content)) = self.pages.file(file.file) {
+            return Ok(content);
+        }
+        let response = client()?.get(self.file_url(file)?).send().await;
+        let response = response.map_err(|error| short(&error))?;
+        if !response.status().is_success() {
+            return Err(response.status().to_string());
+        }
+        at_most(response, FILE_MAX_BYTES as usize).await
+    }
+
+    /// Returns a signed URL from which a provider or a customer can download a file.
+    fn file_url(&self, file: &OutboundFile) -> Result<String, String> {
+        let directory = self.leader.directory.read().clone();
+        let near = (&*directory, self.leader.shards.node().0);
+        let url = files::routes::address(near, self.tenant, file.file, SENT_LINK_FOR_S);
+        url.ok_or_else(|| format!("{} has no address yet", file.name))
+    }
+
+    /// It was on its way when a server died.
+    pub async fn unknown(&self, event: &Event) {
+        for going in self.going(event) {
+            if going.outsider.is_some() || !self.is_taken(&going) {
+                let why = "it may have been sent: a server died in that moment".to_owned();
+                self.note(&going, Fate::Failed(why)).await;
+            }
+        }
+    }
+
+    fn is_taken(&self, going: &OutboundMessage) -> bool {
+        let state = self.leader.state.read();
+        let tenant = state.tenant(self.tenant);
+        tenant.is_some_and(|tenant| tenant.is_taken(going.conversation, going.seq))
+    }
+
+    async fn note(&self, going: &OutboundMessage, fate: Fate) {
+        // How far a message came is told of the customer; of others only that it did not.
+        let fate = match (&going.outsider, fate) {
+            (None, fate) => fate,
+            (Some(name), Fate::Failed(why)) => Fate::Missed(format!("{name}: {why}")),
+            (Some(_), _) => return,
+        };
+        let (conversation, seq) = (going.conversation, going.seq);
+        let command = Command::Fate {
+            sent: Sent::Entry { conversation, seq },
+            fate: fate.fit(),
+        };
+        // If leadership ends first, the checkpoint still lists the message and the next leader settles it.
+        while !self.leader.ended.is_cancelled() {
+            let noted = self
+                .leader
+                .try_propose(self.tenant, Lane::Decision, &command, NOTED_WITHIN);
+            match noted.await {
+                Ok(Ok(_)) => return,
+                Ok(Err(why)) => {
+                    tracing::warn!(%conversation, seq, code = why.code(), "a delivery result was rejected");
+                    return;
+                }
+                Err(_) => tokio::time::sleep(NOTE_RETRY).await,
+            }
+        }
+    }
+}
+
+fn word(view: &ConversationView, name: &str) -> Option<String> {
+    match view.attributes.get(name) {
+        Some(Value::Text(text)) => Some(text.clone()),
+        _ => None,
+    }
+}

@@ -1,0 +1,200 @@
+//! Finds the channel account and the address for a conversation that staff start.
+
+use std::collections::BTreeSet;
+
+use async_trait::async_trait;
+use axum::http::StatusCode;
+use engine::{AppState, query};
+use engine::customers::Profile;
+use engine::http::caller::RequestKey;
+use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
+use engine::service::commands::{Start, documents_of};
+use policy::documents::{ChannelAccount, Document};
+use protocol::access::Identity;
+use protocol::attribute::origin::for_rules;
+use protocol::frames::web_chat;
+use routing::channels::{EMAIL, Reach, SUBJECT};
+use routing::command::{Command, Value};
+use routing::customers::Known;
+use routing::ids::TenantId;
+use routing::limits::ADDRESS_MAX_BYTES;
+use runtime::problem::Problem;
+
+use crate::registry;
+use crate::channel::AddressKind;
+
+/// The attribute, and the customer field, with a phone number.
+const PHONE: &str = "phone";
+
+
+
+
+/// Implements [`ChannelDrivers`] with the [`registry`].
+pub(crate) struct RegisteredDrivers;
+
+#[async_trait]
+impl ChannelDrivers for RegisteredDrivers {
+    fn validate(&self, account: &ChannelAccount, at: &str) -> Result<(), Problem> {
+        registry::config_at(account, at).map(drop)
+    }
+
+    fn normalize_address(&self, account: &ChannelAccount, address: String) -> String {
+        match registry::config(account) {
+            Ok(config) => config.normalize_address(address),
+            Err(_) => address,
+        }
+    }
+
+    async fn resolve_recipient(
+        &self,
+        state: &AppState,
+        tenant: TenantId,
+        start: &mut Start,
+        to: Destination,
+    ) -> Result<Option<Recipient>, Problem> {
+        let is_explicit = to.account.is_some() || to.address.is_some();
+        if to.external && is_explicit {
+            let detail = "`external` cannot be combined with `account` or `address`";
+            return Err(Problem::invalid("invalid_value", "/to/external", detail));
+        }
+        let is_callback = start.channel.is_spoken() && start.callback.is_some();
+        if to.external || (!is_explicit && (start.channel == web_chat() || is_callback)) {
+            return Ok(None);
+        }
+        let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
+        let config = registry::config(&account)?;
+        let capabilities = config.capabilities();
+        let profile = state.ask(tenant, query::Contact(start.customer.clone())).await?;
+        let address = match to.address {
+            Some(address) => address,
+            None => known_address(start, capabilities.address_kind, profile.as_ref())?,
+        };
+        let address = config.normalize_address(address.trim().to_owned());
+        let channel = start.channel.clone();
+        if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !config.is_valid_address(&address) {
+            let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
+            return Err(Problem::invalid("invalid_address", "/to/address", detail));
+        }
+        if let Some(profile) = profile {
+            start.customer = profile.customer;
+        }
+        let question = query::ContactsByAddress {
+            channel,
+            address: address.clone(),
+        };
+        let owners = state.ask(tenant, question).await?;
+        // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
+        let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
+        if is_foreign && !capabilities.threaded {
+            let detail =
+                "this address belongs to another customer: start the conversation for that customer, or merge the two";
+            return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
+        }
+        let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
+        if let Some(subject) = subject.filter(|_| capabilities.threaded) {
+            start.attributes.insert(SUBJECT.to_owned(), subject);
+        }
+        let reach = Reach {
+            account: name.into(),
+            address: address.into(),
+        };
+        // The address may be one that a visitor merely claimed. Saving it would show them its real owner's later email.
+        let is_new = owners.is_empty() && !capabilities.threaded;
+        Ok(Some(Recipient { reach, is_new }))
+    }
+
+    async fn register_recipient(&self, state: &AppState, by: &Identity, start: &Start, recipient: Recipient) -> Result<Reach, Problem> {
+        files::routes::can_be_told(state, by.tenant).await?;
+        if recipient.is_new {
+            let known = Known::Address {
+                channel: start.channel.clone(),
+                address: recipient.reach.address.to_string(),
+                theirs: true,
+            };
+            let command = Command::LearnOfCustomers {
+                news: vec![(start.customer.clone(), known)],
+                by: by.principal(),
+            };
+            state.act(by, RequestKey::own(), command).await.map(drop)?;
+        }
+        Ok(recipient.reach)
+    }
+}
+
+/// Returns the one active account of the conversation's channel, or the one that the caller named.
+async fn choose_account(
+    state: &AppState,
+    tenant: TenantId,
+    start: &Start,
+    wanted: Option<&str>,
+) -> Result<(String, ChannelAccount), Problem> {
+    let channel = &start.channel.0;
+    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = documents.into_iter().filter_map(|document| {
+        let account: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
+        let name = document.document.name;
+        let fits = account.channel == *channel && wanted.is_none_or(|wanted| wanted == name);
+        (fits && !registry::capabilities(&account).is_notification_only()).then_some((name, account))
+    });
+    let (paused, mut active): (Vec<_>, Vec<_>) = accounts.partition(|(_, account)| account.paused);
+    if active.len() > 1 {
+        let names: Vec<&str> = active.iter().map(|(name, _)| name.as_str()).collect();
+        let detail = format!("set `to.account` to one of these accounts: {}", names.join(", "));
+        return Err(Problem::invalid("ambiguous_channel_account", "/to/account", detail));
+    }
+    active.pop().ok_or_else(|| match (paused.first(), wanted) {
+        (Some((name, _)), _) => {
+            let detail = format!("the channel account `{name}` is paused and sends nothing");
+            Problem::new(StatusCode::CONFLICT, "channel_paused", detail)
+        }
+        (None, Some(name)) => {
+            let detail = format!("the channel `{channel}` has no account `{name}`");
+            Problem::invalid("no_channel_account", "/to/account", detail)
+        }
+        (None, None) => {
+            let detail = format!(
+                "no account can send on the channel `{channel}`: add one, or set `to.external` if you deliver the messages yourself"
+            );
+            Problem::invalid("no_channel_account", "/channel", detail)
+        }
+    })
+}
+
+/// Returns the address from the conversation's attributes, the customer's profile or the customer ID, in this order.
+fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) -> Result<String, Problem> {
+    let field = match kind {
+        AddressKind::Email => Some(EMAIL),
+        AddressKind::Phone => Some(PHONE),
+        AddressKind::Opaque | AddressKind::PushSubscription => None,
+    };
+    let text = |value: Option<&Value>| match value {
+        Some(Value::Text(text)) if !text.trim().is_empty() => Some(text.clone()),
+        _ => None,
+    };
+    let (attributes, _) = for_rules(&start.attributes);
+    if let Some(address) = field.and_then(|field| text(attributes.get(field).copied())) {
+        return Ok(address);
+    }
+    let addresses = profile.iter().flat_map(|profile| &profile.addresses);
+    let addresses = addresses.filter(|(channel, _)| *channel == start.channel);
+    let mut addresses: BTreeSet<String> = addresses.map(|(_, address)| address.clone()).collect();
+    if addresses.len() > 1 {
+        let detail = "the customer has several addresses on this channel: set `to.address`";
+        return Err(Problem::invalid("ambiguous_address", "/to/address", detail));
+    }
+    let from_field = || text(profile?.fields.get(field?));
+    let from_id = || {
+        let id = start.customer.0.as_str();
+        let generated = id.strip_prefix(generated_customer_id(&start.channel.0, "").0.as_str());
+        let address = generated.or((kind == AddressKind::Email && id.contains('@')).then_some(id));
+        address.map(str::to_owned)
+    };
+    let address = addresses.pop_first().or_else(from_field).or_else(from_id);
+    address.ok_or_else(|| {
+        let detail = format!(
+            "the customer has no address on the channel `{}`: set `to.address`",
+            start.channel.0
+        );
+        Problem::invalid("no_address", "/to/address", detail)
+    })
+}

@@ -1,0 +1,133 @@
+//! The registry of channel drivers. It is the only code that maps an account to its implementation.
+
+use std::sync::LazyLock;
+
+use parking_lot::RwLock;
+use policy::documents::{ChannelAccount, EmailService, HttpService, PushService};
+use runtime::problem::Problem;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::Account;
+use crate::channel::{Capabilities, Channel, ChannelConfig};
+
+static DRIVERS: LazyLock<RwLock<Vec<Driver>>> = LazyLock::new(|| {
+    RwLock::new(vec![
+        Driver::new::<EmailService>("email"),
+        Driver::new::<HttpService>("http"),
+        Driver::new::<PushService>("push"),
+    ])
+});
+
+type Parsed = Result<Box<dyn ChannelConfig>, String>;
+
+/// A named channel implementation.
+#[derive(Clone, Copy)]
+pub struct Driver {
+    name: &'static str,
+    parse: fn(Value) -> Parsed,
+}
+
+impl Driver {
+    /// Creates the driver for accounts whose `driver.name` is `name`. Their `driver.options` are deserialized as `C`.
+    pub fn new<C: ChannelConfig + DeserializeOwned + 'static>(name: &'static str) -> Self {
+        Self {
+            name,
+            parse: parse::<C>,
+        }
+    }
+}
+
+fn parse<C: ChannelConfig + DeserializeOwned + 'static>(options: Value) -> Parsed {
+    let config: C = serde_path_to_error::deserialize(options).map_err(|error| error.to_string())?;
+    Ok(Box::new(config))
+}
+
+/// Adds a driver that is defined in another crate. Every node must call this before it starts.
+///
+/// # Errors
+/// Fails if a driver with the same name is already registered.
+pub fn register(driver: Driver) -> anyhow::Result<()> {
+    let mut drivers = DRIVERS.write();
+    let is_new = drivers.iter().all(|known| known.name != driver.name);
+    anyhow::ensure!(is_new, "the channel driver `{}` is already registered", driver.name);
+    drivers.push(driver);
+    Ok(())
+}
+
+/// Finds the driver of an account and deserializes its options.
+///
+/// # Errors
+/// Returns `unknown_driver` or `invalid_value` (422). The pointer is `at`, the account's location in a request, followed by the field.
+pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelConfig>, Problem> {
+    let (name, options) = account.driver_options();
+    let drivers = DRIVERS.read();
+    let Some(driver) = drivers.iter().find(|driver| driver.name == name) else {
+        let names: Vec<&str> = drivers.iter().map(|driver| driver.name).collect();
+        let detail = format!("unknown channel driver `{name}`; this build has {}", names.join(", "));
+        return Err(Problem::invalid("unknown_driver", format!("{at}/driver/name"), detail));
+    };
+    let config = (driver.parse)(options).map_err(|why| {
+        let detail = format!("invalid options for the channel driver `{name}`: {why}");
+        Problem::invalid("invalid_value", format!("{at}/driver/options"), detail)
+    })?;
+    let has_secret = |key: &str| account.driver.iter().any(|driver| driver.secrets.contains_key(key));
+    if let Some(key) = config.required_secrets().iter().find(|key| !has_secret(key)) {
+        let detail = format!("the channel driver `{name}` needs the secret `{key}`");
+        return Err(Problem::invalid(
+            "invalid_value",
+            format!("{at}/driver/secrets"),
+            detail,
+        ));
+    }
+    Ok(config)
+}
+
+/// Returns the configuration of a stored account.
+///
+/// # Errors
+/// Returns `channel_unusable` (422) if the account was saved by a build with other drivers.
+pub fn config(account: &ChannelAccount) -> Result<Box<dyn ChannelConfig>, Problem> {
+    config_at(account, "").map_err(|problem| Problem::unprocessable("channel_unusable", problem.detail))
+}
+
+/// Returns the capabilities of a stored account, or the defaults if [`config`] fails.
+pub fn capabilities(account: &ChannelAccount) -> Capabilities {
+    config(account).map(|config| config.capabilities()).unwrap_or_default()
+}
+
+/// An account that is ready to send and receive.
+pub struct ActiveChannel {
+    /// The account's `channel`, which is the name that rules and reports use.
+    pub channel_name: String,
+    /// The account's options.
+    pub config: Box<dyn ChannelConfig>,
+    /// The connection to the provider.
+    pub channel: Box<dyn Channel>,
+}
+
+impl ActiveChannel {
+    /// Builds the channel of `account` with its driver.
+    ///
+    /// # Errors
+    /// Returns the reason if the driver is unknown, or refuses the options or secrets.
+    pub fn build(account: &Account) -> Result<Self, String> {
+        let config = config(&account.settings).map_err(|problem| problem.detail)?;
+        Ok(Self {
+            channel_name: account.settings.channel.clone(),
+            channel: config.build(account)?,
+            config,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_driver_cannot_replace_another() {
+        let error = register(Driver::new::<PushService>("email")).unwrap_err();
+        assert_eq!(error.to_string(), "the channel driver `email` is already registered");
+    }
+}

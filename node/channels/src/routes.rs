@@ -1,0 +1,251 @@
+//! The route at which providers deliver inbound messages and delivery receipts. See [`crate`].
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::{RawQuery, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use encoding_rs::{Encoding, UTF_8};
+use engine::{AppState, query};
+use engine::http::input::At;
+use engine::service::addresses::generated_customer_id;
+use engine::service::reads::secrets_of;
+use percent_encoding::percent_decode_str;
+use policy::documents::ChannelAccount;
+use protocol::attribute::Attribute;
+use routing::channels::{Fate, Sent, provider_id};
+use routing::ids::TenantId;
+use runtime::metrics;
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::{Account, Channels, is_hopeless, note_fate, receive};
+use crate::channel::{DeliveryReceipt, DeliveryStatus, RemoteFile, WebhookError, WebhookRequest};
+use crate::registry::ActiveChannel;
+
+/// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
+const ANSWER_UNTIL: &str = "answer_until_ms";
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(call)).routes(routes!(try_out))
+}
+
+/// For the messaging service of a channel: what its customers say, and what became of answers. It is told that all is well when all of it is on disk at a
+/// majority of servers; otherwise it has to come again.
+#[utoipa::path(
+    post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    request_body(content = Vec<u8>, content_type = "application/json"),
+    responses((status = 200, description = "Taken", body = String))
+)]
+pub async fn call(
+    State(state): State<AppState>,
+    at: At<(TenantId, String)>,
+    query: RawQuery,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    take(&state, at, query, &headers, &body).await
+}
+
+/// The same for services that call with parameters alone, or only ask whether the address is right.
+#[utoipa::path(
+    get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    responses((status = 200, description = "Taken", body = String))
+)]
+pub async fn try_out(
+    State(state): State<AppState>,
+    at: At<(TenantId, String)>,
+    query: RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    take(&state, at, query, &headers, &[]).await
+}
+
+fn unknown_channel(name: &str) -> Problem {
+    let detail = format!("this tenant has no channel account `{name}` that receives webhooks");
+    Problem::not_found("unknown_channel", detail)
+}
+
+async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<ActiveChannel>, Problem> {
+    if !state.backend.directory().tenants.contains_key(&tenant) {
+        return Err(unknown_channel(name));
+    }
+    let settings: Option<ChannelAccount> = state.document(tenant, name).await?;
+    let settings = settings.ok_or_else(|| unknown_channel(name))?;
+    let mut secrets = secrets_of(state, tenant, settings.secrets()).await?;
+    let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
+    // The caller is not authenticated yet, so only the log has the reason.
+    ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
+        tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are refused");
+        unknown_channel(name)
+    })
+}
+
+async fn take(
+    state: &AppState,
+    At((tenant, name)): At<(TenantId, String)>,
+    RawQuery(query): RawQuery,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> Result<Response, Problem> {
+    let key = (tenant, name.clone());
+    let active = state.extension::<Channels>().get_or_load(key, load(state, tenant, &name)).await?;
+    let query = parameters(&query.unwrap_or_default());
+    let request = WebhookRequest {
+        query: &query,
+        headers,
+        body,
+    };
+    let payload = match active.channel.parse_webhook(&request) {
+        Ok(payload) => payload,
+        Err(WebhookError::Unsupported) => return Err(unknown_channel(&name)),
+        Err(WebhookError::BadSignature) => {
+            metrics::auth_failure("channel");
+            let detail = "this call is not signed by the channel's service";
+            tracing::info!(%tenant, channel = name, detail, "a call is refused");
+            return Err(Problem::new(StatusCode::UNAUTHORIZED, "bad_signature", detail));
+        }
+        Err(WebhookError::Malformed(why)) => {
+            tracing::warn!(%tenant, channel = name, why, "a webhook request cannot be parsed");
+            metrics::channel_received(false);
+            return Err(Problem::bad_request("invalid_webhook", why));
+        }
+    };
+    if let Some(challenge) = payload.challenge {
+        return Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], challenge).into_response());
+    }
+    let window_hours = active.config.capabilities().reply_window_hours;
+    let window_ms = window_hours.map(|hours| i64::from(hours) * 3_600_000);
+    for (mut message, files) in payload.messages {
+        message.from = active.config.normalize_address(message.from);
+        if let Some(window_ms) = window_ms {
+            let until_ms = i64::try_from(now_ms()).unwrap_or_default() + window_ms;
+            message
+                .attributes
+                .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
+        }
+        for RemoteFile { url, name: given } in files {
+            match active.channel.download(&url).await {
+                Ok(content) => {
+                    let given = given.unwrap_or_else(|| called(&url, &message.id, &content));
+                    message.files.push((given, content));
+                }
+                Err(why) => {
+                    tracing::warn!(%tenant, channel = name, why, "a file that came with a message could not be had");
+                    // The agent can ask for it again.
+                    message.text += &format!("\n(a file could not be fetched: {why})");
+                }
+            }
+        }
+        let taken = receive(state, tenant, (&name, &active.channel_name), message).await;
+        metrics::channel_received(taken.is_ok());
+        match taken {
+            // It would be refused for ever, and hold up what came with it.
+            Err(problem) if is_hopeless(&problem) => {
+                tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is refused");
+            }
+            Err(problem) => {
+                tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is not taken now, and has to come again");
+                return Err(problem);
+            }
+            Ok(_) => {}
+        }
+    }
+    if payload.without_sender > 0 {
+        let count = payload.without_sender;
+        tracing::warn!(%tenant, channel = name, count, "messages are lost: the webhook request names no sender");
+        (0..count).for_each(|_| metrics::channel_received(false));
+    }
+    for receipt in payload.receipts {
+        note(state, tenant, (&name, &active), receipt).await?;
+    }
+    // Without a word: a gateway for text messages would send it to the customer.
+    Ok(StatusCode::OK.into_response())
+}
+
+/// Parameters of an address. Gateways for text messages write each in the alphabet that `charset` names.
+fn parameters(query: &str) -> Vec<(String, String)> {
+    let parts = query.split('&').filter(|part| !part.is_empty());
+    let parts = parts.map(|part| part.split_once('=').unwrap_or((part, "")));
+    let bytes = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Vec<u8>>();
+    let all: Vec<_> = parts.map(|(name, value)| (bytes(name), bytes(value))).collect();
+    let charset = all.iter().find(|(name, _)| name == b"charset");
+    let encoding = charset
+        .and_then(|(_, label)| Encoding::for_label(label))
+        .unwrap_or(UTF_8);
+    // Only what somebody wrote: the rest is numbers and keys.
+    let decoded = |(name, value): (Vec<u8>, Vec<u8>)| {
+        let encoding = if name == b"text" { encoding } else { UTF_8 };
+        let value = encoding.decode_without_bom_handling(&value).0.into_owned();
+        (String::from_utf8_lossy(&name).into_owned(), value)
+    };
+    all.into_iter().map(decoded).collect()
+}
+
+fn called(url: &str, id: &str, content: &[u8]) -> String {
+    let last = url.split(['?', '#']).next().and_then(|path| path.rsplit('/').next());
+    match (last.filter(|last| last.contains('.')), infer::get(content)) {
+        (Some(last), _) => last.to_owned(),
+        (None, Some(kind)) => format!("{id}.{}", kind.extension()),
+        (None, None) => id.to_owned(),
+    }
+}
+
+async fn note(
+    state: &AppState,
+    tenant: TenantId,
+    (name, active): (&str, &ActiveChannel),
+    receipt: DeliveryReceipt,
+) -> Result<(), Problem> {
+    let fate = match receipt.status {
+        DeliveryStatus::Delivered => Fate::Delivered,
+        DeliveryStatus::Read => Fate::Read,
+        DeliveryStatus::Failed(why) => Fate::Failed(why),
+    };
+    let address = active.config.normalize_address(receipt.to);
+    let question = query::ContactsByAddress {
+        channel: routing::ids::Channel(active.channel_name.clone()),
+        address: address.clone(),
+    };
+    let owners = state.ask(tenant, question).await?;
+    // A conversation keeps the customer ID that it started with, also after a merge.
+    let mut customers: Vec<_> = (owners.into_iter())
+        .flat_map(|owner| [vec![owner.customer], owner.others].concat())
+        .collect();
+    // A campaign may have used this ID before the address was added to a profile.
+    let generated = generated_customer_id(&active.channel_name, &address);
+    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, Fate::Failed(_))) {
+        customers.push(generated);
+    }
+    let id = provider_id(name, &receipt.id);
+    for customer in customers {
+        note_fate(state, (tenant, name), Sent::Known { customer, id }, fate.clone()).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_read_in_its_alphabet() {
+        let text = |query: &str| parameters(query).remove(0).1;
+        assert_eq!(
+            text("text=%7D%0D%67%1F%30%6F%FF%1F&charset=UTF-16BE&from=%2B81"),
+            "納期は？"
+        );
+        assert_eq!(text("text=Gr%FC%DFe+aus&charset=windows-1252"), "Grüße aus");
+        assert_eq!(text("text=%E7%B4%8D&charset=UTF-8"), "納");
+        assert_eq!(
+            parameters("a=%2B81&&b"),
+            [("a".to_owned(), "+81".to_owned()), ("b".to_owned(), String::new())]
+        );
+    }
+}

@@ -1,0 +1,14 @@
+//! Tests of this crate's routes on the in-memory backend.
+
+mod inbound;
+mod outbound;
+mod widget;
+
+use std::sync::Arc;
+
+use runtime::config::settings;
+use testing::Rig;
+
+async fn rig() -> Rig {
+    Rig::new(vec![Arc::new(webhooks::WebhooksFeature), Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()), Arc::new(crate::ChannelsFeature::default())]).await
+}

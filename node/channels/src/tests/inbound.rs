@@ -1,0 +1,178 @@
+//! Messages from asynchronous channels are always accepted, and a channel that no agent takes is reported.
+
+use serde_json::{Value, json};
+use testing::{AIKO, OURS, QUEUE, Rig, customer, supervisor};
+
+use crate::email::inbound::{Intake, MailboxCache, TenantMailbox, take};
+
+fn path(rest: &str) -> String {
+    format!("/v1/admin/tenants/{OURS}/{rest}")
+}
+
+async fn put(rig: &Rig, rest: &str, body: Value) {
+    rig.admin("PUT", &path(rest), Some(body)).await.ok();
+}
+
+async fn get(rig: &Rig, rest: &str) -> Value {
+    rig.admin("GET", &path(rest), None).await.ok()
+}
+
+/// Returns a tenant with an SMS account and a mailbox. Its only agent takes `web_chat` alone.
+async fn with_accounts() -> Rig {
+    let rig = crate::tests::rig().await;
+    put(&rig, "documents/secret/key", json!({"value": "ours"})).await;
+    let sms = json!({"channel": "sms", "http": {
+        "secrets": {"key": "key"},
+        "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
+        "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
+        "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
+    }});
+    put(&rig, "documents/channel/texts", sms).await;
+    put(
+        &rig,
+        "documents/channel/mailbox",
+        json!({"channel": "email", "email": mailbox()}),
+    )
+    .await;
+    rig
+}
+
+fn mailbox() -> Value {
+    json!({"address": "support@shop.example", "smtp": "smtp://127.0.0.1:25"})
+}
+
+#[tokio::test]
+async fn a_new_mailbox_is_known_at_once() {
+    let (rig, boxes) = (crate::tests::rig().await, MailboxCache::default());
+    assert!(boxes.all(&rig.state).await.unwrap().is_empty());
+    let account = json!({"channel": "email", "email": mailbox()});
+    put(&rig, "documents/channel/mailbox", account).await;
+    let known = boxes.including(&rig.state, "support@shop.example").await.unwrap();
+    assert!(known.contains_key("support@shop.example"));
+}
+
+/// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.
+async fn both_are_queued(rig: &Rig, sender: &str) {
+    let before = waiting(rig).await;
+    let url = format!("/v1/channels/{OURS}/texts?key=ours&id={sender}&from={sender}&text=hello");
+    let got = Rig::send(&rig.public, Rig::request("GET", &url, None, None)).await;
+    assert_eq!(got.status, 200, "{got:?}");
+
+    // LMTP and IMAP both deliver through `take`.
+    let to = TenantMailbox {
+        tenant: OURS,
+        account: "mailbox".to_owned(),
+        channel: "email".to_owned(),
+        said: serde_json::from_value(mailbox()).unwrap(),
+    };
+    let from = format!("{sender}@home.example");
+    let mail = format!("From: {from}\r\nMessage-ID: <{from}>\r\nSubject: Help\r\n\r\nHello\r\n");
+    if let Intake::Retry(why) | Intake::Rejected(why) =
+        take(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
+    {
+        panic!("the email was refused: {why}");
+    }
+    assert_eq!(waiting(rig).await, before + 2);
+}
+
+async fn waiting(rig: &Rig) -> usize {
+    let page = rig.get("/v1/conversations", &supervisor()).await.ok();
+    let all = page["conversations"].as_array().unwrap();
+    all.iter().filter(|one| one["phase"] == "waiting").count()
+}
+
+async fn chat_refusal(rig: &Rig) -> String {
+    let start = json!({"channel": "web_chat"});
+    let got = rig.post("/v1/conversations", &customer("zoe"), start).await;
+    got.problem().1.to_owned()
+}
+
+#[tokio::test]
+async fn a_channel_without_agents_queues_its_messages_and_warns() {
+    let rig = with_accounts().await;
+    both_are_queued(&rig, "ann").await;
+    let warned = async || {
+        let findings = get(&rig, "policy/lint").await;
+        let all = findings["findings"].as_array().unwrap().iter();
+        let warnings = all.filter(|one| one["code"] == "channel_without_agents");
+        warnings.map(|one| one["of"].clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(warned().await, ["channel `mailbox`", "channel `texts`"]);
+    let statuses = get(&rig, "channels").await;
+    for status in [&statuses["channels"][0], &statuses["channels"][1]] {
+        assert_eq!(status["state"], "no_agents", "{status}");
+        assert_eq!(status["warnings"][0]["code"], "channel_without_agents");
+    }
+
+    put(
+        &rig,
+        &format!("agents/{AIKO}"),
+        json!({"name": "aiko", "queues": [QUEUE]}),
+    )
+    .await;
+    assert_eq!(warned().await, [""; 0], "the default capacity takes every channel");
+    let status = &get(&rig, "channels").await["channels"][0];
+    assert_eq!((&status["state"], status.get("warnings")), (&json!("running"), None));
+}
+
+#[tokio::test]
+async fn messages_are_queued_where_a_live_chat_is_refused() {
+    let rig = with_accounts().await;
+    let queue = format!("queues/{QUEUE}?force=true");
+    both_are_queued(&rig, "ann").await;
+
+    put(&rig, &queue, json!({"name": "support", "length_max": 1})).await;
+    assert_eq!(chat_refusal(&rig).await, "queue_full");
+    both_are_queued(&rig, "bob").await;
+
+    let calendar = routing::ids::CalendarId(7);
+    let never_open = json!({"name": "never", "time_zone": "UTC", "weekly": []});
+    put(&rig, &format!("calendars/{calendar}?force=true"), never_open).await;
+    put(&rig, &queue, json!({"name": "support", "calendar": calendar})).await;
+    assert_eq!(chat_refusal(&rig).await, "queue_closed");
+    both_are_queued(&rig, "cleo").await;
+
+    let second = routing::ids::QueueId(QUEUE.0 + 1);
+    put(&rig, &format!("queues/{second}"), json!({"name": "sales"})).await;
+    put(&rig, "rules?force=true", json!({"rules": []})).await;
+    assert_eq!(chat_refusal(&rig).await, "no_queue");
+    both_are_queued(&rig, "dora").await;
+}
+
+#[tokio::test]
+async fn an_agent_takes_every_channel_unless_channels_are_listed() {
+    let rig = crate::tests::rig().await;
+    let agent = format!("agents/{AIKO}");
+    for (capacity, total, takes_others) in [
+        (json!({}), 3, true),
+        (json!({"total": 5}), 5, true),
+        (
+            json!({"total": 2, "channels": {"sms": {"concurrent_max": 2}}}),
+            2,
+            false,
+        ),
+        (json!({"total": 2, "channels": {}, "other_channels": true}), 2, true),
+    ] {
+        put(
+            &rig,
+            &agent,
+            json!({"name": "aiko", "queues": [QUEUE], "capacity": capacity}),
+        )
+        .await;
+        let saved = &get(&rig, &agent).await["settings"]["capacity"];
+        assert_eq!(
+            (&saved["total"], saved["other_channels"] == true),
+            (&json!(total), takes_others),
+            "{capacity}"
+        );
+    }
+
+    // Customers choose the channel's name, so there is a limit on how many they can invent.
+    for number in 0..=routing::limits::CHANNELS_MAX {
+        let start = json!({"channel": format!("channel-{number}")});
+        let got = rig
+            .post("/v1/conversations", &customer(&format!("c{number}")), start)
+            .await;
+        assert_eq!(got.status == 201, number < routing::limits::CHANNELS_MAX, "{got:?}");
+    }
+}

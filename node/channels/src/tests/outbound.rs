@@ -1,0 +1,247 @@
+//! Conversations that staff start on a channel, and replies that cannot be delivered.
+
+use routing::channels::{Fate, Reach, Route, Sent, provider_id};
+use routing::command::Command;
+use serde_json::{Value, json};
+use testing::{AIKO, Got, OURS, Rig, agent, customer, supervisor};
+
+async fn put(rig: &Rig, document: &str, body: Value) {
+    let path = format!("/v1/admin/tenants/{OURS}/documents/{document}");
+    rig.admin("PUT", &path, Some(body)).await.ok();
+}
+
+async fn delete(rig: &Rig, document: &str) {
+    let path = format!("/v1/admin/tenants/{OURS}/documents/{document}");
+    rig.admin("DELETE", &path, None).await.ok();
+}
+
+fn mailbox(paused: bool) -> Value {
+    json!({"channel": "email", "paused": paused, "email": {"address": "help@shop.example", "smtp": "smtp://127.0.0.1:9"}})
+}
+
+/// Adds the account `gateway`, which knows customers by their Japanese phone numbers.
+async fn add_gateway(rig: &Rig, channel: &str) {
+    put(rig, "secret/key", json!({"value": "ours"})).await;
+    let gateway = json!({"channel": channel, "http": {
+        "secrets": {"key": "key"}, "country": "81",
+        "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
+        "receive": {"when": "has(event.text)", "id": "event.id", "from": "event.from", "text": "event.text"},
+        "receipts": {"when": "has(event.state)", "id": "event.id", "to": "event.to", "state": "event.state", "reason": "'blocked'"},
+        "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
+    }});
+    put(rig, "channel/gateway", gateway).await;
+}
+
+async fn gateway_calls(rig: &Rig, query: &str) {
+    let path = format!("/v1/channels/{OURS}/gateway?key=ours&{query}");
+    let got = Rig::send(&rig.public, Rig::request("GET", &path, None, None)).await;
+    assert_eq!(got.status, 200, "{got:?}");
+}
+
+async fn start(rig: &Rig, channel: &str, customer: &str, mut body: Value) -> Got {
+    body["channel"] = json!(channel);
+    body["customer"] = json!(customer);
+    body["message"] = json!({"text": "It is ready."});
+    rig.post("/v1/conversations", &agent("aiko"), body).await
+}
+
+fn id_of(started: Got) -> String {
+    started.ok()["receipt"]["conversation"].as_str().unwrap().to_owned()
+}
+
+/// Returns `account address` if the entry is waiting to be sent.
+fn unsent(rig: &Rig, conversation: &str, seq: u64) -> Option<String> {
+    let state = rig.node.state.read();
+    match state.tenant(OURS).unwrap().route(conversation.parse().unwrap(), seq) {
+        Route::Unsent(Reach { account, address }) => Some(format!("{account} {address}")),
+        Route::Settled | Route::Untracked => None,
+    }
+}
+
+async fn contents(rig: &Rig, conversation: &str) -> Vec<Value> {
+    let path = format!("/v1/conversations/{conversation}/entries");
+    let page = rig.get(&path, &supervisor()).await.ok();
+    let entries = page["entries"].as_array().unwrap().iter();
+    entries.map(|entry| entry["content"].clone()).collect()
+}
+
+async fn add_address(rig: &Rig, customer: &str, channel: &str, address: &str) {
+    let news = json!({"add_addresses": [{"channel": channel, "address": address}]});
+    let path = format!("/v1/customers/{customer}");
+    rig.call("PATCH", &path, &supervisor(), news).await.ok();
+}
+
+#[tokio::test]
+async fn a_start_without_a_route_is_refused() {
+    let rig = crate::tests::rig().await;
+    let refused = async |body: Value, status: u16, code: &str| {
+        assert_eq!(start(&rig, "email", "kai", body).await.problem(), (status, code));
+    };
+    let to_kai = json!({"to": {"address": "kai@example.net"}});
+    refused(to_kai.clone(), 422, "no_channel_account").await;
+    put(&rig, "channel/help", mailbox(true)).await;
+    refused(to_kai.clone(), 409, "channel_paused").await;
+    put(&rig, "channel/help", mailbox(false)).await;
+    refused(json!({}), 422, "no_address").await;
+    refused(json!({"to": {"address": "kai"}}), 422, "invalid_address").await;
+    refused(json!({"to": {"account": "sales"}}), 422, "no_channel_account").await;
+    refused(
+        json!({"to": {"account": "help", "external": true}}),
+        422,
+        "invalid_value",
+    )
+    .await;
+    add_address(&rig, "kai", "email", "kai@home.example").await;
+    refused(
+        json!({"to": {"address": "a@example.org, b@example.org"}}),
+        422,
+        "invalid_address",
+    )
+    .await;
+    add_address(&rig, "kai", "email", "kai@work.example").await;
+    refused(json!({}), 422, "ambiguous_address").await;
+    put(&rig, "channel/sales", mailbox(false)).await;
+    refused(to_kai.clone(), 422, "ambiguous_channel_account").await;
+
+    add_gateway(&rig, "sms").await;
+    add_address(&rig, "liv", "sms", "+819011112222").await;
+    let of_liv = start(&rig, "sms", "kai", json!({"to": {"address": "090-1111-2222"}})).await;
+    assert_eq!(of_liv.problem(), (409, "address_in_use"));
+    let by_customer = rig.post("/v1/conversations", &customer("kai"), to_kai).await;
+    assert_eq!(by_customer.status, 403, "customers cannot send mail to others");
+    let all = rig.get("/v1/conversations", &supervisor()).await.ok();
+    assert_eq!(all["conversations"], json!([]));
+}
+
+#[tokio::test]
+async fn a_start_finds_the_account_and_the_address() {
+    let rig = crate::tests::rig().await;
+    put(&rig, "channel/help", mailbox(false)).await;
+    put(&rig, "channel/old", mailbox(true)).await;
+    add_gateway(&rig, "sms").await;
+    add_address(&rig, "kai", "email", "kai@example.net").await;
+    let cases = [
+        ("email", "kai", json!({}), Some("help kai@example.net")),
+        (
+            "email",
+            "liv",
+            json!({"attributes": {"email": "Liv@Example.net"}}),
+            Some("help liv@example.net"),
+        ),
+        (
+            "email",
+            "email:joy@example.net",
+            json!({}),
+            Some("help joy@example.net"),
+        ),
+        (
+            "sms",
+            "kai",
+            json!({"attributes": {"phone": "090-1234-5678"}}),
+            Some("gateway +819012345678"),
+        ),
+        (
+            "sms",
+            "liv",
+            json!({"to": {"address": "090-1111-2222"}}),
+            Some("gateway +819011112222"),
+        ),
+        ("web_chat", "kai", json!({}), None),
+        ("voice", "kai", json!({"callback": "+819012345678"}), None),
+        ("in_app", "kai", json!({"to": {"external": true}}), None),
+    ];
+    for (channel, customer, body, route) in cases {
+        let id = id_of(start(&rig, channel, customer, body).await);
+        assert_eq!(unsent(&rig, &id, 1).as_deref(), route, "{channel} {customer}");
+    }
+}
+
+#[tokio::test]
+async fn the_answer_to_a_started_conversation_joins_it() {
+    let rig = crate::tests::rig().await;
+    add_gateway(&rig, "sms").await;
+    let id = id_of(start(&rig, "sms", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
+    gateway_calls(&rig, "id=1&from=819012345678&text=thanks").await;
+    assert_eq!(contents(&rig, &id).await[1]["body"]["text"], "thanks");
+}
+
+#[tokio::test]
+async fn writing_to_an_email_address_does_not_assign_it_to_the_customer() {
+    let rig = crate::tests::rig().await;
+    let mailbox = json!({"address": "help@shop.example", "smtp": "smtp://127.0.0.1:25"});
+    put(&rig, "channel/help", json!({"channel": "email", "email": mailbox})).await;
+    id_of(start(&rig, "email", "visitor", json!({"to": {"address": "hana@example.org"}})).await);
+
+    // Otherwise all later email from this address would be readable with the visitor's token.
+    let again = start(&rig, "email", "visitor", json!({})).await;
+    assert_eq!(again.problem(), (422, "no_address"));
+}
+
+#[tokio::test]
+async fn replies_fail_visibly_when_their_account_is_deleted() {
+    let rig = crate::tests::rig().await;
+    // The rig's agents only take this channel.
+    add_gateway(&rig, "web_chat").await;
+    let id = id_of(start(&rig, "web_chat", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
+    let aiko = agent("aiko");
+    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    let epoch = rig.offer(&id, AIKO).0;
+    let path = format!("/v1/conversations/{id}");
+    let act = async |act: &str, body: Value| rig.post(&format!("{path}/{act}"), &aiko, body).await.ok();
+    act("offer/accept", json!({"epoch": epoch})).await;
+
+    delete(&rig, "channel/gateway").await;
+    let reply = act("messages", json!({"body": {"text": "Still there?"}})).await;
+    act("close", json!({})).await;
+
+    let contents = contents(&rig, &id).await;
+    let failures: Vec<&Value> = contents.iter().filter(|entry| entry["kind"] == "undelivered").collect();
+    let failed: Vec<&Value> = failures.iter().map(|failure| &failure["of"]).collect();
+    assert_eq!(
+        failed,
+        [&json!(1), &reply["seq"]],
+        "written before and after the deletion"
+    );
+    let listed = rig.get("/v1/me/mentions", &aiko).await.ok();
+    let listed = listed["mentions"].as_array().unwrap().iter();
+    let listed: Vec<&Value> = listed.map(|mention| &mention["entry"]["content"]).collect();
+    assert_eq!(
+        listed,
+        failures[..1],
+        "the desk shows one notification per conversation, also after it was closed"
+    );
+}
+
+#[tokio::test]
+async fn a_reply_keeps_its_route_when_the_customer_changes_accounts() {
+    let rig = crate::tests::rig().await;
+    add_gateway(&rig, "sms").await;
+    let path = format!("/v1/admin/tenants/{OURS}/documents/channel/gateway");
+    let copy = rig.admin("GET", &path, None).await.ok()["document"].clone();
+    put(&rig, "channel/second", copy).await;
+    let to = json!({"to": {"account": "second", "address": "090-1234-5678"}});
+    let id = id_of(start(&rig, "sms", "kai", to).await);
+    gateway_calls(&rig, "id=1&from=819012345678&text=hello").await;
+    assert_eq!(contents(&rig, &id).await.len(), 2);
+    assert_eq!(unsent(&rig, &id, 1).as_deref(), Some("second +819012345678"));
+}
+
+#[tokio::test]
+async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
+    let rig = crate::tests::rig().await;
+    add_gateway(&rig, "sms").await;
+    let id = id_of(start(&rig, "sms", "guest", json!({"to": {"address": "090-1234-5678"}})).await);
+    let sent = Sent::Entry {
+        conversation: id.parse().unwrap(),
+        seq: 1,
+    };
+    let fate = Fate::Taken(Some(provider_id("gateway", "m1")));
+    rig.run(OURS, Command::Fate { sent, fate });
+    assert_eq!(unsent(&rig, &id, 1), None);
+    let merge = json!({"other": "guest"});
+    rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();
+
+    gateway_calls(&rig, "id=m1&to=819012345678&state=failed").await;
+    let failure = json!({"kind": "undelivered", "of": 1, "why": "blocked"});
+    assert_eq!(contents(&rig, &id).await.last(), Some(&failure));
+}

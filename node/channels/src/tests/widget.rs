@@ -1,0 +1,52 @@
+//! The widget: whose pages may have it, and who its visitors are.
+
+use axum::body::Body;
+use axum::http::Request;
+use engine::service::auth::origin_in;
+use serde_json::{Value, json};
+use testing::{Got, OURS, Rig};
+
+const SHOP: &str = "https://shop.example";
+
+async fn ask(rig: &Rig, method: &str, name: &str, origin: &str, body: Value) -> Got {
+    let path = format!("/v1/widgets/{OURS}/{name}");
+    let request = Request::builder().method(method).uri(path).header("origin", origin);
+    let request = request.header("content-type", "application/json");
+    let body = if method == "GET" {
+        Body::empty()
+    } else {
+        Body::from(body.to_string())
+    };
+    Rig::send(&rig.public, request.body(body).unwrap()).await
+}
+
+#[tokio::test]
+async fn pages_of_the_tenant_have_it_and_their_visitors_are_known_again() {
+    let rig = crate::tests::rig().await;
+    let widget = json!({ "kind": "widget", "name": "shop", "document": { "origins": [SHOP], "color": "#1f6f5c" } });
+    let path = format!("/v1/admin/tenants/{OURS}/documents");
+    let changes = json!({ "changes": [widget] });
+    rig.admin("POST", &path, Some(changes)).await.ok();
+
+    let shown = ask(&rig, "GET", "shop", SHOP, Value::Null).await.ok();
+    assert_eq!(shown["widget"]["color"], "#1f6f5c");
+    assert!(shown["availability"]["can_wait"].is_boolean(), "{shown}");
+    for method in ["GET", "POST"] {
+        let elsewhere = ask(&rig, method, "shop", "https://evil.example", json!({})).await;
+        assert_eq!(elsewhere.problem(), (403, "origin_not_allowed"));
+        let unknown = ask(&rig, method, "shoppe", SHOP, json!({})).await;
+        assert_eq!(unknown.problem(), (404, "unknown_widget"));
+    }
+
+    let visit = async |body| {
+        let got = ask(&rig, "POST", "shop", SHOP, body).await.ok();
+        got["token"].as_str().unwrap().to_owned()
+    };
+    let who = async |token: &str| rig.get("/v1/me", token).await.ok()["customer"].clone();
+    let first = visit(json!({})).await;
+    assert_eq!(origin_in(&first).as_deref(), Some(SHOP), "no other page can use it");
+    let again = visit(json!({ "token": first })).await;
+    let other = visit(json!({ "token": "made up" })).await;
+    assert_eq!(who(&first).await, who(&again).await);
+    assert_ne!(who(&first).await, who(&other).await);
+}

@@ -1,0 +1,232 @@
+//! The `push` driver: Web Push notifications (RFC 8030, 8291 and 8292) for customers who have left a live chat.
+//!
+//! The browser chooses the endpoint, so only those of the configured push services are called.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
+use policy::documents::PushService;
+use protocol::token::unix_now_s;
+use reqwest::Url;
+use routing::features::PushSubscription;
+use runtime::http_client::{client, short};
+use serde::Serialize;
+use serde_json::json;
+use web_push_native::{Auth, WebPushBuilder};
+use web_push_native::p256::{PublicKey, SecretKey};
+use web_push_native::p256::elliptic_curve::sec1::ToEncodedPoint;
+use web_push_native::p256::pkcs8::EncodePrivateKey;
+
+use crate::Account;
+use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, FileDelivery, SendResult};
+use crate::message::OutboundMessage;
+
+/// A browser that is off for longer is not told any more; the message is in the chat.
+const KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
+/// Makers of browsers refuse signatures that hold for longer than a day.
+const SIGNED_FOR_S: u64 = 12 * 3_600;
+/// Of what was said. The whole has to fit into four kilobytes.
+const SHOWN_CHARS: usize = 200;
+
+impl ChannelConfig for PushService {
+    fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
+        Ok(Box::new(WebPushChannel::new(self, account)?))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            address_kind: AddressKind::PushSubscription,
+            // A notification replaces an earlier one with the same tag.
+            idempotent: true,
+            ..Capabilities::default()
+        }
+    }
+}
+
+/// The Web Push client of one account.
+struct WebPushChannel {
+    key: EncodingKey,
+    public: String,
+    config: PushService,
+}
+
+#[derive(Serialize)]
+struct Claims<'a> {
+    aud: &'a str,
+    exp: u64,
+    sub: &'a str,
+}
+
+fn secret(private: &str) -> Result<SecretKey, String> {
+    let wrong = "its key is no private key as `npx web-push generate-vapid-keys` writes it";
+    let bytes = URL_SAFE_NO_PAD.decode(private.trim().trim_end_matches('='));
+    SecretKey::from_slice(&bytes.map_err(|_| wrong)?).map_err(|_| wrong.to_owned())
+}
+
+/// What a browser has to be given for the notifications of an account, from its private key.
+///
+/// # Errors
+/// It is no such key: in words.
+pub fn public_key(private: &str) -> Result<String, String> {
+    let point = secret(private)?.public_key().to_encoded_point(false);
+    Ok(URL_SAFE_NO_PAD.encode(point.as_bytes()))
+}
+
+impl WebPushChannel {
+    /// Fails if the VAPID key is missing or malformed.
+    fn new(config: &PushService, account: &Account) -> Result<Self, String> {
+        let private = account.secrets.get(&config.key).ok_or("its key is not there")?;
+        let der = secret(private)?.to_pkcs8_der().map_err(|error| error.to_string())?;
+        Ok(Self {
+            key: EncodingKey::from_ec_der(der.as_bytes()),
+            public: public_key(private)?,
+            config: config.clone(),
+        })
+    }
+
+    /// Whether it goes to a maker of browsers. A customer names it, and what stands before the host's end is not always the host.
+    fn is_known(&self, endpoint: &Url) -> bool {
+        let host = endpoint.origin().ascii_serialization() + "/";
+        let is = |known: &String| match known.split_once('*') {
+            Some((begin, end)) => host.strip_prefix(begin).is_some_and(|rest| rest.ends_with(end)),
+            None => Url::parse(known).is_ok_and(|known| endpoint.as_str().starts_with(known.as_str())),
+        };
+        let is_plain = endpoint.username().is_empty() && endpoint.password().is_none();
+        is_plain && self.config.allowed_endpoints.iter().any(is)
+    }
+
+    fn request(&self, to: &PushSubscription, said: &str) -> Result<reqwest::Request, String> {
+        let wrong = |_| "their browser has given no usable address".to_owned();
+        let decoded = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
+        let theirs = PublicKey::from_sec1_bytes(&decoded(&to.p256dh).map_err(wrong)?);
+        let theirs = theirs.map_err(|error| error.to_string())?;
+        let auth = decoded(&to.auth).map_err(wrong)?;
+        let auth: [u8; 16] = auth
+            .try_into()
+            .map_err(|_| "their browser has given no usable address")?;
+        let auth = Auth::from(auth);
+        let url: Url = to.endpoint.parse().map_err(|_| "it is no address")?;
+        let endpoint = to
+            .endpoint
+            .parse()
+            .map_err(|_| "their browser has given no usable address")?;
+        let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(KEPT_FOR);
+        let request = builder.build(said.as_bytes()).map_err(|error| error.to_string())?;
+        let claims = Claims {
+            aud: &url.origin().ascii_serialization(),
+            exp: unix_now_s() + SIGNED_FOR_S,
+            sub: &self.config.contact,
+        };
+        let signed = encode(&Header::new(Algorithm::ES256), &claims, &self.key).map_err(|error| error.to_string())?;
+        let mut request = reqwest::Request::try_from(request).map_err(|error| short(&error))?;
+        let value = format!("vapid t={signed}, k={}", self.public);
+        let value = value.parse().map_err(|_| "it cannot be signed")?;
+        request.headers_mut().insert(reqwest::header::AUTHORIZATION, value);
+        Ok(request)
+    }
+}
+
+#[async_trait]
+impl Channel for WebPushChannel {
+    /// A notification shows only the text or the file name. The chat has the rest, so it is not converted to text.
+    fn content(&self) -> ContentSupport {
+        ContentSupport {
+            choices_max: usize::MAX,
+            choice_max_chars: usize::MAX,
+            files: FileDelivery::NameOnly,
+            locations: true,
+            ..ContentSupport::default()
+        }
+    }
+
+    async fn send(&self, message: &OutboundMessage) -> SendResult {
+        let page = message.attributes.get("page");
+        let Some(to) = &message.push_subscription else {
+            return SendResult::AddressGone("their browser has given no address".to_owned());
+        };
+        if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
+            return SendResult::AddressGone(
+                "their browser's notifications go to nobody who is in `allowed_endpoints`".to_owned(),
+            );
+        }
+        let text = match &message.file {
+            Some(file) => &file.name,
+            None => &message.text,
+        };
+        let shown: String = text.chars().take(SHOWN_CHARS).collect();
+        let said =
+            json!({ "title": self.config.title, "body": shown, "url": page, "tag": message.conversation.to_string() });
+        let request = match self.request(to, &said.to_string()) {
+            Ok(request) => request,
+            Err(why) => return SendResult::AddressGone(why),
+        };
+        let http = match client() {
+            Ok(http) => http,
+            Err(why) => return SendResult::Retry(why, 0),
+        };
+        let answer = match http.execute(request).await {
+            Ok(answer) => answer,
+            // Twice the same notification is one: its tag is the same.
+            Err(error) => return SendResult::Retry(short(&error), 0),
+        };
+        match answer.status().as_u16() {
+            200..300 => SendResult::Accepted(None),
+            404 | 410 => SendResult::AddressGone("they want no notifications any more".to_owned()),
+            // Made for another key than ours is now: the next answer goes another way.
+            status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the browser's maker says {status}")),
+            status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the browser's maker says {status}"), 0),
+            status => SendResult::Rejected(format!("the browser's maker says {status}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use policy::documents::ChannelAccount;
+
+    use super::*;
+
+    /// The keys are of RFC 8292's example.
+    #[test]
+    fn browsers_are_told_the_key_that_goes_with_ours() {
+        let account: ChannelAccount = serde_json::from_value(json!({
+            "channel": "web_chat",
+            "push": { "key": "vapid", "contact": "mailto:web@shop.example", "title": "Shop" },
+        }))
+        .unwrap();
+        let private = URL_SAFE_NO_PAD.encode([7; 32]);
+        let account = Account {
+            name: "push".to_owned(),
+            settings: account,
+            secrets: BTreeMap::from([("vapid".to_owned(), private.clone())]),
+        };
+        let pusher = WebPushChannel::new(account.settings.push.as_ref().unwrap(), &account).unwrap();
+        assert_eq!(pusher.public, public_key(&private).unwrap());
+        assert_eq!(URL_SAFE_NO_PAD.decode(&pusher.public).unwrap().len(), 65);
+        assert!(public_key("too short").is_err());
+
+        for known in [
+            "https://fcm.googleapis.com/fcm/send/x",
+            "https://wns2-par02p.notify.windows.com/w/?token=x",
+        ] {
+            assert!(pusher.is_known(&known.parse().unwrap()), "{known}");
+        }
+        for other in [
+            "http://127.0.0.1:9200/",
+            "https://fcm.googleapis.com.example/x",
+            "https://x@127.0.0.1/.notify.windows.com/",
+            "https://evil.example/a.notify.windows.com/",
+            "https://x@evil.notify.windows.com/",
+            "https://10.0.0.5:9200?x.notify.windows.com/",
+            "https://10.0.0.5#x.notify.windows.com/",
+            "https://a.notify.windows.com:9200/",
+        ] {
+            assert!(!pusher.is_known(&other.parse().unwrap()), "{other}");
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! What the widget on other people's pages asks before anybody has said anything: what it looks like, whether somebody is there, and a token
+//! for a visitor whom nobody knows. Everything after that is what any customer may do.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use engine::{AppState, Reply};
+use engine::http::action::Act;
+use engine::http::input::{At, Given};
+use engine::http::receipt::ReceiptBody;
+use engine::service::TokenClaims;
+use engine::service::availability::{Availability, prospect};
+use engine::service::reads::secrets_of;
+use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
+use policy::documents::{ChannelAccount, Widget};
+use protocol::access::{Action, Identity, Who};
+use protocol::attribute::Attributes;
+use protocol::frames::web_chat;
+use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
+use routing::command::Command;
+use routing::features::PushSubscription;
+use routing::ids::{CustomerId, TenantId};
+use runtime::metrics;
+use runtime::cache::ResourceCache;
+use runtime::problem::Problem;
+use runtime::rate_limit::ClientAddress;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::{registry, web_push};
+
+/// A visitor's token.
+const TOKEN_S: u64 = 3_600;
+/// For so long after its end it still gets them another, as the same visitor.
+const COMES_BACK_S: u64 = 30 * 24 * 3_600;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(get, visit)).routes(routes!(set_push_subscription))
+}
+
+/// What a page shows of a widget before anybody has opened it.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct WidgetNow {
+    /// As the tenant has set it up.
+    pub widget: Widget,
+    /// Whether anybody is there.
+    pub availability: Availability,
+    /// What a browser needs to be told of answers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notifications: Option<Notifications>,
+}
+
+/// What a browser needs to be told of answers when the page is closed.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Notifications {
+    /// The account that sends them.
+    pub account: String,
+    /// Its public key, as `applicationServerKey` wants it, in Base64 for URLs.
+    pub key: String,
+    /// The service worker of the site.
+    pub worker: String,
+}
+
+/// Who comes back.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct WidgetVisitor {
+    /// An earlier token of theirs. It may have ended, up to thirty days ago: they are the same customer again.
+    pub token: Option<String>,
+}
+
+/// A token for a visitor.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct VisitorToken {
+    /// A customer's.
+    pub token: String,
+    /// When it ends.
+    pub expires_at_ms: u64,
+}
+
+/// A cache of widgets and their availability.
+pub type Widgets = ResourceCache<WidgetNow>;
+
+/// Id of the key that signs the tokens of a tenant's visitors.
+fn kid(tenant: TenantId) -> String {
+    format!("widget.{tenant}")
+}
+
+fn unknown(name: &str) -> Problem {
+    let detail = format!("there is no widget `{name}` of this tenant: a document of the kind `widget` makes one");
+    Problem::not_found("unknown_widget", detail)
+}
+
+async fn find(state: &AppState, tenant: TenantId, name: String) -> Result<Arc<WidgetNow>, Problem> {
+    state
+        .extension::<Widgets>()
+        .get_or_load((tenant, name.clone()), load(state, tenant, &name))
+        .await
+}
+
+async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<WidgetNow>, Problem> {
+    if !state.backend.directory().tenants.contains_key(&tenant) {
+        return Err(unknown(name));
+    }
+    let widget: Widget = state.document(tenant, name).await?.ok_or_else(|| unknown(name))?;
+    let somebody = Identity {
+        tenant,
+        who: Who::Customer(CustomerId("visitor".to_owned())),
+        signed: Arc::default(),
+    };
+    let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
+    let notifications = match &widget.push_channel {
+        Some(account) => notifications(state, tenant, account).await?,
+        None => None,
+    };
+    let now = WidgetNow {
+        widget,
+        availability,
+        notifications,
+    };
+    Ok(Arc::new(now))
+}
+
+/// What a browser needs for those of an account; `None`: they cannot be had as it is set.
+async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Result<Option<Notifications>, Problem> {
+    let said: Option<ChannelAccount> = state.document(tenant, account).await?;
+    let Some(said) = said.and_then(|said| said.push) else {
+        return Ok(None);
+    };
+    let secrets = secrets_of(state, tenant, [said.key.as_str()].into_iter()).await?;
+    let key = secrets.get(&said.key).map(|secret| web_push::public_key(&secret.value));
+    Ok(match key {
+        Some(Ok(key)) => Some(Notifications {
+            account: account.to_owned(),
+            key,
+            worker: said.service_worker,
+        }),
+        Some(Err(why)) => {
+            tracing::warn!(%tenant, account, why, "there are no notifications");
+            None
+        }
+        None => None,
+    })
+}
+
+/// The origin of the page that asks, if it may have the widget; none for a program.
+fn page(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem> {
+    let Some(origin) = headers.get(header::ORIGIN) else {
+        return Ok(None);
+    };
+    let origin = origin.to_str().unwrap_or_default().to_owned();
+    if widget.may_be_on(&origin) {
+        return Ok(Some(origin));
+    }
+    let detail = format!("pages of {origin} may not have this widget: add it to the `origins` of the document");
+    Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail))
+}
+
+/// What a page shows of a widget.
+#[utoipa::path(
+    get, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
+    responses((status = 200, body = WidgetNow))
+)]
+pub async fn get(
+    State(state): State<AppState>,
+    At((tenant, name)): At<(TenantId, String)>,
+    headers: HeaderMap,
+) -> Reply<WidgetNow> {
+    let widget = find(&state, tenant, name).await?;
+    page(&headers, &widget.widget)?;
+    Ok(axum::Json(WidgetNow::clone(&widget)))
+}
+
+/// A token for a visitor of a page with the widget: a customer whom nobody knows yet. Pages of the same origin alone can use it.
+#[utoipa::path(
+    post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = WidgetVisitor,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
+    responses((status = 200, body = VisitorToken))
+)]
+pub async fn visit(
+    State(state): State<AppState>,
+    At((tenant, name)): At<(TenantId, String)>,
+    comes_from: Option<Extension<ClientAddress>>,
+    headers: HeaderMap,
+    Given(WidgetVisitor { token }): Given<WidgetVisitor>,
+) -> Reply<VisitorToken> {
+    let origin = page(&headers, &find(&state, tenant, name).await?.widget)?;
+    limited(&state, tenant, comes_from)?;
+    let key = state.own_key(tenant, kid(tenant)).await?;
+    let known = token.and_then(|token| who_was(&token, &key));
+    let subject = known.unwrap_or_else(|| format!("visitor-{:020x}", rand::random::<u128>() >> 48));
+    let now_s = unix_now_s();
+    let TokenClaims { audience, issuer } = state.token_claims.clone();
+    let grant = Grant {
+        tenant,
+        role: Role::Customer,
+        subject,
+        audience,
+        issuer,
+        origin,
+        attributes: Attributes::new(),
+        not_before_s: now_s,
+        expires_at_s: now_s + TOKEN_S,
+    };
+    let token = issue_token(&key.kid, &SigningKey::Hs256(key.material), &grant);
+    Ok(axum::Json(VisitorToken {
+        token: token.map_err(|_| Problem::internal())?,
+        expires_at_ms: grant.expires_at_s * 1_000,
+    }))
+}
+
+/// All visitors of one address together have what one customer has: whoever makes up visitors gains nothing by it.
+fn limited(state: &AppState, tenant: TenantId, comes_from: Option<Extension<ClientAddress>>) -> Result<(), Problem> {
+    let Some(Extension(ClientAddress(address))) = comes_from else {
+        return Ok(());
+    };
+    let who = Who::Customer(CustomerId(format!("visitors of {address}")));
+    let signed = Arc::default();
+    let allowance = state.rates.of(&Identity { tenant, who, signed });
+    allowance.take(tokio::time::Instant::now()).map_err(|retry_after_ms| {
+        metrics::rate_limited("requests");
+        let detail = "too many visitors come from this address at once";
+        let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail);
+        Problem {
+            retry_after_ms: Some(retry_after_ms),
+            ..problem
+        }
+    })
+}
+
+#[derive(Deserialize)]
+struct Was {
+    sub: String,
+    exp: u64,
+}
+
+/// Whose token it was, if it is one of ours.
+fn who_was(token: &str, key: &TenantKey) -> Option<String> {
+    let mut validation = Validation::new(Algorithm::HS256);
+    validation.validate_aud = false;
+    validation.validate_exp = false;
+    let was = decode::<Was>(token, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
+    let Was { sub, exp } = was.ok()?.claims;
+    (unix_now_s() < exp + COMES_BACK_S).then_some(sub)
+}
+
+/// A change of the customer's Web Push subscription.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PushSubscriptionBody {
+    /// The new subscription. Omit it to unsubscribe.
+    pub subscription: Option<PushSubscription>,
+}
+
+/// Sets or removes the Web Push subscription that is notified of replies after the customer has left the page. For the customer only. No
+/// response contains the subscription. Fails with 404 `unknown_channel` if the account does not send notifications.
+#[utoipa::path(
+    put, path = "/v1/conversations/{conversation}/push-subscription", tag = "messages", request_body = PushSubscriptionBody,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn set_push_subscription(
+    State(state): State<AppState>,
+    Act(on, PushSubscriptionBody { subscription }): Act<PushSubscriptionBody>,
+) -> Reply<ReceiptBody> {
+    on.permitted(Action::SetPushSubscription).await?;
+    if let Some(PushSubscription { account, .. }) = &subscription {
+        let found: Option<ChannelAccount> = state.document(on.identity.tenant, account).await?;
+        if found.is_none_or(|found| !registry::capabilities(&found).is_notification_only()) {
+            let detail = format!("there is no channel account `{account}` that sends push notifications");
+            return Err(Problem::not_found("unknown_channel", detail).at("/subscription/account"));
+        }
+    }
+    let command = Command::SetPushSubscription {
+        conversation: on.conversation,
+        subscription,
+    };
+    on.submit(command).await
+}

@@ -1,0 +1,230 @@
+//! Messages to customers who have not written first. Whoever calls has the list of those who are to get one; here it is decided, for each, whether they
+//! want it, what time it is where they are, and whether agents could take the answers. Nothing is kept that could be forgotten: what cannot leave now is
+//! refused, with the time after which it can.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use channels::registry;
+use engine::{AppState, Reply};
+use engine::customers::Profile;
+use engine::http::caller::{Administrator, RequestKey};
+use engine::http::input::{At, Given};
+use engine::http::receipt::ReceiptBody;
+use engine::query::{SpareCapacity, self};
+use engine::service::addresses::generated_customer_id;
+use engine::service::commands::Start;
+use policy::documents::{Campaign, ChannelAccount};
+use protocol::access::Identity;
+use protocol::attribute::{Attribute, Attributes};
+use protocol::frames::Text;
+use routing::channels::{CAMPAIGN, Reach, SUBJECT};
+use routing::command::{Command, Value};
+use routing::ids::{Channel, TenantId};
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+/// How long an agent has a conversation, as long as nothing has been observed.
+const HANDLE_MS: u64 = 300_000;
+/// When agents who are all busy are asked for again.
+const BUSY_MS: u64 = 5_000;
+const MINUTE_MS: u64 = 60_000;
+
+/// The routes of this file, for API keys.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(send))
+}
+
+/// Who gets the message of a campaign.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Recipient {
+    /// Where they are reached by the campaign's account.
+    #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
+    pub address: String,
+    /// The values for the campaign's templates, by variable name.
+    #[serde(default)]
+    #[schema(example = json!({"name": "Hana", "when": "tomorrow"}))]
+    pub values: BTreeMap<String, String>,
+    /// Where they are; the campaign's zone unless given.
+    #[serde(default)]
+    #[schema(max_length = 64, example = "Asia/Tokyo")]
+    pub time_zone: Option<String>,
+}
+
+fn later(code: &'static str, detail: impl Into<String>, after_ms: u64) -> Problem {
+    let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, code, detail);
+    Problem {
+        retry_after_ms: Some(after_ms.max(1)),
+        ..problem
+    }
+}
+
+fn unknown(name: &str) -> Problem {
+    Problem::not_found(
+        "unknown_campaign",
+        format!("there is no campaign `{name}` of this tenant"),
+    )
+}
+
+/// Writes to a customer who has not written first. Refused for good with `no_consent`; with 429 and `Retry-After` as long as it is night where they are
+/// (`outside_hours`), the queue that has the answers is closed (`queue_closed`) or has no room for them (`agents_busy`), or the last message left a moment
+/// ago (`too_fast`).
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = Recipient,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its document")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn send(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, name)): At<(TenantId, String)>,
+    key: RequestKey,
+    Given(to): Given<Recipient>,
+) -> Reply<ReceiptBody> {
+    let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
+    write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
+}
+
+/// One message of a campaign.
+pub(crate) async fn write_to(
+    state: &AppState,
+    identity: &Identity,
+    (name, campaign): (String, Campaign),
+    key: RequestKey,
+    to: Recipient,
+) -> Reply<ReceiptBody> {
+    let tenant = identity.tenant;
+    let message = campaign
+        .render(&to.values)
+        .map_err(|error| Problem::invalid("invalid_value", "/values", error.to_string()))?;
+    let account: Option<ChannelAccount> = state.document(tenant, &campaign.account).await?;
+    let account = account.ok_or_else(Problem::internal)?;
+    let address = registry::config(&account)?.normalize_address(to.address);
+    let channel = Channel(account.channel);
+    let question = query::ContactsByAddress {
+        channel: channel.clone(),
+        address: address.clone(),
+    };
+    let known = state.ask(tenant, question).await?.into_iter().next();
+    if !wants(&campaign, known.as_ref()) {
+        let detail = "they have not agreed to these messages, or want no more of them";
+        return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
+    }
+    let zone = to.time_zone.as_deref().unwrap_or(&campaign.time_zone);
+    let waits_ms = campaign.waits_ms(zone, now_ms());
+    match waits_ms.map_err(|wrong| Problem::invalid("invalid_value", "/time_zone", wrong))? {
+        0 => {}
+        wait_ms => {
+            let detail = format!(
+                "in {zone} messages leave from {} to {}",
+                campaign.start_time, campaign.end_time
+            );
+            return Err(later("outside_hours", detail, wait_ms));
+        }
+    }
+    let room = state.ask(tenant, query::QueueCapacity(campaign.queue)).await?;
+    let room = room.ok_or_else(Problem::internal)?;
+    let pace_ms = pace_ms(&campaign, &room)?;
+    files::routes::can_be_told(state, tenant).await?;
+    let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
+    let attributes: Attributes = to
+        .values
+        .into_iter()
+        .map(|(name, value)| (name, Attribute::Text(value)))
+        .collect();
+    let mut start = Start::new(identity, customer, channel, attributes, None)?;
+    start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
+    if let Some(subject) = message.subject {
+        start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
+    }
+    let command = Command::BeginOutbound {
+        to: Reach {
+            account: campaign.account.into(),
+            address: address.into(),
+        },
+        conversation: start.conversation,
+        channel: start.channel,
+        customer: start.customer,
+        attributes: start.attributes,
+        queue: campaign.queue,
+        body: Text::plain(&message.text).into(),
+        answers_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
+        pace_ms,
+    };
+    let sent = state.act(identity, key, command).await;
+    sent.map_err(|problem| match problem.code {
+        "not_due" => later("too_fast", "the agents who have the answers could not keep up", pace_ms),
+        _ => problem,
+    })
+}
+
+fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
+    let Some(field) = &campaign.consent_field else {
+        return true;
+    };
+    known.is_some_and(|known| known.fields.get(field) == Some(&Value::Bool(true)))
+}
+
+/// So long after this message the next may leave: the answers to come are no more than the free agents could serve.
+fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
+    if !room.open {
+        return Err(later(
+            "queue_closed",
+            "nobody would be there for the answers",
+            MINUTE_MS,
+        ));
+    }
+    if room.waiting > 0 || room.free == 0 {
+        let detail = "customers wait for the agents who would have the answers";
+        return Err(later("agents_busy", detail, BUSY_MS));
+    }
+    let handle_ms = if room.handle_ms == 0 { HANDLE_MS } else { room.handle_ms };
+    let answers = u64::from(campaign.expected_reply_percent);
+    let by_agents = handle_ms * answers / (100 * u64::from(room.free));
+    Ok(by_agents.max(MINUTE_MS / u64::from(campaign.per_minute_max)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn campaign() -> Campaign {
+        let said = serde_json::json!({
+            "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
+            "expected_reply_percent": 20,
+        });
+        serde_json::from_value(said).unwrap()
+    }
+
+    #[test]
+    fn as_many_leave_as_free_agents_could_answer() {
+        let room = |free, waiting| SpareCapacity {
+            open: true,
+            waiting,
+            free,
+            handle_ms: 600_000,
+        };
+        // 40 places, ten minutes each, one answer to five messages: 20 messages a minute.
+        assert_eq!(pace_ms(&campaign(), &room(40, 0)).unwrap(), 3_000);
+        assert_eq!(
+            pace_ms(&campaign(), &room(4_000, 0)).unwrap(),
+            1_000,
+            "60 a minute at most"
+        );
+        for (busy, code) in [
+            (room(0, 0), "agents_busy"),
+            (room(9, 1), "agents_busy"),
+            (SpareCapacity::default(), "queue_closed"),
+        ] {
+            let problem = pace_ms(&campaign(), &busy).unwrap_err();
+            assert_eq!((problem.status, problem.code), (429, code));
+            assert!(problem.retry_after_ms.is_some());
+        }
+    }
+}

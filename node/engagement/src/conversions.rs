@@ -1,0 +1,141 @@
+//! Orders that a site reports. One counts for the last conversation in which its customer met an agent in the week before; others are not kept.
+
+use axum::extract::State;
+use engine::{AppState, Reply, feedback, query};
+use engine::http::caller::{Administrator, Caller};
+use engine::http::input::{At, Given};
+use protocol::access::Identity;
+use routing::customers::Verdict;
+use routing::event::ConversationView;
+use routing::ids::{ConversationId, CustomerId, Millis, TenantId};
+use runtime::clock;
+use runtime::limits::{ORDERS_MAX, ORDER_CONVERSATIONS_MAX, ORDER_TOTAL_MAX, ORDER_WINDOW_MS};
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::surveys;
+
+/// For tokens.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(own_order))
+}
+
+/// For API keys.
+pub fn admin_routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(order))
+}
+
+/// Something that a customer has just bought.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OrderPlaced {
+    /// Its number in the shop. The same again counts once, with the last total.
+    #[schema(min_length = 1, max_length = 64, example = "A-1007")]
+    pub id: String,
+    /// What it is worth, to three places.
+    #[schema(minimum = 0, maximum = 1_000_000_000, example = 49.9)]
+    pub total: f64,
+    /// By ISO 4217.
+    #[schema(pattern = "^[A-Z]{3}$", example = "EUR")]
+    pub currency: String,
+}
+
+/// What an order counts for.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct OrderCounted {
+    /// `null`: they have met nobody in the last seven days.
+    pub conversation: Option<ConversationId>,
+}
+
+/// The caller has ordered something, as their browser says: the widget's `order` calls this.
+#[utoipa::path(
+    post, path = "/v1/me/orders", tag = "feedback", request_body = OrderPlaced,
+    responses((status = 200, body = OrderCounted))
+)]
+pub async fn own_order(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    Given(order): Given<OrderPlaced>,
+) -> Reply<OrderCounted> {
+    let customer = identity.customer().cloned();
+    let customer = customer.ok_or_else(|| Problem::forbidden("this is for customers"))?;
+    count(&state, &identity, customer, order).await
+}
+
+/// A customer has ordered something, as the shop's server says.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/customers/{customer}/orders", tag = "feedback", request_body = OrderPlaced,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
+    responses((status = 200, body = OrderCounted))
+)]
+pub async fn order(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, customer)): At<(TenantId, String)>,
+    Given(order): Given<OrderPlaced>,
+) -> Reply<OrderCounted> {
+    count(&state, &admin.within(tenant), CustomerId(customer), order).await
+}
+
+async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: OrderPlaced) -> Reply<OrderCounted> {
+    let OrderPlaced { id, total, currency } = order;
+    if !(0.0..=ORDER_TOTAL_MAX).contains(&total) {
+        return Err(Problem::invalid(
+            "invalid_value",
+            "/total",
+            format!("a total is 0 to {ORDER_TOTAL_MAX}"),
+        ));
+    }
+    let mut chosen = None;
+    for view in lately_served(state, by.tenant, customer, clock::now_ms()).await? {
+        let verdicts = feedback::of(state, by.tenant, view.conversation).await?;
+        let orders: Vec<&str> = verdicts.iter().filter_map(Verdict::order).collect();
+        // A page that is loaded again tells it again, perhaps after another chat.
+        if orders.contains(&id.as_str()) {
+            chosen = Some((view, 0));
+            break;
+        }
+        chosen.get_or_insert((view, orders.len()));
+    }
+    let Some((view, others)) = chosen else {
+        return Ok(axum::Json(OrderCounted { conversation: None }));
+    };
+    if others >= ORDERS_MAX {
+        let why = format!("at most {ORDERS_MAX} orders count for one conversation");
+        return Err(Problem::unprocessable("too_large", why));
+    }
+    let thousandths = (total * 1_000.0).round() as u64;
+    let verdict = Verdict::Order {
+        id,
+        thousandths,
+        currency,
+    };
+    surveys::record(state, by, &view, verdict).await.map(drop)?;
+    let conversation = Some(view.conversation);
+    Ok(axum::Json(OrderCounted { conversation }))
+}
+
+/// Under all of their ids, the newest first.
+async fn lately_served(
+    state: &AppState,
+    tenant: TenantId,
+    customer: CustomerId,
+    now_ms: Millis,
+) -> Result<Vec<ConversationView>, Problem> {
+    let known = state.ask(tenant, query::Contact(customer)).await?;
+    let ids = known
+        .into_iter()
+        .flat_map(|known| [vec![known.customer], known.others].concat());
+    let question = query::ContactHistory {
+        customers: ids.collect(),
+        before: None,
+        limit: ORDER_CONVERSATIONS_MAX,
+    };
+    let mut views = state.ask(tenant, question).await?;
+    let is_late = |at_ms: Millis| at_ms + ORDER_WINDOW_MS >= now_ms;
+    views.retain(|view| view.answered_at_ms.is_some() && view.ended_at_ms.is_none_or(is_late));
+    Ok(views)
+}

@@ -1,0 +1,352 @@
+//! A whole conversation at once, to keep or to pass on, as its reader may see it.
+
+use std::fmt::Write as _;
+
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use engine::{AppState, Reply};
+use engine::http::caller::{Caller, RequestKey, Staff};
+use engine::http::input::{Asked, At, Given};
+use engine::http::receipt::ReceiptBody;
+use engine::service::commands::{Start, documents_of};
+use engine::service::reads::visible_entries;
+use policy::documents::{ChannelAccount, Document};
+use protocol::access::{Action, Identity, Who};
+use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
+use protocol::frames::Text;
+use routing::channels::{Reach, SUBJECT};
+use routing::command::{Command, Value as Known};
+use routing::ids::{AgentId, Channel, ConversationId};
+use routing::limits::BODY_MAX_BYTES;
+use runtime::clock::written;
+use runtime::limits::{ENTRIES_PAGE_MAX, EXPORT_MAX_BYTES};
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::integrations;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(export)).routes(routes!(mail))
+}
+
+/// As what.
+#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ExportFormat {
+    /// What `GET` of the conversation and of its entries say.
+    #[default]
+    Json,
+    /// For people: a line for each entry.
+    Text,
+    /// The IETF's format for conversations (draft-ietf-vcon-vcon-core).
+    Vcon,
+}
+
+/// How a conversation is exported.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, default)]
+pub struct Wanted {
+    /// `json` unless given.
+    #[param(inline)]
+    pub format: ExportFormat,
+}
+
+/// A conversation with all its entries.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Export {
+    /// As it is.
+    pub conversation: Conversation,
+    /// From the first on.
+    pub entries: Vec<TranscriptEntry>,
+}
+
+/// A whole conversation: as JSON, as a text for people, or as a vCon. What is too large for one answer (`too_large`) can be read in
+/// pages. Customers get what they have seen; staff gets notes and whispers, too.
+#[utoipa::path(
+    get, path = "/v1/conversations/{conversation}/export", tag = "messages",
+    params(("conversation" = String, Path, description = "`conv_…`"), Wanted),
+    responses((status = 200, description = "In the format that was asked for",
+        content((Export = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
+)]
+pub async fn export(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    At(conversation): At<ConversationId>,
+    Asked(Wanted { format }): Asked<Wanted>,
+) -> Result<Response, Problem> {
+    let view = state.to_read(&identity, conversation).await?;
+    let export = Export {
+        conversation: state.shown(&identity, &view),
+        entries: all_entries(&state, &identity, conversation).await?,
+    };
+    let name_of = |agent| state.backend.agent_name(identity.tenant, agent);
+    Ok(match format {
+        ExportFormat::Json => axum::Json(export).into_response(),
+        ExportFormat::Text => export.text(name_of).into_response(),
+        ExportFormat::Vcon => {
+            let vcon = export.vcon(name_of).to_string();
+            ([(header::CONTENT_TYPE, "application/vcon+json")], vcon).into_response()
+        }
+    })
+}
+
+/// To whom a conversation is mailed.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct MailedTo {
+    /// Their address; without it, the one that is known of them.
+    #[schema(max_length = 254, example = "hana@example.org")]
+    pub address: Option<String>,
+}
+
+/// How long an answer to a mailed conversation goes on with that mail, and waits in the same queue.
+const ANSWERS_MS: u64 = 7 * 24 * 3_600_000;
+
+/// Mails the customer what they have seen of a conversation, from the tenant's first mailbox; of more than 32 KiB the end. For staff: customers can save it
+/// themselves, and nobody can have others' mailboxes filled.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = MailedTo,
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn mail(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    key: RequestKey,
+    At(conversation): At<ConversationId>,
+    Given(MailedTo { address }): Given<MailedTo>,
+) -> Reply<ReceiptBody> {
+    let tenant = identity.tenant;
+    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
+    let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let mailbox = accounts.iter().find_map(|account| {
+        let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
+        let mail = said.email.filter(|_| !said.paused)?;
+        Some((account.document.name.as_str(), said.channel, mail.name))
+    });
+    let (account, channel, name) = mailbox.ok_or_else(|| {
+        let detail = "this tenant has no mailbox: a document of the kind `channel` with `email`";
+        Problem::unprocessable("no_mailbox", detail)
+    })?;
+    let address = match address {
+        Some(address) => address,
+        None => {
+            let (known, _) = integrations::customer(&state, tenant, &view).await?;
+            known["email"].as_str().unwrap_or_default().to_owned()
+        }
+    };
+    if !address.contains('@') {
+        let detail = format!("`{address}` is no address that mail goes to, and no other is known of the customer");
+        return Err(Problem::invalid("invalid_value", "/address", detail));
+    }
+    let queue = view.queue.ok_or_else(|| {
+        let detail = "it is in no queue yet, which could have the answer";
+        Problem::new(StatusCode::CONFLICT, "wrong_state", detail)
+    })?;
+    let customer = Identity {
+        tenant,
+        who: Who::Customer(view.customer.clone()),
+        signed: Default::default(),
+    };
+    let export = Export {
+        conversation: state.shown(&customer, &view),
+        entries: all_entries(&state, &customer, conversation).await?,
+    };
+    let text = export.text(|agent| state.backend.agent_name(tenant, agent));
+    let begin = text.len().saturating_sub(BODY_MAX_BYTES);
+    let text = &text[text.ceil_char_boundary(begin)..];
+    let start = Start::new(
+        &customer,
+        view.customer.clone(),
+        Channel(channel),
+        Default::default(),
+        None,
+    )?;
+    let command = Command::BeginOutbound {
+        to: Reach {
+            account: account.into(),
+            address: engine::service::addresses::normalize_email(address).into(),
+        },
+        conversation: start.conversation,
+        channel: start.channel,
+        customer: start.customer,
+        attributes: [(SUBJECT.to_owned(), Known::Text(name))].into(),
+        queue,
+        body: Text::plain(text).into(),
+        answers_ms: ANSWERS_MS,
+        pace_ms: 0,
+    };
+    state.act(&identity, key, command).await
+}
+
+async fn all_entries(
+    state: &AppState,
+    identity: &Identity,
+    conversation: ConversationId,
+) -> Result<Vec<TranscriptEntry>, Problem> {
+    let (mut all, mut bytes, mut after) = (Vec::new(), 0, Some(0));
+    while let Some(from) = after {
+        let (entries, next) = visible_entries(state, identity, conversation, from, ENTRIES_PAGE_MAX).await?;
+        bytes += entries
+            .iter()
+            .filter_map(said)
+            .map(|(_, body)| body.text.len())
+            .sum::<usize>();
+        if bytes > EXPORT_MAX_BYTES {
+            let why = format!("its messages have more than {EXPORT_MAX_BYTES} bytes: read its entries in pages");
+            return Err(Problem::unprocessable("too_large", why));
+        }
+        all.extend(entries);
+        after = next;
+    }
+    Ok(all)
+}
+
+/// Who wrote, and what, if it is something written.
+fn said(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
+    match &entry.content {
+        EntryContent::Message { author, body } => Some((author.clone(), body)),
+        EntryContent::Note { agent, body } | EntryContent::Whisper { agent, body } => {
+            Some((Party::Agent { agent: *agent }, body))
+        }
+        _ => None,
+    }
+}
+
+impl Export {
+    fn name(&self, party: &Party, name_of: impl Fn(AgentId) -> Option<String>) -> String {
+        match party {
+            Party::Customer => self.conversation.customer.clone(),
+            Party::Agent { agent } | Party::Supervisor { agent: Some(agent), .. } => {
+                name_of(*agent).unwrap_or_else(|| agent.to_string())
+            }
+            Party::Supervisor {
+                api_key: Some(name), ..
+            } => name.clone(),
+            Party::Supervisor { .. } => "Supervisor".to_owned(),
+            Party::External { name } => name.clone(),
+            Party::System | Party::Provider | Party::Device => "System".to_owned(),
+        }
+    }
+
+    fn text(&self, name_of: impl Fn(AgentId) -> Option<String>) -> String {
+        let Conversation {
+            conversation,
+            customer,
+            channel,
+            started_at_ms,
+            ..
+        } = &self.conversation;
+        let began = written(*started_at_ms);
+        let heading = format!("{conversation}, {customer} by {}, {began}", channel.0);
+        let mut text = heading.replace(['\r', '\n'], " ") + "\n";
+        for entry in &self.entries {
+            let who = |agent: &AgentId| self.name(&Party::Agent { agent: *agent }, &name_of);
+            let line = match &entry.content {
+                EntryContent::Message { author, body } => format!("{}: {}", self.name(author, &name_of), body.text),
+                EntryContent::Note { agent, body } => format!("{} (note): {}", who(agent), body.text),
+                EntryContent::Whisper { agent, body } => format!("{} (to agents): {}", who(agent), body.text),
+                EntryContent::Joined { agent, .. } | EntryContent::ParticipantJoined { agent, .. } => {
+                    format!("* {} joined", who(agent))
+                }
+                EntryContent::Left { agent, .. } | EntryContent::ParticipantLeft { agent, .. } => {
+                    format!("* {} left", who(agent))
+                }
+                EntryContent::TookOver { agent } => format!("* {} took over", who(agent)),
+                EntryContent::Moved { .. } => "* moved to another queue".to_owned(),
+                EntryContent::Paused => "* paused".to_owned(),
+                EntryContent::Resumed => "* resumed".to_owned(),
+                EntryContent::Closed { .. } => "* closed".to_owned(),
+                EntryContent::Reopened => "* reopened".to_owned(),
+                EntryContent::Scheduled { at_ms, .. } => format!("* put off until {}", written(*at_ms)),
+                EntryContent::CallbackRequested { contact } => format!("* asked to be called back: {contact}"),
+                EntryContent::Rated { rating, comment } => {
+                    let comment = comment.iter().map(|comment| format!(" ({comment})"));
+                    format!("* rated {rating} of 5{}", comment.collect::<String>())
+                }
+                EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
+                EntryContent::Identified { was } => format!("* the customer is known now; they were {was}"),
+                EntryContent::Undelivered { of, why } => format!("* message {of} did not reach the customer: {why}"),
+                EntryContent::ExternalParticipant { name, joined } => {
+                    format!("* {name} {}", if *joined { "joined" } else { "left" })
+                }
+                EntryContent::Unknown => continue,
+            };
+            // What follows in a message stands below its beginning, so that nobody can write a line that looks like another's.
+            let line = line.replace('\r', "").replace('\n', "\n    ");
+            let _ = writeln!(text, "{}  {line}", written(entry.at_ms / 1_000 * 1_000));
+        }
+        text
+    }
+
+    /// The customer is the first party. What agents alone see has only agents as its parties.
+    fn vcon(&self, name_of: impl Fn(AgentId) -> Option<String>) -> Value {
+        let mut parties = vec![Party::Customer];
+        let mut here = Vec::new();
+        let mut dialog = Vec::new();
+        for entry in &self.entries {
+            let mut place = |party: Party| {
+                let known = parties.iter().position(|known| *known == party);
+                known.unwrap_or_else(|| {
+                    parties.push(party);
+                    parties.len() - 1
+                })
+            };
+            match &entry.content {
+                EntryContent::Joined { agent, .. } | EntryContent::ParticipantJoined { agent, .. } => {
+                    here.push(place(Party::Agent { agent: *agent }));
+                }
+                EntryContent::Left { agent, .. } | EntryContent::ParticipantLeft { agent, .. } => {
+                    let gone = place(Party::Agent { agent: *agent });
+                    here.retain(|there| *there != gone);
+                }
+                _ => {}
+            }
+            let Some((writer, body)) = said(entry) else { continue };
+            let writer = place(writer);
+            let to_customer = matches!(entry.content, EntryContent::Message { .. }).then_some(0);
+            let mut all = vec![writer];
+            for reader in to_customer.into_iter().chain(here.iter().copied()) {
+                if !all.contains(&reader) {
+                    all.push(reader);
+                }
+            }
+            dialog.push(json!({
+                "type": "text",
+                "start": written(entry.at_ms),
+                "parties": all,
+                "mediatype": body.media_type,
+                "body": body.text,
+                "encoding": "none",
+                "application": self.conversation.channel.0,
+                "message_id": format!("{}/{}", entry.conversation, entry.seq),
+            }));
+        }
+        let party = |party: &Party| {
+            let mut said = json!({ "name": self.name(party, &name_of) });
+            if let Party::Agent { agent } | Party::Supervisor { agent: Some(agent), .. } = party {
+                said["uuid"] = json!(uuid::Uuid::from_u128(agent.0));
+            }
+            said
+        };
+        let last_ms = self
+            .entries
+            .last()
+            .map_or(self.conversation.started_at_ms, |entry| entry.at_ms);
+        json!({
+            "vcon": "0.4.0",
+            "uuid": uuid::Uuid::from_u128(self.conversation.conversation.0),
+            "created_at": written(self.conversation.started_at_ms),
+            "updated_at": written(last_ms),
+            "parties": parties.iter().map(party).collect::<Vec<_>>(),
+            "dialog": dialog,
+        })
+    }
+}

@@ -1,0 +1,35 @@
+//! Connects this crate to a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::{AppState, Feature};
+use engine::actors::sink::Sink;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::integrations::Systems;
+use crate::surveys::scheduler::DelayedSurveys;
+use crate::{campaigns, conversions, export, sidebar, surveys};
+
+/// Campaigns, surveys, conversions, integrations and export. Needs the channels feature.
+pub struct EngagementFeature;
+
+
+impl Feature for EngagementFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(Systems::default());
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        export::routes().merge(surveys::routes()).merge(conversions::routes()).merge(sidebar::routes())
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        campaigns::routes().merge(conversions::admin_routes())
+    }
+
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(DelayedSurveys { state: state.clone() })]
+    }
+
+}

@@ -1,0 +1,13 @@
+//! Campaigns, surveys, conversions, integrations and transcript export.
+
+pub mod campaigns;
+pub mod conversions;
+pub mod export;
+pub mod integrations;
+pub mod sidebar;
+pub mod surveys;
+#[cfg(test)]
+mod tests;
+mod feature;
+
+pub use self::feature::EngagementFeature;

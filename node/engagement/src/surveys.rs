@@ -1,0 +1,213 @@
+//! Surveys, as customers are asked them and answer them.
+
+pub mod scheduler;
+pub mod token;
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use engine::{AppState, Reply, feedback};
+use engine::http::caller::{Caller, RequestKey, within_rate};
+use engine::http::input::{At, Given};
+use engine::http::receipt::ReceiptBody;
+use engine::service::commands::documents_of;
+use engine::service::reads::lifecycle_entries;
+use policy::documents::{Document, Survey, SurveyQuestion, SurveyQuestionType};
+use protocol::access::{Action, Identity, Who};
+use protocol::attribute::{Attribute, Attributes};
+use routing::command::Command;
+use routing::customers::{Feedback, Known, Verdict};
+use routing::event::ConversationView;
+use routing::ids::ConversationId;
+use runtime::clock;
+use runtime::limits::SURVEY_OPEN_MS;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use self::token::{Ticket, unknown};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(after)).routes(routes!(get, answer))
+}
+
+/// A survey about one conversation.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct SurveyAsked {
+    /// Whoever has it may answer, at `/v1/surveys/{ticket}`, or on the page `/survey#TICKET`.
+    pub ticket: String,
+    /// In order.
+    pub questions: Vec<SurveyQuestion>,
+    /// There are answers already; new ones replace them.
+    pub answered: bool,
+}
+
+/// What is asked in a chat that has ended.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct SurveyAfter {
+    /// `null`: nothing.
+    pub survey: Option<SurveyAsked>,
+}
+
+/// What a customer answers.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SurveyAnswers {
+    /// By the name of the question: a number, or a text of at most 2,000 bytes.
+    #[schema(value_type = BTreeMap<String, Attribute>, example = json!({"recommend": 9}))]
+    pub answers: Attributes,
+}
+
+/// The survey that a customer is asked when their chat has ended: of those for its queue that are not sent later, the first by name. None, as long as no agent
+/// has had it.
+#[utoipa::path(
+    get, path = "/v1/conversations/{conversation}/survey", tag = "feedback",
+    params(("conversation" = String, Path, description = "`conv_…`")),
+    responses((status = 200, body = SurveyAfter))
+)]
+pub async fn after(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    At(conversation): At<ConversationId>,
+) -> Reply<SurveyAfter> {
+    let tenant = identity.tenant;
+    let view = state.permitted(&identity, Action::Rate, conversation).await?;
+    let all = documents_of(&*state.backend, tenant, Survey::KIND).await?;
+    let found = all.into_iter().find_map(|version| {
+        let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
+        let fits = view.answered_at_ms.is_some() && said.delayed.is_none() && said.is_for(view.queue);
+        fits.then_some((version.document.name, said))
+    });
+    let survey = match found {
+        Some((survey, said)) => Some(
+            asked(
+                &state,
+                &Ticket {
+                    tenant,
+                    conversation,
+                    survey,
+                },
+                said,
+            )
+            .await?,
+        ),
+        None => None,
+    };
+    Ok(axum::Json(SurveyAfter { survey }))
+}
+
+/// The questions that a ticket is for. It holds for 30 days from the end of its conversation.
+#[utoipa::path(
+    get, path = "/v1/surveys/{ticket}", tag = "feedback", security(()),
+    params(("ticket" = String, Path, description = "What the link has behind `#`")),
+    responses((status = 200, body = SurveyAsked))
+)]
+pub async fn get(State(state): State<AppState>, At(ticket): At<String>) -> Reply<SurveyAsked> {
+    let (ticket, survey, _) = opened(&state, &ticket).await?;
+    asked(&state, &ticket, survey).await.map(axum::Json)
+}
+
+/// Answers a survey. Who answers again replaces what they said.
+#[utoipa::path(
+    post, path = "/v1/surveys/{ticket}", tag = "feedback", security(()), request_body = SurveyAnswers,
+    params(("ticket" = String, Path, description = "What the link has behind `#`")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn answer(
+    State(state): State<AppState>,
+    At(ticket): At<String>,
+    Given(SurveyAnswers { answers }): Given<SurveyAnswers>,
+) -> Reply<ReceiptBody> {
+    let (ticket, survey, view) = opened(&state, &ticket).await?;
+    let customer = Identity {
+        tenant: ticket.tenant,
+        who: Who::Customer(view.customer.clone()),
+        signed: Default::default(),
+    };
+    within_rate(&state, &customer)?;
+    record(&state, &customer, &view, opinion(ticket.survey, &survey, answers)?).await
+}
+
+async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, ConversationView), Problem> {
+    let ticket = Ticket::verified(state, ticket).await?;
+    let survey = state
+        .document(ticket.tenant, &ticket.survey)
+        .await?
+        .ok_or_else(unknown)?;
+    let view = state.view(ticket.tenant, ticket.conversation).await?;
+    match view
+        .ended_at_ms
+        .is_some_and(|at_ms| at_ms + SURVEY_OPEN_MS < clock::now_ms())
+    {
+        true => Err(unknown()),
+        false => Ok((ticket, survey, view)),
+    }
+}
+
+async fn asked(state: &AppState, ticket: &Ticket, survey: Survey) -> Result<SurveyAsked, Problem> {
+    let verdicts = feedback::of(state, ticket.tenant, ticket.conversation).await?;
+    Ok(SurveyAsked {
+        ticket: ticket.signed(state).await?,
+        questions: survey.questions,
+        answered: verdicts.iter().any(|verdict| verdict.answers(&ticket.survey)),
+    })
+}
+
+fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Verdict, Problem> {
+    if answers.is_empty() {
+        return Err(Problem::invalid(
+            "invalid_value",
+            "/answers",
+            "answer at least one question",
+        ));
+    }
+    let (mut rating, mut nps, mut words) = (None, None, BTreeMap::new());
+    for (question, answer) in answers {
+        let no = |why: &str| Problem::invalid("invalid_value", "/answers", format!("`{question}` {why}"));
+        let asked = survey.questions.iter().find(|asked| asked.name == question);
+        let SurveyQuestion { r#type, choices, .. } = asked.ok_or_else(|| no("is no question of this survey"))?;
+        match (r#type, answer) {
+            (SurveyQuestionType::Satisfaction, Attribute::Number(given @ 1..=5)) => rating = Some(given as u8),
+            (SurveyQuestionType::Satisfaction, _) => return Err(no("takes a number from 1 to 5")),
+            (SurveyQuestionType::Nps, Attribute::Number(given @ 0..=10)) => nps = Some(given as u8),
+            (SurveyQuestionType::Nps, _) => return Err(no("takes a number from 0 to 10")),
+            (SurveyQuestionType::Text, Attribute::Text(text)) if choices.is_empty() || choices.contains(&text) => {
+                words.insert(question, text);
+            }
+            (SurveyQuestionType::Text, _) if choices.is_empty() => return Err(no("takes a text")),
+            (SurveyQuestionType::Text, _) => return Err(no(&format!("takes one of: {}", choices.join(", ")))),
+        }
+    }
+    let survey = Some(name);
+    Ok(Verdict::Opinion {
+        survey,
+        rating,
+        nps,
+        words,
+    })
+}
+
+/// Has the log note what came of a conversation, for the agent who had it last.
+pub(super) async fn record(
+    state: &AppState,
+    identity: &Identity,
+    view: &ConversationView,
+    verdict: Verdict,
+) -> Reply<ReceiptBody> {
+    let conversation = view.conversation;
+    let entries = lifecycle_entries(state, identity.tenant, conversation).await?;
+    let agent = entries.iter().rev().find_map(|entry| entry.kind.new_owner());
+    let feedback = Box::new(Feedback {
+        conversation,
+        agent,
+        verdict,
+    });
+    let command = Command::LearnOfCustomers {
+        news: vec![(view.customer.clone(), Known::Feedback(feedback))],
+        by: identity.principal(),
+    };
+    state.act(identity, RequestKey::own(), command).await
+}

@@ -1,0 +1,304 @@
+//! Surveys that are asked hours or days later. The node that leads a tenant's shard reads its feed that far behind, and has a campaign send a link
+//! for each conversation that ended. Its place in the feed is in the log, and each message has the number of its event as idempotency key: the next
+//! leader leaves nobody out, and asks nobody twice.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use channels::registry;
+use channels::channel::AddressKind;
+use engine::AppState;
+use engine::actors::effect::EffectError;
+use engine::actors::sink::{Sink, Subscription};
+use engine::feedback::{SURVEY_INVITATION, self};
+use engine::http::caller::{Administrator, RequestKey};
+use engine::query::{is_full, self};
+use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyDelay, id_of};
+use routing::command::Command;
+use routing::event::{Entry, EntryKind, Phase};
+use routing::ids::{ConversationId, Millis, TenantId};
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use serde_json::Value;
+use text::template::Template;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::integrations;
+use crate::campaigns::{Recipient, write_to};
+use super::token::Ticket;
+
+/// The longest delay before an invitation is tried again, except outside the campaign's hours.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The number of feed items after which the checkpoint is written even though no conversation has ended.
+const CHECKPOINT_EVERY: u64 = 1_000;
+/// The number of feed items or versions that are read at once.
+const PAGE: usize = 100;
+
+
+/// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
+pub struct DelayedSurveys {
+    pub state: AppState,
+}
+
+#[async_trait]
+impl Sink for DelayedSurveys {
+    fn kind(&self) -> &'static str {
+        Survey::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        &[Campaign::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let followed = follow(&self.state, subscription).await;
+        followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+    }
+}
+
+async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
+    let (tenant, name) = (subscription.tenant, subscription.resource.name.clone());
+    let Some(sender) = Sender::load(state, tenant, &name).await?.map(Arc::new) else {
+        return Ok(());
+    };
+    let Some(checkpoint) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
+        return Ok(());
+    };
+    let mut revision = checkpoint.revision;
+    let mut noted: u64 = checkpoint.content.parse().unwrap_or(checkpoint.begins_after);
+    let mut read = noted;
+    while !subscription.is_stopping() {
+        let items = subscription.read_feed(read, PAGE).await?;
+        if items.is_empty() {
+            subscription.changed().await;
+        }
+        for item in items {
+            let end = item
+                .entry
+                .filter(|entry| matches!(entry.kind, EntryKind::Closed { .. }) && entry.at_ms >= sender.since_ms);
+            if let Some(end) = &end
+                && !invite_when_due(&sender, subscription, end, item.number).await
+            {
+                return Ok(());
+            }
+            read = item.number;
+            if end.is_some() || read >= noted + CHECKPOINT_EVERY {
+                let command = Command::Checkpoint {
+                    document: id_of::<Survey>(&name),
+                    expected: revision,
+                    content: read.to_string().into(),
+                };
+                state.backend.command(tenant, None, command).await?;
+                (revision, noted) = (revision + 1, read);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Waits for the survey's delay after `end`, which is item `number` of the feed, and sends the invitation. Later invitations wait
+/// while the campaign cannot send. Returns `false` if the subscription stops first.
+async fn invite_when_due(sender: &Arc<Sender>, subscription: &Subscription, end: &Entry, number: u64) -> bool {
+    let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
+    let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
+    let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
+    while subscription.sleep(delay).await {
+        let shared = sender.clone();
+        let invite = move || {
+            let sender = shared.clone();
+            async move { sender.invite(conversation, ended_at_ms, number).await }
+        };
+        delay = match subscription.effects.perform(conversation, invite).await {
+            Ok(Ok(())) => return true,
+            // The campaign's hours or pace, or busy agents.
+            Ok(Err(problem)) if problem.status == 429 => {
+                let asked = problem.retry_after_ms.map_or(RETRY_AFTER, Duration::from_millis);
+                if problem.code == "outside_hours" {
+                    asked
+                } else {
+                    asked.min(RETRY_AFTER)
+                }
+            }
+            Ok(Err(problem)) => {
+                tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
+                RETRY_AFTER
+            }
+            Err(EffectError::Unavailable) => RETRY_AFTER,
+            // Further retries would hold up every later customer.
+            Err(EffectError::Panicked) => {
+                tracing::error!(%tenant, survey = sender.name, %conversation, "skipped a survey invitation");
+                return true;
+            }
+        };
+    }
+    false
+}
+
+/// Whose conversation ended before, while it was asked in the chat, is not written to.
+async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
+    let (mut since_ms, mut after) = (None, 0);
+    loop {
+        let (id, limit) = (id_of::<Survey>(name), PAGE);
+        let versions = state.ask(tenant, query::ResourceVersions { id, after, limit }).await?;
+        for one in &versions {
+            let said = one
+                .body
+                .as_deref()
+                .and_then(|said| serde_json::from_str::<Survey>(said).ok());
+            since_ms = said.and_then(|said| said.delayed).and(since_ms.or(Some(one.at_ms)));
+            after = one.version;
+        }
+        if !is_full(&versions, PAGE) {
+            return Ok(since_ms.unwrap_or(Millis::MAX));
+        }
+    }
+}
+
+/// Returns the link, and the customer's name and text fields. Values become attributes of the conversation, so unused ones are left out.
+fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTreeMap<String, String> {
+    let sources = campaign.subject.iter().chain([&campaign.text]);
+    let templates: Vec<Template<'_>> = sources.filter_map(|source| Template::parse(source).ok()).collect();
+    let fields = customer["fields"].as_object().into_iter().flatten();
+    let mut values: BTreeMap<String, String> = fields
+        .map(|(name, value)| (name.as_str(), value))
+        .chain([("name", &customer["name"])])
+        .filter(|(name, _)| templates.iter().any(|template| template.uses(name)))
+        .filter_map(|(name, value)| Some((name.to_owned(), value.as_str()?.to_owned())))
+        .collect();
+    values.insert("link".to_owned(), link);
+    values
+}
+
+struct Sender {
+    campaign: Campaign,
+    since_ms: Millis,
+    state: AppState,
+    tenant: TenantId,
+    name: String,
+    survey: Survey,
+    later: SurveyDelay,
+}
+
+impl Sender {
+    /// Returns `None` if the survey is gone or is asked in the chat.
+    async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<Self>, Problem> {
+        let survey: Option<Survey> = state.document(tenant, name).await?;
+        let Some((later, survey)) = survey.and_then(|survey| Some((survey.delayed.clone()?, survey))) else {
+            return Ok(None);
+        };
+        let mut campaign: Campaign = state
+            .document(tenant, &later.campaign)
+            .await?
+            .ok_or_else(Problem::internal)?;
+        if !Template::parse(&campaign.text).is_ok_and(|template| template.uses("link")) {
+            campaign.text += "\n{{ link }}";
+        }
+        Ok(Some(Self {
+            campaign,
+            since_ms: sent_later_since(state, tenant, name).await?,
+            state: state.clone(),
+            tenant,
+            name: name.to_owned(),
+            survey,
+            later,
+        }))
+    }
+
+    async fn invite(&self, conversation: ConversationId, ended_at_ms: Millis, number: u64) -> Result<(), Problem> {
+        match self.recipient(conversation, ended_at_ms).await? {
+            Some(to) => self.send(to, number).await,
+            None => Ok(()),
+        }
+    }
+
+    /// `None`: this customer is not asked, or cannot be reached.
+    async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
+        let (state, tenant) = (&self.state, self.tenant);
+        let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
+            return Ok(None);
+        };
+        // What was opened again has another end to come.
+        let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
+        let is_a_reply = view.attributes.contains_key(SURVEY_INVITATION);
+        if !is_over || is_a_reply || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {
+            return Ok(None);
+        }
+        let verdicts = feedback::of(state, tenant, conversation).await?;
+        if verdicts.iter().any(|verdict| verdict.answers(&self.name)) {
+            return Ok(None);
+        }
+        let account = &self.campaign.account;
+        let account: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
+        let (customer, _) = integrations::customer(state, tenant, &view).await?;
+        let is_email = registry::capabilities(&account).address_kind == AddressKind::Email;
+        let by_mail = customer["email"].as_str().filter(|_| is_email);
+        let address = customer["addresses"][&account.channel].as_str().or(by_mail);
+        let Some(address) = address.filter(|address| !address.is_empty()) else {
+            return Ok(None);
+        };
+        let survey = self.name.clone();
+        let ticket = Ticket {
+            tenant,
+            conversation,
+            survey,
+        };
+        let first_node = || state.backend.directory().nodes.values().next().cloned();
+        let site = self.later.base_url.clone().or_else(first_node).unwrap_or_default();
+        let link = format!("{site}/survey#{}", ticket.signed(state).await?);
+        let mut values = template_values(&self.campaign, &customer, link);
+        // Retrying cannot supply a missing value, and would hold up every later customer.
+        if let Err(error) = self.campaign.render(&values) {
+            tracing::warn!(%tenant, survey = self.name, %conversation, %error, "skipped a survey invitation");
+            return Ok(None);
+        }
+        values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
+        Ok(Some(Recipient {
+            address: address.to_owned(),
+            values,
+            time_zone: None,
+        }))
+    }
+
+    /// An error: it is tried again, and all behind it wait.
+    async fn send(&self, to: Recipient, number: u64) -> Result<(), Problem> {
+        let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
+        let instance = xxh3_64(self.name.as_bytes());
+        let key = RequestKey { instance, number };
+        let campaign = (self.later.campaign.clone(), self.campaign.clone());
+        let sent = write_to(&self.state, &identity, campaign, key, to).await;
+        let Err(problem) = sent else { return Ok(()) };
+        let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_unusable");
+        if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
+            return Err(problem);
+        }
+        if problem.code != "no_consent" {
+            tracing::warn!(tenant = %self.tenant, survey = self.name, code = problem.code, "a customer is not asked");
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_invitation_gets_only_the_values_that_it_uses() {
+        let campaign: Campaign = serde_json::from_value(json!({
+            "account": "mail", "time_zone": "UTC", "queue": "que_00000000000000000000000000000001",
+            "subject": "{{ name }}", "text": "{{ home_store }} {{ plan | default('basic') }} {{ link }}",
+        }))
+        .unwrap();
+        let customer = json!({ "name": "Hana", "fields": { "home store": "Ginza", "link": "forged", "unused": "x" } });
+        let values = template_values(&campaign, &customer, "https://x".to_owned());
+        assert_eq!(
+            json!(values),
+            json!({ "name": "Hana", "home store": "Ginza", "link": "https://x" })
+        );
+        assert_eq!(campaign.render(&values).unwrap().text, "Ginza basic https://x");
+    }
+}

@@ -1,0 +1,61 @@
+//! A ticket lets whoever has it answer one survey about one conversation. It is short enough for a text message, and signed with the key of the
+//! conversation: so every node makes the same, and it is worth nothing once that is forgotten.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use engine::{AppState, query};
+use hmac::{Hmac, Mac};
+use routing::ids::{ConversationId, TenantId};
+use runtime::problem::Problem;
+use sha2::Sha256;
+use subtle::ConstantTimeEq;
+
+const SIGNATURE_BYTES: usize = 16;
+
+/// What it is for.
+pub(crate) struct Ticket {
+    pub tenant: TenantId,
+    pub conversation: ConversationId,
+    pub survey: String,
+}
+
+/// Of a ticket that is made up, too old, or whose survey or conversation is gone.
+pub(crate) fn unknown() -> Problem {
+    Problem::not_found("unknown_survey", "this survey is over, or its link is not whole")
+}
+
+impl Ticket {
+    /// In Base64 for URLs: signature, tenant, conversation, name.
+    pub(crate) async fn signed(&self, state: &AppState) -> Result<String, Problem> {
+        let Some(key) = state
+            .ask(self.tenant, query::ConversationKey(self.conversation))
+            .await?
+        else {
+            return Err(unknown());
+        };
+        let ids = [self.tenant.0, self.conversation.0].map(u128::to_be_bytes);
+        let said = [ids.as_flattened(), self.survey.as_bytes()].concat();
+        let mac = Hmac::<Sha256>::new_from_slice(&key).map_err(|_| Problem::internal())?;
+        let signature = mac.chain_update("survey").chain_update(&said).finalize().into_bytes();
+        Ok(URL_SAFE_NO_PAD.encode([&signature[..SIGNATURE_BYTES], &said].concat()))
+    }
+
+    /// What [`Self::signed`] has made.
+    pub(crate) async fn verified(state: &AppState, text: &str) -> Result<Self, Problem> {
+        let is_known = |ticket: &Self| state.backend.directory().tenants.contains_key(&ticket.tenant);
+        let ticket = Self::claimed(text).filter(is_known).ok_or_else(unknown)?;
+        let is_ours = ticket.signed(state).await?.as_bytes().ct_eq(text.as_bytes());
+        bool::from(is_ours).then_some(ticket).ok_or_else(unknown)
+    }
+
+    fn claimed(text: &str) -> Option<Self> {
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+        let (tenant, rest) = bytes.get(SIGNATURE_BYTES..)?.split_first_chunk()?;
+        let (conversation, survey) = rest.split_first_chunk()?;
+        Some(Self {
+            tenant: TenantId(u128::from_be_bytes(*tenant)),
+            conversation: ConversationId(u128::from_be_bytes(*conversation)),
+            survey: str::from_utf8(survey).ok()?.to_owned(),
+        })
+    }
+}

@@ -1,0 +1,13 @@
+//! Tests of this crate's routes on the in-memory backend.
+
+mod sidebar;
+mod surveys;
+
+use std::sync::Arc;
+
+use runtime::config::settings;
+use testing::Rig;
+
+async fn rig() -> Rig {
+    Rig::new(vec![Arc::new(webhooks::WebhooksFeature), Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()), Arc::new(channels::ChannelsFeature::default()), Arc::new(crate::EngagementFeature)]).await
+}

@@ -1,0 +1,234 @@
+//! People who take part by channels, other systems that know the customer, and messages to those who have not written first.
+
+use std::sync::Arc;
+
+use axum::{Json, Router};
+use axum::extract::State;
+use axum::routing::{get, post};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use testing::{Got, OURS, QUEUE, Rig, agent, customer, supervisor};
+
+impl Rig {
+    async fn document(&self, kind: &str, name: &str, said: Value) -> Got {
+        let path = format!("/v1/admin/tenants/{OURS}/documents/{kind}/{name}");
+        self.admin("PUT", &path, Some(said)).await
+    }
+
+    pub(super) async fn with_pigeons(&self) {
+        self.document("secret", "key", json!({"value": "ours"})).await.ok();
+        let pigeon = json!({"channel": "web_chat", "http": {
+            "secrets": {"key": "key"}, "country": "81",
+            "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
+            "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
+            "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
+        }});
+        self.document("channel", "pigeon", pigeon).await.ok();
+    }
+
+    pub(super) async fn writes(&self, id: u32, from: &str, text: &str) {
+        let path = format!("/v1/channels/{OURS}/pigeon?key=ours&id={id}&from={from}&text={text}");
+        let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
+        assert_eq!(got.status, 200, "{got:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_driver_takes_part_by_a_channel() {
+    let rig = crate::tests::rig().await;
+    rig.with_pigeons().await;
+    let (id, _) = rig.anns_with_aiko().await;
+    let path = format!("/v1/conversations/{id}");
+    let participants = format!("{path}/external-participants");
+    let driver = json!({"name": "driver", "at": {"account": "pigeon", "address": "090-1234-5678"}});
+    let wrong = json!({"name": "driver", "at": {"account": "no such", "address": "1"}});
+    let refused = rig.post(&participants, &agent("aiko"), wrong).await;
+    assert_eq!(refused.problem(), (404, "unknown_channel"));
+    rig.post(&participants, &agent("aiko"), driver).await.ok();
+    rig.writes(1, "819012345678", "at+the+door").await;
+
+    let shown = rig.get(&path, &agent("aiko")).await.ok();
+    let at = json!([{"name": "driver", "account": "pigeon", "address": "+819012345678"}]);
+    assert_eq!(shown["external_participants"], at, "{shown}");
+    let shown = rig.get(&path, &customer("ann")).await.ok();
+    assert_eq!(
+        shown.get("external_participants"),
+        None,
+        "their numbers are not hers to know"
+    );
+
+    for token in [agent("aiko"), customer("ann")] {
+        let entries = rig.get(&format!("{path}/entries"), &token).await.ok();
+        let said: Vec<_> = entries["entries"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|entry| &entry["content"])
+            .collect();
+        let joined = json!({"kind": "external_participant", "name": "driver", "joined": true});
+        assert!(said.contains(&&joined), "{said:?}");
+        let last = said.last().unwrap();
+        assert_eq!(last["author"], json!({"role": "external", "name": "driver"}));
+        assert_eq!(last["body"]["text"], "at the door");
+    }
+}
+
+type Seen = Arc<Mutex<Vec<Value>>>;
+
+async fn shop() -> (String, Seen) {
+    let seen = Seen::default();
+    let orders = get(|| async { Json(json!({"id": 7, "orders": [{"number": "A1", "state": "on its way"}]})) });
+    let notes = post(|State(seen): State<Seen>, Json(note): Json<Value>| async move {
+        seen.lock().push(note);
+    });
+    let router = Router::new()
+        .route("/orders", orders)
+        .route("/notes", notes)
+        .with_state(seen.clone());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    (address, seen)
+}
+
+#[tokio::test]
+async fn a_shop_shows_orders_and_takes_notes() {
+    let rig = crate::tests::rig().await;
+    let (address, seen) = shop().await;
+    let system = |address: &str| {
+        json!({
+            "lookup": {
+                "url": format!("'{address}/orders'"), "body": "{'customer': customer.id}", "encoding": "query",
+                "cards": "answer.orders.map(o, {'title': o.number, 'text': o.state})",
+            },
+            "notes": {"url": format!("'{address}/notes'"), "body": "{'to': answer.id, 'note': agent + ': ' + text}"},
+        })
+    };
+    rig.document("integration", "shop", system(&address)).await.ok();
+    rig.document("integration", "away", system("http://127.0.0.1:1"))
+        .await
+        .ok();
+    let wrong = json!({"lookup": {"url": "'x'", "cards": "anser.orders"}});
+    assert_eq!(rig.document("integration", "wrong", wrong).await.status, 422);
+
+    let (id, _) = rig.anns_with_aiko().await;
+    let path = format!("/v1/conversations/{id}/system");
+    let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
+    let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
+    assert_eq!(shown, cards);
+    let known = json!({"add_addresses": [{"channel": "sms", "address": "+819011112222"}]});
+    rig.call("PATCH", "/v1/customers/ann", &supervisor(), known).await.ok();
+    let typed = json!({"attributes": {"email": "somebody.else@example.org"}});
+    rig.call(
+        "PATCH",
+        &format!("/v1/conversations/{id}/attributes"),
+        &customer("ann"),
+        typed,
+    )
+    .await
+    .ok();
+    let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
+    assert_eq!(
+        shown["unconfirmed"], true,
+        "her number is known, and the address is her word"
+    );
+    let away = rig.get(&format!("{path}?name=away"), &agent("aiko")).await;
+    assert_eq!(away.problem(), (502, "system_away"));
+    let note = json!({"system": "shop", "text": "wants it on Monday"});
+    rig.post(&format!("{path}/notes"), &agent("aiko"), note.clone())
+        .await
+        .ok();
+    assert_eq!(*seen.lock(), [json!({"to": 7, "note": "aiko: wants it on Monday"})]);
+
+    assert_eq!(rig.get(&format!("{path}?name=shop"), &agent("bert")).await.status, 404);
+    assert_eq!(
+        rig.get(&format!("{path}?name=shop"), &customer("ann")).await.status,
+        403
+    );
+    assert_eq!(
+        rig.post(&format!("{path}/notes"), &agent("bert"), note).await.status,
+        404
+    );
+}
+
+#[tokio::test]
+async fn nobody_is_written_to_who_does_not_want_it() {
+    let rig = crate::tests::rig().await;
+    rig.with_pigeons().await;
+    rig.document("customer_field", "offers", json!({"type": "bool"}))
+        .await
+        .ok();
+    let campaign = json!({
+        "account": "pigeon", "text": "Good day, {{ name }}.", "consent_field": "offers", "time_zone": "UTC", "start_time": "00:00", "end_time": "23:59",
+        "queue": QUEUE, "per_minute_max": 60000,
+    });
+    rig.document("campaign", "october", campaign).await.ok();
+    let path = format!("/v1/admin/tenants/{OURS}/campaigns/october/messages");
+    let send = async |values: Value| {
+        let body = json!({"address": "090-1111-2222", "values": values});
+        rig.admin("POST", &path, Some(body)).await
+    };
+    let hana = json!({"name": "Hana"});
+    assert_eq!(send(hana.clone()).await.problem(), (409, "no_consent"));
+    assert_eq!(send(json!({})).await.problem(), (422, "invalid_value"));
+    let known =
+        json!({"fields": {"offers": true}, "add_addresses": [{"channel": "web_chat", "address": "+819011112222"}]});
+    rig.call("PATCH", "/v1/customers/hana", &supervisor(), known).await.ok();
+    let sent = send(hana.clone()).await.ok();
+    let conversation = format!("/v1/conversations/{}", sent["conversation"].as_str().unwrap());
+
+    let shown = rig.get(&conversation, &supervisor()).await.ok();
+    assert_eq!(
+        (&shown["phase"], &shown["customer"]),
+        (&json!("closed"), &json!("hana"))
+    );
+    rig.writes(1, "09011112222", "%E5%81%9C%E6%AD%A2").await;
+    let shown = rig.get(&conversation, &supervisor()).await.ok();
+    assert_eq!(
+        (&shown["phase"], &shown["last_seq"]),
+        (&json!("closed"), &json!(2)),
+        "no agent has to read it"
+    );
+    assert_eq!(send(hana).await.problem(), (409, "no_consent"));
+}
+
+#[tokio::test]
+async fn a_text_message_is_counted_before_it_is_sent() {
+    let rig = crate::tests::rig().await;
+    for (text, parts, room) in [
+        ("x".repeat(160), 1, 0),
+        ("x".repeat(161), 2, 145),
+        ("納期".to_owned(), 1, 68),
+    ] {
+        let counted = rig
+            .post("/v1/text-messages/parts", &agent("aiko"), json!({"text": text}))
+            .await
+            .ok();
+        assert_eq!(counted, json!({"parts": parts, "room": room}));
+    }
+}
+
+#[tokio::test]
+async fn a_conversation_is_mailed_to_its_customer() {
+    let rig = crate::tests::rig().await;
+    let (id, _) = rig.anns_with_aiko().await;
+    let path = format!("/v1/conversations/{id}");
+    let note = json!({"body": {"text": "between us"}});
+    rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
+    let transcript = format!("{path}/transcript");
+    let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
+    assert_eq!(sent.problem(), (422, "no_mailbox"));
+    let mail = json!({"channel": "web_chat", "email": {"address": "support@shop.example", "name": "The shop", "smtp": "smtp://127.0.0.1:9"}});
+    rig.document("channel", "mail", mail).await.ok();
+    let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
+    assert_eq!(sent.problem(), (422, "invalid_value"), "nobody knows where to");
+    let to = json!({"address": "ann@example.org"});
+    let sent = rig.post(&transcript, &agent("aiko"), to).await.ok();
+    let mailed = sent["conversation"].as_str().unwrap();
+    let entries = rig
+        .get(&format!("/v1/conversations/{mailed}/entries"), &supervisor())
+        .await
+        .ok();
+    let text = entries["entries"][0]["content"]["body"]["text"].as_str().unwrap();
+    assert!(text.contains("ann") && !text.contains("between us"), "{text}");
+}

@@ -1,0 +1,120 @@
+//! Surveys and orders, and what reports make of them.
+
+use std::sync::atomic::Ordering;
+
+use runtime::clock::now_ms;
+use serde_json::{Value, json};
+use testing::{AIKO, OURS, QUEUE, Rig, agent, customer, supervisor};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Ann's conversation, which aiko has answered and closed so long ago; and where its survey is answered.
+async fn served(ago_ms: u64) -> (Rig, String, String) {
+    let rig = crate::tests::rig().await;
+    rig.node.began_ms.store(now_ms() - ago_ms, Ordering::Relaxed);
+    let questions =
+        json!([{"name": "recommend", "type": "nps"}, {"name": "why"}, {"name": "solved", "choices": ["yes"]}]);
+    let path = format!("/v1/admin/tenants/{OURS}/documents/survey/after");
+    rig.admin("PUT", &path, Some(json!({"questions": questions})))
+        .await
+        .ok();
+    let (id, _) = rig.anns_with_aiko().await;
+    let its = |what: &str| format!("/v1/conversations/{id}/{what}");
+    rig.post(&its("messages"), &agent("aiko"), json!({"body": {"text": "Yes."}}))
+        .await
+        .ok();
+    rig.post(&its("close"), &agent("aiko"), json!({})).await.ok();
+    let asked = rig.get(&its("survey"), &customer("ann")).await.ok();
+    let path = format!("/v1/surveys/{}", asked["survey"]["ticket"].as_str().unwrap());
+    (rig, id, path)
+}
+
+async fn report(rig: &Rig, by: &str) -> Value {
+    let (from_ms, until_ms) = (now_ms() - DAY_MS, now_ms() + DAY_MS);
+    let path = format!("/v1/reports/feedback?from_ms={from_ms}&until_ms={until_ms}&by={by}");
+    rig.get(&path, &supervisor()).await.ok()
+}
+
+fn order(id: &str, total: f64) -> Value {
+    json!({"id": id, "total": total, "currency": "EUR"})
+}
+
+#[tokio::test]
+async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
+    let (rig, id, survey) = served(0).await;
+    let rating = json!({"rating": 4, "comment": "kind"});
+    rig.post(&format!("/v1/conversations/{id}/rating"), &customer("ann"), rating)
+        .await
+        .ok();
+    for answers in [json!({"recommend": 2}), json!({"recommend": 9, "why": "quick"})] {
+        rig.post(&survey, "", json!({"answers": answers})).await.ok();
+    }
+    assert_eq!(rig.get(&survey, "").await.ok()["answered"], true);
+    let told = report(&rig, "agent").await;
+    let hers = &told["lines"][AIKO.to_string()];
+    assert_eq!(
+        json!([hers["satisfaction"], hers["nps_answers"], hers["nps"]]),
+        json!([1.0, 1, 100])
+    );
+    let words = json!([told["words"][0]["words"], told["words"][1]["words"]]);
+    assert_eq!(words, json!([{"why": "quick"}, {"comment": "kind"}]));
+
+    rig.admin("DELETE", &format!("/v1/admin/tenants/{OURS}/customers/ann"), None)
+        .await
+        .ok();
+    assert_eq!(report(&rig, "agent").await["words"], json!([]));
+    assert_eq!(rig.get(&survey, "").await.problem(), (404, "unknown_survey"));
+}
+
+#[tokio::test]
+async fn wrong_answers_and_tickets_are_refused() {
+    let (rig, _, survey) = served(0).await;
+    for answers in [
+        json!({}),
+        json!({"recommend": 11}),
+        json!({"why": 1}),
+        json!({"solved": "no"}),
+        json!({"age": 3}),
+    ] {
+        let got = rig.post(&survey, "", json!({"answers": answers})).await;
+        assert_eq!(got.problem(), (422, "invalid_value"), "{answers}");
+    }
+    for at in "/v1/surveys/".len()..survey.len() {
+        let mut forged = survey.clone();
+        forged.replace_range(at..=at, if &survey[at..=at] == "A" { "B" } else { "A" });
+        assert_eq!(rig.get(&forged, "").await.problem(), (404, "unknown_survey"), "{at}");
+    }
+}
+
+#[tokio::test]
+async fn an_order_counts_once_for_who_was_served() {
+    let (rig, id, _) = served(0).await;
+    for (who, order, counts_for) in [
+        ("ann", order("A1", 99.0), json!(id)),
+        ("ann", order("A1", 0.1), json!(id)),
+        ("ann", order("A2", 0.2), json!(id)),
+        ("bob", order("B1", 5.0), Value::Null),
+    ] {
+        assert_eq!(
+            rig.post("/v1/me/orders", &customer(who), order).await.ok()["conversation"],
+            counts_for
+        );
+    }
+    let line = &report(&rig, "queue").await["lines"][QUEUE.to_string()];
+    assert_eq!(
+        json!([line["orders"], line["conversion"], line["revenue"]]),
+        json!([2, 1.0, {"EUR": 0.3}])
+    );
+    let less = rig.post("/v1/me/orders", &customer("ann"), order("A3", -0.5)).await;
+    assert_eq!(less.problem().0, 422);
+}
+
+#[tokio::test]
+async fn orders_count_for_a_week_and_answers_for_a_month() {
+    for (days, counts, status) in [(6, true, 200), (8, false, 200), (31, false, 404)] {
+        let (rig, _, survey) = served(days * DAY_MS).await;
+        let counted = rig.post("/v1/me/orders", &customer("ann"), order("A1", 1.0)).await.ok();
+        assert_eq!(counted["conversation"].is_string(), counts, "{days}");
+        assert_eq!(rig.get(&survey, "").await.status, status, "{days}");
+    }
+}

@@ -1,0 +1,162 @@
+//! The actor of a signed-in or connected agent. It owns the agent's connections and presence lease, and sends the agent's notifications
+//! (offers, assignments, invitations, mentions) to those connections in order. Conversation messages do not pass through it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::transport::NodeId;
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use routing::command::Command;
+use routing::event::AgentItem;
+use routing::ids::{AgentId, TenantId};
+use routing::view::Presence;
+
+use crate::rpc::{WirePushKind, WirePushRef};
+use super::mailbox::{Mailbox, Posted};
+use super::supervisor::{LeaderContext, SupervisorMessage};
+
+/// Name in metrics.
+pub const ACTOR_TYPE: &str = "agent";
+
+/// How long the last connection may be gone before the lease begins to run: a page reload is no loss.
+const CONNECTION_GRACE: Duration = Duration::from_secs(1);
+/// The same for an agent whom a new leader finds signed in: time for every node to say who is connected.
+const REIGN_GRACE: Duration = Duration::from_secs(6);
+
+/// Messages of the actor.
+#[derive(Debug)]
+pub enum AgentMessage {
+    /// How many of the agent's connections a node has.
+    Connections(NodeId, u32),
+    /// An item of the agent's stream, to be pushed to their connections.
+    Notify(Arc<AgentItem>),
+    /// A grace is over.
+    GraceOver(u64),
+}
+
+/// The actor of one agent.
+pub struct Agent {
+    leader: Arc<LeaderContext>,
+    tenant: TenantId,
+    agent: AgentId,
+    supervisor: Mailbox<SupervisorMessage>,
+}
+
+/// State of the actor.
+#[derive(Default)]
+pub struct Connected {
+    nodes: BTreeMap<NodeId, u32>,
+    graces: u64,
+}
+
+impl Agent {
+    /// The actor of one agent under a time of leading.
+    pub fn new(
+        leader: Arc<LeaderContext>,
+        tenant: TenantId,
+        agent: AgentId,
+        supervisor: Mailbox<SupervisorMessage>,
+    ) -> Self {
+        Self {
+            leader,
+            tenant,
+            agent,
+            supervisor,
+        }
+    }
+
+    fn presence(&self) -> Presence {
+        let state = self.leader.state.read();
+        state
+            .tenant(self.tenant)
+            .and_then(|t| t.agent(self.agent))
+            .map_or(Presence::Offline, |a| a.presence.clone())
+    }
+
+    fn start_grace(&self, grace: Duration, myself: &ActorRef<Posted<AgentMessage>>, state: &mut Connected) {
+        state.graces += 1;
+        let (number, mailbox) = (state.graces, Mailbox::new(myself.clone(), ACTOR_TYPE));
+        tokio::spawn(async move {
+            tokio::time::sleep(grace).await;
+            // An actor that ended meanwhile has nobody to tell.
+            let _ = mailbox.post(AgentMessage::GraceOver(number));
+        });
+    }
+
+    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Posted<AgentMessage>>, state: &mut Connected) {
+        let before = state.nodes.len();
+        if count == 0 {
+            state.nodes.remove(&node);
+        } else {
+            state.nodes.insert(node, count);
+        }
+        if !state.nodes.is_empty() {
+            state.graces += 1; // ends a grace that runs
+            if matches!(self.presence(), Presence::Suspect { .. }) {
+                self.leader
+                    .propose(self.tenant, Command::ConnectionsBack { agent: self.agent });
+            }
+        } else if before > 0 {
+            self.start_grace(CONNECTION_GRACE, myself, state);
+        }
+    }
+
+    fn grace_over(&self, state: &Connected) {
+        let is_hosted =
+            (self.leader.state.read().tenant(self.tenant)).is_some_and(|tenant| tenant.is_hosted_bot(self.agent));
+        match self.presence() {
+            _ if is_hosted => {}
+            Presence::Offline => {}
+            Presence::Suspect { .. } => {}
+            _ => self
+                .leader
+                .propose(self.tenant, Command::ConnectionsLost { agent: self.agent }),
+        }
+        if state.nodes.is_empty() {
+            // A full mailbox only delays the end.
+            let _ = self
+                .supervisor
+                .post(SupervisorMessage::AgentIdle(self.tenant, self.agent));
+        }
+    }
+}
+
+impl Actor for Agent {
+    type Msg = Posted<AgentMessage>;
+    type State = Connected;
+    type Arguments = ();
+
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Connected, ActorProcessingErr> {
+        let mut state = Connected::default();
+        // A new leader gives every signed-in agent a fresh lease.
+        self.start_grace(REIGN_GRACE, &myself, &mut state);
+        Ok(state)
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<Self::Msg>,
+        message: Self::Msg,
+        state: &mut Connected,
+    ) -> Result<(), ActorProcessingErr> {
+        fail::fail_point!("actors::agent");
+        let (message, _handling) = message.open(ACTOR_TYPE);
+        match message {
+            AgentMessage::Connections(node, count) => self.connections(node, count, &myself, state),
+            AgentMessage::Notify(item) => {
+                let push = WirePushRef {
+                    tenant: self.tenant,
+                    what: WirePushKind::AgentItem(&*item),
+                };
+                self.leader.fan_out.gather().push(state.nodes.keys().copied(), &push);
+            }
+            AgentMessage::GraceOver(number) => {
+                if number == state.graces && state.nodes.is_empty() {
+                    self.grace_over(state);
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,264 @@
+//! The consumer of a shard's event stream, which runs on the leader.
+//!
+//! It keeps one [`Subscription`] running for each resource of a registered [`Sink`], and wakes a tenant's subscriptions when the
+//! tenant's events have been applied. Each subscription has its own checkpoint, so a slow destination delays no other. The
+//! consumer holds nothing durable: after a failure or an overflow it starts again from the state.
+
+use std::collections::{BTreeSet, HashMap};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::FutureExt;
+use parking_lot::Mutex;
+use routing::documents::DocumentId;
+use routing::event::{Event, TenantEvent};
+use routing::ids::{ConversationId, TenantId};
+use runtime::metrics;
+use runtime::keyed_mutex::OneAtATime;
+use runtime::workers::RestartPolicy;
+use tokio::sync::{broadcast, watch};
+use tokio::sync::broadcast::error::RecvError;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::applied_events::EventBatch;
+use super::effect::Effects;
+use super::mailbox::Mailbox;
+use super::sink::{Changes, Sink, Sinks, Subscription};
+use super::supervisor::{LeaderContext, ShardSupervisor, SupervisorMessage};
+
+/// The number of batches that can wait for the consumer. Beyond it, the consumer starts again from the state.
+const BATCHES_MAX: usize = 1_024;
+/// The number of notifications that can wait for a subscription. Beyond it, they are replaced by [`Changes::overflowed`].
+const CHANGES_MAX: usize = 256;
+
+/// The consumer of one leadership term.
+pub struct Consumer {
+    leader: Arc<LeaderContext>,
+    supervisor: Mailbox<SupervisorMessage>,
+    sinks: Sinks,
+    directory_changes: watch::Receiver<()>,
+    batches: broadcast::Sender<Arc<EventBatch>>,
+    /// Tenants with a running subscription. Events of other tenants never reach the consumer, except changes to resources.
+    subscribed: Mutex<BTreeSet<TenantId>>,
+    /// Makes a subscription wait for its predecessor, which may still be finishing a delivery.
+    exclusive: OneAtATime<(TenantId, DocumentId)>,
+}
+
+/// The subscriptions of one tenant.
+struct Subscriptions {
+    running: HashMap<DocumentId, Running>,
+    changes: broadcast::Sender<Changes>,
+}
+
+/// Tells its subscription to stop when it is dropped.
+struct Running {
+    /// The versions of the resource and of its dependencies.
+    versions: Vec<u64>,
+    _stop: DropGuard,
+}
+
+type Tenants = HashMap<TenantId, Subscriptions>;
+
+impl Consumer {
+    /// Starts the consumer as a worker that stops with the term.
+    pub fn start(
+        shard: &ShardSupervisor,
+        leader: Arc<LeaderContext>,
+        supervisor: Mailbox<SupervisorMessage>,
+    ) -> Arc<Self> {
+        let consumer = Arc::new(Self {
+            leader,
+            supervisor,
+            sinks: shard.sinks.clone(),
+            directory_changes: shard.directory_changes.clone(),
+            batches: broadcast::Sender::new(BATCHES_MAX),
+            subscribed: Mutex::default(),
+            exclusive: OneAtATime::new(),
+        });
+        let worker = consumer.clone();
+        consumer
+            .leader
+            .workers
+            .spawn("event_consumer", move || worker.clone().run());
+        consumer
+    }
+
+    /// Passes on the batches that concern a subscription. Never waits.
+    pub fn offer(&self, batches: &[Arc<EventBatch>]) {
+        let subscribed = self.subscribed.lock();
+        let is_relevant =
+            |one: &TenantEvent| matches!(one.event, Event::Document(_)) || subscribed.contains(&one.tenant);
+        for batch in batches.iter().filter(|batch| batch.events.iter().any(is_relevant)) {
+            // There is no receiver while the consumer restarts, and it then reads the state.
+            let _ = self.batches.send(batch.clone());
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        // Subscribe before reading the state, so that no change falls between the two.
+        let mut batches = self.batches.subscribe();
+        let mut tenants = Tenants::new();
+        let mut directory_changes = self.directory_changes.clone();
+        self.resynchronize(&mut tenants).await;
+        loop {
+            tokio::select! {
+                received = batches.recv() => match received {
+                    Ok(batch) => self.dispatch(&batch, &mut tenants).await,
+                    Err(RecvError::Lagged(_)) => self.resynchronize(&mut tenants).await,
+                    Err(RecvError::Closed) => return,
+                },
+                checkpointed = self.leader.feed.take_checkpointed() => {
+                    for tenant in checkpointed {
+                        self.notify(tenant, Changes::default(), &tenants);
+                    }
+                }
+                // The directory records which agents are disabled.
+                Ok(()) = directory_changes.changed() => {
+                    for tenant in tenants.keys() {
+                        self.notify(*tenant, Changes::default(), &tenants);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Events are published before the rows of their log entry are written.
+    async fn wait_for_rows(&self, index: u64) {
+        self.leader.shards.wait_until_applied(self.leader.shard, index).await;
+    }
+
+    async fn resynchronize(self: &Arc<Self>, tenants: &mut Tenants) {
+        self.wait_for_rows(self.leader.feed.last_index()).await;
+        let all: Vec<TenantId> = self.leader.state.read().tenants().map(|(id, _)| id).collect();
+        for tenant in all {
+            self.reconcile(tenant, tenants);
+            let changes = Changes {
+                conversations: Vec::new(),
+                overflowed: true,
+            };
+            self.notify(tenant, changes, tenants);
+        }
+    }
+
+    async fn dispatch(self: &Arc<Self>, batch: &EventBatch, tenants: &mut Tenants) {
+        self.wait_for_rows(batch.index).await;
+        let mut reconfigured = BTreeSet::new();
+        let mut changed: HashMap<TenantId, Changes> = HashMap::new();
+        for TenantEvent { tenant, event } in &batch.events {
+            if matches!(event, Event::Document(_)) {
+                reconfigured.insert(*tenant);
+            }
+            let changes = changed.entry(*tenant).or_default();
+            changes.conversations.extend(conversation_of(event));
+        }
+        for tenant in reconfigured {
+            self.reconcile(tenant, tenants);
+        }
+        for (tenant, changes) in changed {
+            self.notify(tenant, changes, tenants);
+        }
+    }
+
+    fn notify(&self, tenant: TenantId, changes: Changes, tenants: &Tenants) {
+        let subscriptions = tenants.get(&tenant);
+        if subscriptions.is_none_or(|subscriptions| subscriptions.changes.send(changes).is_err()) {
+            // All have ended, for example because their resources are paused.
+            self.subscribed.lock().remove(&tenant);
+        }
+    }
+
+    /// Starts and stops a tenant's subscriptions to match its resources.
+    fn reconcile(self: &Arc<Self>, tenant: TenantId, tenants: &mut Tenants) {
+        let wanted = self.resources(tenant);
+        if wanted.is_empty() {
+            tenants.remove(&tenant);
+            return;
+        }
+        // Before any subscription reads the state, so that it is notified of every later event.
+        self.subscribed.lock().insert(tenant);
+        let subscriptions = tenants.entry(tenant).or_insert_with(|| Subscriptions {
+            running: HashMap::new(),
+            changes: broadcast::Sender::new(CHANGES_MAX),
+        });
+        let mut previous = std::mem::take(&mut subscriptions.running);
+        for (sink, resource, versions) in wanted {
+            let running = match previous.remove(&resource) {
+                Some(running) if running.versions == versions => running,
+                outdated => {
+                    let stop = CancellationToken::new();
+                    let subscription = Subscription {
+                        leader: self.leader.clone(),
+                        tenant,
+                        resource: resource.clone(),
+                        effects: Effects {
+                            supervisor: self.supervisor.clone(),
+                            term_ended: self.leader.ended.clone(),
+                            tenant,
+                            kind: sink.kind(),
+                            destination: Arc::new(resource.clone()),
+                        },
+                        reconfigured: outdated.is_some(),
+                        changes: subscriptions.changes.subscribe(),
+                        stop: stop.clone(),
+                    };
+                    let supervised = self.clone().supervise(sink, subscription);
+                    tokio::spawn(self.leader.ended.clone().run_until_cancelled_owned(supervised));
+                    Running {
+                        versions,
+                        _stop: stop.drop_guard(),
+                    }
+                }
+            };
+            subscriptions.running.insert(resource, running);
+        }
+    }
+
+    /// Returns each resource that needs a subscription, with its sink and the versions that the subscription depends on.
+    fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, DocumentId, Vec<u64>)> {
+        let state = self.leader.state.read();
+        let mut found = Vec::new();
+        let Some(tenant) = state.tenant(tenant) else {
+            return found;
+        };
+        for sink in self.sinks.iter() {
+            for (resource, version) in tenant.documents(sink.kind(), "") {
+                let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.documents(kind, ""));
+                let versions = dependencies.map(|(_, version)| version).chain([version]).collect();
+                found.push((sink.clone(), resource.clone(), versions));
+            }
+        }
+        found
+    }
+
+    /// Runs a subscription, and again with backoff after an error or a panic.
+    async fn supervise(self: Arc<Self>, sink: Arc<dyn Sink>, mut subscription: Subscription) {
+        let (tenant, resource) = (subscription.tenant, subscription.resource.clone());
+        let _exclusive = self.exclusive.lock((tenant, resource.clone())).await;
+        let mut policy = RestartPolicy::default();
+        while !subscription.is_stopping() {
+            self.wait_for_rows(self.leader.feed.last_index()).await;
+            let started = Instant::now();
+            let result = AssertUnwindSafe(sink.run(&mut subscription)).catch_unwind().await;
+            match result {
+                Ok(Ok(())) => return,
+                Ok(Err(_)) if subscription.is_stopping() => return,
+                Ok(Err(error)) => tracing::warn!(%tenant, %resource, %error, "a subscription failed and will restart"),
+                Err(_) => {
+                    tracing::error!(%tenant, %resource, "a subscription panicked and will restart");
+                    metrics::actor_restart("subscription", "failed");
+                }
+            }
+            subscription.reconfigured = false;
+            subscription.sleep(policy.failed(started.elapsed())).await;
+        }
+    }
+}
+
+fn conversation_of(event: &Event) -> Option<ConversationId> {
+    match event {
+        Event::Entry(entry) => Some(entry.conversation),
+        Event::Conversation(view) => Some(view.conversation),
+        _ => None,
+    }
+}

@@ -1,0 +1,149 @@
+//! Side effects of a conversation, and how a sink hands them to the conversation's actor.
+//!
+//! An effect exists only in memory. Its sink derives it from the feed or the replicated state and advances its checkpoint only
+//! after the result is back, so a new leader derives the same effect again.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use routing::documents::DocumentId;
+use routing::ids::{ConversationId, TenantId};
+use runtime::metrics;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::mailbox::Mailbox;
+use super::supervisor::{SupervisorMessage, post_when_room};
+
+/// The delays before the retries. After the last one the sink applies its own schedule, so that a conversation that keeps
+/// failing does not occupy one of the sink's concurrency slots.
+const RETRY_DELAYS_MS: [u64; 3] = [100, 200, 400];
+
+/// The reason that an effect has no result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EffectError {
+    /// The actor kept failing or was full. The effect did not start.
+    #[error("internal error: the conversation's actor is unavailable")]
+    Unavailable,
+    /// Every attempt panicked. The effect may have happened in part.
+    #[error("internal error: the task panicked")]
+    Panicked,
+}
+
+/// An effect on its way through the conversation's actor. Dropping it tells the sink to submit it again.
+pub struct Effect {
+    /// The resource that the effect belongs to. Effects of one conversation and destination run one at a time, in order.
+    pub(super) destination: Arc<DocumentId>,
+    /// Performs the effect and sends the result to the sink. It catches the effect's panics.
+    pub(super) work: BoxFuture<'static, ()>,
+}
+
+/// Submits the effects of one subscription. Cheap to clone.
+#[derive(Clone)]
+pub struct Effects {
+    pub(super) supervisor: Mailbox<SupervisorMessage>,
+    pub(super) term_ended: CancellationToken,
+    pub(super) tenant: TenantId,
+    pub(super) kind: &'static str,
+    pub(super) destination: Arc<DocumentId>,
+}
+
+impl Effects {
+    /// Runs `attempt()` in a child task of the conversation's actor and returns its output. Activates the actor if necessary.
+    ///
+    /// The effect starts after the conversation's earlier effects for the same resource have ended. Once started, it is canceled
+    /// only by the end of the leadership term, and not by a failure of the actor or by dropping this future. `attempt` is called
+    /// again, with backoff, after a panic.
+    ///
+    /// # Errors
+    /// Returns an [`EffectError`] when the retries are used up.
+    pub async fn perform<T, F, Fut>(&self, conversation: ConversationId, attempt: F) -> Result<T, EffectError>
+    where
+        T: Send + 'static,
+        F: Fn() -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = T> + Send + 'static,
+    {
+        let attempt: Attempt<T> = Arc::new(move || attempt().boxed());
+        for delay_ms in RETRY_DELAYS_MS {
+            match self.submit(conversation, attempt.clone()).await {
+                Err(EffectError::Unavailable) => {}
+                result => return result,
+            }
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        }
+        self.submit(conversation, attempt).await
+    }
+
+    async fn submit<T: Send + 'static>(
+        &self,
+        conversation: ConversationId,
+        attempt: Attempt<T>,
+    ) -> Result<T, EffectError> {
+        let (reply, result) = oneshot::channel();
+        let (pending, term_ended) = (Pending::new(self.kind), self.term_ended.clone());
+        let work = async move {
+            tokio::select! {
+                biased;
+                () = term_ended.cancelled() => {}
+                outcome = retry_panics(pending.kind, conversation, attempt) => {
+                    // A sink that stopped waiting derives the effect again.
+                    let _ = reply.send(outcome);
+                }
+            }
+            drop(pending);
+        };
+        let effect = Effect {
+            destination: self.destination.clone(),
+            work: work.boxed(),
+        };
+        let message = SupervisorMessage::Effect(self.tenant, conversation, effect);
+        post_when_room(&self.supervisor, message).await;
+        result.await.unwrap_or(Err(EffectError::Unavailable))
+    }
+}
+
+type Attempt<T> = Arc<dyn Fn() -> BoxFuture<'static, T> + Send + Sync>;
+
+async fn retry_panics<T: Send + 'static>(
+    kind: &'static str,
+    conversation: ConversationId,
+    attempt: Attempt<T>,
+) -> Result<T, EffectError> {
+    let mut delays_ms = RETRY_DELAYS_MS.into_iter();
+    loop {
+        let attempt = attempt.clone();
+        let run = async move {
+            fail::fail_point!("actors::effect");
+            fail::fail_point!(&format!("actors::effect::{conversation}"));
+            attempt().await
+        };
+        if let Ok(output) = AssertUnwindSafe(run).catch_unwind().await {
+            return Ok(output);
+        }
+        tracing::error!(kind, %conversation, "an effect panicked");
+        metrics::effect_panicked(kind);
+        let delay_ms = delays_ms.next().ok_or(EffectError::Panicked)?;
+        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+    }
+}
+
+/// Counts an effect as pending until it is dropped.
+struct Pending {
+    kind: &'static str,
+}
+
+impl Pending {
+    fn new(kind: &'static str) -> Self {
+        metrics::effects_pending(kind, 1.0);
+        Self { kind }
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        metrics::effects_pending(self.kind, -1.0);
+    }
+}

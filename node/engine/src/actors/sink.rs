@@ -1,0 +1,177 @@
+//! The interface between the event consumer and the features that react to events.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use routing::documents::DocumentId;
+use routing::ids::{ConversationId, TenantId};
+use runtime::error::EngineError;
+use tokio::sync::broadcast;
+use tokio::sync::broadcast::error::TryRecvError;
+use tokio_util::sync::CancellationToken;
+
+use crate::query::{FeedRecord, Replica, self};
+use super::effect::Effects;
+use super::supervisor::LeaderContext;
+
+/// The sinks of a node.
+pub type Sinks = Arc<[Arc<dyn Sink>]>;
+
+/// A feature with side effects. The shard's leader runs one [`Subscription`] for each resource of the sink's kind.
+#[async_trait]
+pub trait Sink: Send + Sync + 'static {
+    /// Returns the kind of resource that configures this sink. It is also the `kind` label in metrics.
+    fn kind(&self) -> &'static str;
+
+    /// Returns other kinds of resources. A change to any resource of these kinds restarts the tenant's subscriptions.
+    fn depends_on(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    /// Serves one resource, starting from its checkpoint and the current state.
+    ///
+    /// Return when the subscription is stopping, after finishing the work in flight: the next run for the same resource waits
+    /// for this one. Returning earlier means that there is nothing to do until the resource changes. The future is dropped when
+    /// the leadership term ends.
+    ///
+    /// # Errors
+    /// After an error or a panic, the consumer calls `run` again with backoff.
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()>;
+}
+
+/// What has changed in a tenant. It can be empty, for example after a change to an agent or a checkpoint.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Changes {
+    /// Conversations that have new entries or a new state. May contain duplicates.
+    pub conversations: Vec<ConversationId>,
+    /// Notifications were dropped, so any conversation may have changed.
+    pub overflowed: bool,
+}
+
+/// One resource's view of its tenant's events.
+pub struct Subscription {
+    /// The current leadership term.
+    pub leader: Arc<LeaderContext>,
+    /// The tenant that owns the resource.
+    pub tenant: TenantId,
+    /// The resource.
+    pub resource: DocumentId,
+    /// Hands effects to conversation actors.
+    pub effects: Effects,
+    /// Whether this run follows a change to the resource or its dependencies, as opposed to a failure or a new term.
+    pub reconfigured: bool,
+    pub(super) changes: broadcast::Receiver<Changes>,
+    pub(super) stop: CancellationToken,
+}
+
+impl Subscription {
+    /// Returns whether the resource was changed or deleted, or the consumer is restarting.
+    pub fn is_stopping(&self) -> bool {
+        self.stop.is_cancelled()
+    }
+
+    /// Waits for changes and returns all of them since the previous call, or `None` if the subscription is stopping.
+    ///
+    /// The feed items of these changes are readable by then. This method is cancel safe.
+    pub async fn changed(&mut self) -> Option<Changes> {
+        let first = tokio::select! {
+            biased;
+            () = self.stop.cancelled() => return None,
+            first = self.changes.recv() => first,
+        };
+        Some(merge(first.ok(), &mut self.changes))
+    }
+
+    /// Sleeps for `duration`. Returns `false` as soon as the subscription is stopping.
+    pub async fn sleep(&self, duration: Duration) -> bool {
+        self.stop.run_until_cancelled(tokio::time::sleep(duration)).await;
+        !self.is_stopping()
+    }
+
+    /// Returns the number of the newest item in the tenant's feed.
+    pub fn feed_end(&self) -> u64 {
+        let state = self.leader.state.read();
+        state.tenant(self.tenant).map_or(0, |tenant| tenant.feed().1)
+    }
+
+    /// Reads up to `limit` feed items after the number `after` from the local replica. If there are none, wait for
+    /// [`Self::changed`].
+    ///
+    /// # Errors
+    /// The tenant does not exist, or its rows cannot be read.
+    pub async fn read_feed(&self, after: u64, limit: usize) -> Result<Vec<FeedRecord>, EngineError> {
+        // The read itself never yields, and a sink may be days behind.
+        tokio::task::yield_now().await;
+        let (leader, rows) = (&self.leader, self.leader.shards.rows());
+        let replica = Replica::new(&leader.state, rows.as_ref(), leader.shard, self.tenant)?;
+        Ok(replica.query(query::Feed { after, limit })?.items)
+    }
+}
+
+/// Merges all waiting notifications into `first`, which is `None` if the receiver has lagged.
+fn merge(first: Option<Changes>, receiver: &mut broadcast::Receiver<Changes>) -> Changes {
+    let mut merged = first.unwrap_or(Changes {
+        conversations: Vec::new(),
+        overflowed: true,
+    });
+    loop {
+        match receiver.try_recv() {
+            Ok(next) => {
+                merged.conversations.extend(next.conversations);
+                merged.overflowed |= next.overflowed;
+            }
+            Err(TryRecvError::Lagged(_)) => merged.overflowed = true,
+            Err(TryRecvError::Empty | TryRecvError::Closed) => return merged,
+        }
+    }
+}
+
+/// A value that the subscriptions of one tenant share, such as a cache or a concurrency limit. It lives while one of them uses it.
+pub struct PerTenant<T>(Mutex<HashMap<TenantId, Weak<T>>>);
+
+impl<T> Default for PerTenant<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T> PerTenant<T> {
+    /// Returns the tenant's value, and creates it if nobody holds one.
+    pub fn get_or_create(&self, tenant: TenantId, create: impl FnOnce() -> T) -> Arc<T> {
+        let mut values = self.0.lock();
+        let existing = values.get(&tenant).and_then(Weak::upgrade);
+        let value = existing.unwrap_or_else(|| Arc::new(create()));
+        values.insert(tenant, Arc::downgrade(&value));
+        value
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(conversation: u128) -> Changes {
+        Changes {
+            conversations: vec![ConversationId(conversation)],
+            overflowed: false,
+        }
+    }
+
+    #[test]
+    fn waiting_notifications_are_merged_and_dropped_ones_are_reported() {
+        let (sender, mut receiver) = broadcast::channel(2);
+        sender.send(change(2)).unwrap();
+        let merged = merge(Some(change(1)), &mut receiver);
+        assert_eq!(merged.conversations, [ConversationId(1), ConversationId(2)]);
+        assert!(!merged.overflowed);
+
+        for conversation in 3..6 {
+            sender.send(change(conversation)).unwrap();
+        }
+        assert!(merge(Some(change(1)), &mut receiver).overflowed);
+        assert!(merge(None, &mut receiver).overflowed);
+    }
+}

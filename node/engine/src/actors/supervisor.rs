@@ -1,0 +1,568 @@
+//! One per shard on every node: starts the shard's actors when leadership comes, stops them when it goes.
+
+mod agents;
+mod conversations;
+mod leader_context;
+mod restarts;
+mod shard_actors;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::shards::Shards;
+use cluster::state_machine::ShardId;
+use cluster::status::Leadership;
+use cluster::transport::NodeId;
+use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
+use routing::invariants;
+use routing::event::Event;
+use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::view::Presence;
+use runtime::limits::LISTENER_SILENCE;
+use runtime::workers::Workers;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio_util::sync::CancellationToken;
+
+use crate::metadata::SharedDirectory;
+use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
+use crate::store::state_machine::SharedState;
+use crate::subscriptions::Hub;
+use self::restarts::Restarts;
+use self::shard_actors::{Child, ListeningNode, ShardActors};
+use super::agent::Agent;
+use super::applied_events::{EventBatch, EventFeed, Fed};
+use super::consumer::Consumer;
+use super::conversation::{Conversation, ConversationMessage};
+use super::effect::Effect;
+use super::fan_out::FanOut;
+use super::mailbox::{Mailbox, Posted};
+use super::queue_manager::{QueueManager, QueueManagerMessage};
+use super::sink::Sinks;
+use super::telemetry::{ActorFigures, Measures};
+
+pub use crate::actors::supervisor::leader_context::LeaderContext;
+
+/// Name in metrics.
+pub const ACTOR_TYPE: &str = "supervisor";
+/// Between looks for silent nodes.
+const TICK: Duration = Duration::from_millis(500);
+/// Conversations per tenant that one sample of the invariants looks at.
+const INVARIANT_ROWS: usize = 64;
+
+/// Messages of the actor.
+pub enum SupervisorMessage {
+    /// Leadership changed.
+    Leadership(Leadership),
+    /// Events, or a reason to start again.
+    Fed(Fed),
+    /// What a node listens to.
+    Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
+    /// Somebody types.
+    Typing(TypingFrame),
+    /// For the other end of a call between browsers.
+    Signal(SignalFrame),
+    /// A side effect for a conversation's actor.
+    Effect(TenantId, ConversationId, Effect),
+    /// The backoff after the failure of a conversation's actor has passed.
+    RestartConversation(TenantId, ConversationId),
+    /// Nobody listens to a conversation and its actor drives nothing.
+    ConversationIdle(TenantId, ConversationId),
+    /// An agent has no connection.
+    AgentIdle(TenantId, AgentId),
+    /// The backoff of this failed agent actor is over.
+    RestartAgent(TenantId, AgentId, ActorId),
+    /// A question to a tenant's queue manager.
+    Ask(TenantId, QueueManagerMessage),
+    /// Look for silent nodes.
+    Tick,
+}
+
+/// What the supervisor is made of.
+#[derive(Clone)]
+pub struct ShardSupervisor {
+    /// The cluster.
+    pub shards: Shards,
+    /// This node's own listeners.
+    pub hub: Hub,
+    /// Which shard.
+    pub shard: ShardId,
+    /// Its state.
+    pub state: SharedState,
+    /// Its events.
+    pub feed: EventFeed,
+    /// Names of tenants.
+    pub directory: SharedDirectory,
+    /// Signaled when the directory may have changed.
+    pub directory_changes: watch::Receiver<()>,
+    /// Figures of all shards together.
+    pub figures: ActorFigures,
+    /// The node's background workers.
+    pub workers: Workers,
+    /// The features that react to events.
+    pub sinks: Sinks,
+}
+
+/// State of the actor.
+pub struct Supervising {
+    myself: Mailbox<SupervisorMessage>,
+    actors: Option<ShardActors>,
+    restarts: Restarts,
+    /// The last conversation whose invariants were looked at.
+    checked_until: ConversationId,
+}
+
+impl ShardSupervisor {
+    async fn leadership(&self, now: Leadership, state: &mut Supervising) {
+        let leads = state.actors.as_ref().map(|actors| actors.leader.term);
+        match (now.ready, leads) {
+            (true, Some(term)) if term == now.term => {}
+            (true, _) => {
+                self.end_reign(state);
+                self.begin_reign(now.term, state).await;
+            }
+            (false, Some(_)) => self.end_reign(state),
+            (false, None) => {}
+        }
+    }
+
+    async fn begin_reign(&self, term: u64, state: &mut Supervising) {
+        tracing::info!(shard = %self.shard, term, "leading: actors start");
+        self.feed.open();
+        let leader = Arc::new(LeaderContext {
+            shards: self.shards.clone(),
+            shard: self.shard,
+            term,
+            state: self.state.clone(),
+            feed: self.feed.clone(),
+            fan_out: FanOut::new(self.shards.clone(), self.hub.clone(), self.shard, term),
+            ended: CancellationToken::new(),
+            workers: self.workers.child(),
+            tenant_added: Notify::new(),
+            directory: self.directory.clone(),
+        });
+        let (tenants, signed_in, measures) = {
+            let shared = self.state.read();
+            let tenants: Vec<TenantId> = shared.tenants().map(|(id, _)| id).collect();
+            let signed_in: Vec<(TenantId, AgentId)> = shared
+                .tenants()
+                .flat_map(|(id, tenant)| {
+                    tenant
+                        .agents()
+                        .filter(|a| a.presence != Presence::Offline)
+                        .map(move |a| (id, a.agent))
+                })
+                .collect();
+            (tenants, signed_in, Measures::of(&shared))
+        };
+        let workers = &leader.workers;
+        workers.spawn_with("calendars", leader.clone(), crate::actors::calendars::keep);
+        workers.spawn_with("retention", leader.clone(), crate::actors::retention::keep);
+        workers.spawn_with("shard_tick", state.myself.clone(), post_ticks);
+        let consumer = Consumer::start(self, leader.clone(), state.myself.clone());
+        state.actors = Some(ShardActors::new(leader, consumer, measures));
+        for tenant in tenants {
+            self.start_queue_manager(tenant, state).await;
+        }
+        for (tenant, agent) in signed_in {
+            self.start_followed(tenant, Followed::Agent(agent), state).await;
+        }
+    }
+
+    fn end_reign(&self, state: &mut Supervising) {
+        let Some(actors) = state.actors.take() else { return };
+        tracing::info!(shard = %self.shard, term = actors.leader.term, "no longer leading: actors stop");
+        drop(actors);
+        self.report(None);
+    }
+
+    async fn start_queue_manager(&self, tenant: TenantId, state: &mut Supervising) {
+        let supervisor = state.myself.actor().get_cell();
+        let Some(actors) = &mut state.actors else { return };
+        match Actor::spawn_linked(None, QueueManager::new(actors.leader.clone(), tenant), (), supervisor).await {
+            Ok((actor, _)) => {
+                actors.children.insert(actor.get_id(), Child::QueueManager(tenant));
+                actors
+                    .queue_managers
+                    .insert(tenant, Mailbox::new(actor, crate::actors::queue_manager::ACTOR_TYPE));
+            }
+            Err(error) => {
+                tracing::error!(shard = %self.shard, %error, "a queue manager did not start");
+                self.start_again_later(&state.myself);
+            }
+        }
+    }
+
+    /// Starts the actor of something followed, and tells it who listens.
+    async fn start_followed(&self, tenant: TenantId, followed: Followed, state: &mut Supervising) {
+        let (supervisor, myself) = (state.myself.actor().get_cell(), state.myself.clone());
+        let Some(actors) = &mut state.actors else { return };
+        let leader = actors.leader.clone();
+        let started = match followed {
+            Followed::Conversation(id) => {
+                let seen = actors.customers_seen.entry((tenant, id)).or_default().clone();
+                Actor::spawn_linked(
+                    None,
+                    Conversation::new(leader, tenant, id, myself, seen),
+                    (),
+                    supervisor,
+                )
+                .await
+                .map(|(actor, _)| {
+                    actors
+                        .children
+                        .insert(actor.get_id(), Child::Followed(tenant, followed));
+                    actors
+                        .conversations
+                        .insert((tenant, id), Mailbox::new(actor, crate::actors::conversation::ACTOR_TYPE));
+                })
+            }
+            Followed::Agent(id) => Actor::spawn_linked(None, Agent::new(leader, tenant, id, myself), (), supervisor)
+                .await
+                .map(|(actor, _)| {
+                    actors
+                        .children
+                        .insert(actor.get_id(), Child::Followed(tenant, followed));
+                    actors
+                        .agents
+                        .insert((tenant, id), Mailbox::new(actor, crate::actors::agent::ACTOR_TYPE));
+                }),
+        };
+        if let Err(error) = started {
+            tracing::error!(shard = %self.shard, %error, "an actor did not start");
+            self.start_again_later(&state.myself);
+        }
+        let listeners: Vec<_> = actors
+            .nodes
+            .iter()
+            .filter_map(|(node, listening)| Some((*node, *listening.counts.get(&(tenant, followed))?)))
+            .collect();
+        for (node, listeners) in listeners {
+            actors.tell_listeners(tenant, followed, node, listeners);
+        }
+    }
+
+    async fn fed(&self, fed: Fed, state: &mut Supervising) {
+        match fed {
+            Fed::StartAgain => {
+                let Some(term) = state.actors.as_ref().map(|actors| actors.leader.term) else {
+                    return;
+                };
+                tracing::warn!(shard = %self.shard, "events were lost between the state and its actors: starting again");
+                self.end_reign(state);
+                self.begin_reign(term, state).await;
+            }
+            Fed::Batches(batches) => {
+                if let Some(actors) = &state.actors {
+                    actors.consumer.offer(&batches);
+                    // All that there is goes out together.
+                    let mut gathering = actors.leader.fan_out.gather();
+                    for event in batches.iter().flat_map(|batch| &batch.events) {
+                        actors.push(event, &mut gathering);
+                    }
+                }
+                for batch in batches {
+                    self.batch(batch, state).await;
+                }
+            }
+        }
+    }
+
+    async fn batch(&self, batch: Arc<EventBatch>, state: &mut Supervising) {
+        let Some(actors) = &mut state.actors else { return };
+        // What is said decides nothing: no queue manager is woken for that alone.
+        let deciding = batch
+            .events
+            .iter()
+            .filter(|e| !matches!(e.event, Event::Entry(_) | Event::Read { .. }));
+        let mut tenants: Vec<TenantId> = deciding.map(|e| e.tenant).chain(batch.mark).collect();
+        tenants.sort_unstable();
+        tenants.dedup();
+        let mut lost = false;
+        let mut unknown = Vec::new();
+        for tenant in tenants {
+            match actors.queue_managers.get(&tenant) {
+                Some(manager) => lost |= manager.post(QueueManagerMessage::Events(batch.clone())).is_err(),
+                None => unknown.push(tenant),
+            }
+        }
+        for event in &batch.events {
+            if let Event::Agent(item) = &event.event {
+                actors.notify_agent(event.tenant, item);
+            }
+            actors.measures.count(event, || actors.leader.tenant_name(event.tenant));
+        }
+        if !unknown.is_empty() {
+            actors.leader.tenant_added.notify_one();
+        }
+        for tenant in unknown {
+            self.start_queue_manager(tenant, state).await;
+        }
+        if lost {
+            // A queue manager that missed an event must not go on: it begins again from the state.
+            Box::pin(self.fed(Fed::StartAgain, state)).await;
+        }
+    }
+
+    async fn listen(&self, node: NodeId, call: ListenCall, state: &mut Supervising) -> ListenReply {
+        let Some(actors) = &mut state.actors else {
+            return ListenReply::NotLeader;
+        };
+        if call.reset {
+            actors.forget(node);
+            actors.nodes.insert(
+                node,
+                ListeningNode {
+                    incarnation: call.incarnation,
+                    heard_at: Instant::now(),
+                    stale: false,
+                    counts: Default::default(),
+                },
+            );
+        }
+        let (sent, lost) = actors.leader.fan_out.sent_to(node);
+        let term = actors.leader.term;
+        match actors.nodes.get_mut(&node) {
+            Some(listening)
+                if listening.incarnation == call.incarnation && !listening.stale && (!lost || call.reset) =>
+            {
+                listening.heard_at = Instant::now();
+            }
+            _ => return ListenReply::Unknown,
+        }
+        for (tenant, followed, listeners) in call.changes {
+            self.changed(node, tenant, followed, listeners, state).await;
+        }
+        ListenReply::Noted { term, sent }
+    }
+
+    async fn changed(
+        &self,
+        node: NodeId,
+        tenant: TenantId,
+        followed: Followed,
+        listeners: Listeners,
+        state: &mut Supervising,
+    ) {
+        let Some(actors) = &mut state.actors else { return };
+        let Some(listening) = actors.nodes.get_mut(&node) else {
+            return;
+        };
+        let listens = !listeners.none();
+        let listened = if listens {
+            listening.counts.insert((tenant, followed), listeners)
+        } else {
+            listening.counts.remove(&(tenant, followed))
+        };
+        if listened.is_some() != listens {
+            actors.note_listening(tenant, followed, node, listens);
+        }
+        if actors.has_actor(tenant, followed) {
+            actors.tell_listeners(tenant, followed, node, listeners);
+        } else if !listeners.none() {
+            self.start_followed(tenant, followed, state).await;
+        }
+    }
+
+    fn tick(&self, state: &mut Supervising) {
+        let Some(actors) = &mut state.actors else { return };
+        let silent: Vec<NodeId> = actors
+            .nodes
+            .iter()
+            .filter(|(_, listening)| listening.heard_at.elapsed() > LISTENER_SILENCE)
+            .map(|(node, _)| *node)
+            .collect();
+        for node in silent {
+            tracing::info!(shard = %self.shard, %node, "a listening node is silent: its connections count as gone");
+            actors.forget(node);
+        }
+        self.report(state.actors.as_ref());
+        self.sample_invariants(state);
+    }
+
+    /// What the tests check after every command, a running leader checks on a few rows now and then.
+    fn sample_invariants(&self, state: &mut Supervising) {
+        let (checked, next) = invariants::check_some(&self.state.read(), state.checked_until, INVARIANT_ROWS);
+        state.checked_until = next;
+        if let Err(violation) = checked {
+            tracing::error!(shard = %self.shard, %violation, "an invariant does not hold");
+            runtime::metrics::invariant_violation(violation.letter);
+        }
+    }
+
+    fn report(&self, actors: Option<&ShardActors>) {
+        let count = |n: Option<usize>| n.unwrap_or(0);
+        let managers = actors.map(|c| {
+            (
+                c.queue_managers.len(),
+                c.queue_managers.values().map(Mailbox::depth).sum(),
+            )
+        });
+        let conversations = actors.map(|c| {
+            (
+                c.conversations.len(),
+                c.conversations.values().map(Mailbox::depth).sum(),
+            )
+        });
+        let agents = actors.map(|c| (c.agents.len(), c.agents.values().map(Mailbox::depth).sum()));
+        for (actor_type, figures) in [
+            (crate::actors::queue_manager::ACTOR_TYPE, managers),
+            (crate::actors::conversation::ACTOR_TYPE, conversations),
+            (crate::actors::agent::ACTOR_TYPE, agents),
+        ] {
+            self.figures.report(
+                self.shard,
+                actor_type,
+                count(figures.map(|f| f.0)),
+                count(figures.map(|f| f.1)),
+            );
+        }
+    }
+}
+
+async fn post_ticks(to: Mailbox<SupervisorMessage>) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        // A tick that finds the mailbox full is replaced by the next.
+        let _ = to.post(SupervisorMessage::Tick);
+    }
+}
+
+async fn pump_events(feed: EventFeed, to: Mailbox<SupervisorMessage>) {
+    loop {
+        // Waits first, so that a restart of this worker drops no events that it has taken.
+        wait_for_room(&to).await;
+        let fed = feed.take().await;
+        if to.post(SupervisorMessage::Fed(fed)).is_err() {
+            post_when_room(&to, SupervisorMessage::Fed(Fed::StartAgain)).await;
+        }
+    }
+}
+
+async fn pump_leadership(shards: Shards, shard: ShardId, to: Mailbox<SupervisorMessage>) {
+    let mut leadership = loop {
+        match shards.leadership(shard) {
+            Some(leadership) => break leadership,
+            None => tokio::time::sleep(Duration::from_millis(50)).await,
+        }
+    };
+    loop {
+        let now = *leadership.borrow_and_update();
+        post_when_room(&to, SupervisorMessage::Leadership(now)).await;
+        if leadership.changed().await.is_err() {
+            post_when_room(&to, SupervisorMessage::Leadership(Leadership::default())).await;
+            return;
+        }
+    }
+}
+
+async fn wait_for_room(to: &Mailbox<SupervisorMessage>) {
+    while to.depth() >= runtime::limits::MAILBOX_MAX / 2 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+pub(super) async fn post_when_room(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+    wait_for_room(to).await;
+    // To one that failed there is nothing to say: its successor begins from the state.
+    let _ = to.post(message);
+}
+
+impl Actor for ShardSupervisor {
+    type Msg = Posted<SupervisorMessage>;
+    type State = Supervising;
+    type Arguments = ();
+
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Supervising, ActorProcessingErr> {
+        Ok(Supervising {
+            myself: Mailbox::new(myself, ACTOR_TYPE),
+            actors: None,
+            restarts: Restarts::default(),
+            checked_until: ConversationId(0),
+        })
+    }
+
+    async fn handle(
+        &self,
+        _: ActorRef<Self::Msg>,
+        message: Self::Msg,
+        state: &mut Supervising,
+    ) -> Result<(), ActorProcessingErr> {
+        fail::fail_point!("actors::supervisor");
+        let (message, _handling) = message.open(ACTOR_TYPE);
+        match message {
+            SupervisorMessage::Leadership(now) => self.leadership(now, state).await,
+            SupervisorMessage::Fed(fed) => self.fed(fed, state).await,
+            SupervisorMessage::Listen(node, call, reply) => {
+                let answer = self.listen(node, call, state).await;
+                // A node that stopped waiting asks again.
+                let _ = reply.send(answer);
+            }
+            SupervisorMessage::Typing(frame) => {
+                if let Some(actor) = state
+                    .actors
+                    .as_ref()
+                    .and_then(|c| c.conversations.get(&(frame.tenant, frame.conversation)))
+                {
+                    // Typing may be lost.
+                    let _ = actor.post(ConversationMessage::Typing(frame.who, frame.typing));
+                }
+            }
+            SupervisorMessage::Signal(frame) => {
+                let at = (frame.tenant, frame.conversation);
+                if let Some(actor) = state.actors.as_ref().and_then(|c| c.conversations.get(&at)) {
+                    // Browsers repeat what gets no answer.
+                    let _ = actor.post(ConversationMessage::Signal(frame.who, frame.signal));
+                }
+            }
+            SupervisorMessage::Effect(tenant, id, effect) => {
+                Box::pin(self.route_effect(tenant, id, effect, state)).await
+            }
+            SupervisorMessage::RestartConversation(tenant, id) => {
+                Box::pin(self.restart_conversation(tenant, id, state)).await
+            }
+            SupervisorMessage::ConversationIdle(tenant, id) => {
+                if let Some(actors) = &mut state.actors
+                    && !actors.listened_to(tenant, Followed::Conversation(id))
+                {
+                    actors.remove_actor(tenant, Followed::Conversation(id));
+                }
+            }
+            SupervisorMessage::AgentIdle(tenant, id) => {
+                if let Some(actors) = &mut state.actors
+                    && !actors.listened_to(tenant, Followed::Agent(id))
+                {
+                    actors.remove_actor(tenant, Followed::Agent(id));
+                }
+            }
+            SupervisorMessage::RestartAgent(tenant, agent, failed) => {
+                self.restart_agent(tenant, agent, failed, state).await
+            }
+            SupervisorMessage::Ask(tenant, question) => {
+                if let Some(manager) = state.actors.as_ref().and_then(|c| c.queue_managers.get(&tenant)) {
+                    // A full mailbox drops the question with its way back, and the asker hears of it.
+                    let _ = manager.post(question);
+                }
+            }
+            SupervisorMessage::Tick => self.tick(state),
+        }
+        Ok(())
+    }
+
+    async fn handle_supervisor_evt(
+        &self,
+        _: ActorRef<Self::Msg>,
+        event: SupervisionEvent,
+        state: &mut Supervising,
+    ) -> Result<(), ActorProcessingErr> {
+        match event {
+            SupervisionEvent::ActorFailed(cell, error) => self.child_failed(&cell, &error, state).await,
+            SupervisionEvent::ActorTerminated(cell, _, _) => {
+                if let Some(actors) = &mut state.actors {
+                    actors.children.remove(&cell.get_id());
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Activation and restarts of conversation actors. Their failures never count against the shard's restart budget.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use routing::ids::{ConversationId, TenantId};
+use runtime::workers::RestartPolicy;
+
+use crate::actors::conversation::ConversationMessage;
+use crate::actors::effect::Effect;
+use crate::actors::mailbox::Mailbox;
+use crate::rpc::Followed;
+use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
+use super::shard_actors::ShardActors;
+
+impl ShardSupervisor {
+    /// Passes an effect to its conversation's actor, which is activated if necessary.
+    pub(super) async fn route_effect(
+        &self,
+        tenant: TenantId,
+        id: ConversationId,
+        effect: Effect,
+        state: &mut Supervising,
+    ) {
+        let followed = Followed::Conversation(id);
+        if state
+            .actors
+            .as_ref()
+            .is_some_and(|actors| !actors.has_actor(tenant, followed))
+        {
+            self.start_followed(tenant, followed, state).await;
+        }
+        if let Some(actor) = state
+            .actors
+            .as_ref()
+            .and_then(|actors| actors.conversations.get(&(tenant, id)))
+        {
+            // The sink notices a dropped effect and submits it again.
+            let _ = actor.post(ConversationMessage::Effect(effect));
+        }
+    }
+
+    /// Restarts a failed actor if it has presence to track. Effects activate it by themselves.
+    pub(super) async fn restart_conversation(&self, tenant: TenantId, id: ConversationId, state: &mut Supervising) {
+        let followed = Followed::Conversation(id);
+        let Some(actors) = &mut state.actors else { return };
+        if actors.has_actor(tenant, followed) {
+            return;
+        }
+        let seen = actors.customers_seen.get(&(tenant, id));
+        if actors.listened_to(tenant, followed) || seen.is_some_and(|seen| seen.load(Ordering::Relaxed)) {
+            self.start_followed(tenant, followed, state).await;
+        } else {
+            actors.remove_actor(tenant, followed);
+        }
+    }
+}
+
+impl ShardActors {
+    /// Schedules the restart of a failed actor, with a backoff of its own.
+    pub(super) fn conversation_failed(
+        &mut self,
+        tenant: TenantId,
+        id: ConversationId,
+        supervisor: &Mailbox<SupervisorMessage>,
+    ) {
+        let followed = Followed::Conversation(id);
+        self.forget_actor(tenant, followed);
+        // The actor may have failed before it learned of the customer, who may leave before it is back.
+        let mut listeners = self
+            .nodes
+            .values()
+            .filter_map(|node| node.counts.get(&(tenant, followed)));
+        if listeners.any(|listeners| listeners.customers > 0) {
+            let seen = self.customers_seen.entry((tenant, id)).or_default();
+            seen.store(true, Ordering::Relaxed);
+        }
+        let now = Instant::now();
+        let backoff = self.conversation_backoffs.entry((tenant, id));
+        let (policy, restarted_at) = backoff.or_insert_with(|| (RestartPolicy::default(), now));
+        let delay = policy.failed(now.saturating_duration_since(*restarted_at));
+        *restarted_at = now + delay;
+        let supervisor = supervisor.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            post_when_room(&supervisor, SupervisorMessage::RestartConversation(tenant, id)).await;
+        });
+    }
+}

@@ -1,0 +1,97 @@
+//! One node's leadership of one shard, as the shard's actors use it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::codec;
+use cluster::error::ProposeError;
+use cluster::shards::{Lane, Shards};
+use cluster::state_machine::ShardId;
+use routing::command::Command;
+use routing::event::Receipt;
+use routing::ids::TenantId;
+use routing::rejection::Rejection;
+use runtime::workers::Workers;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::actors::applied_events::EventFeed;
+use crate::actors::fan_out::FanOut;
+use crate::metadata::SharedDirectory;
+use crate::store::codec;
+use crate::store::state_machine::SharedState;
+
+/// What a shard's actors need while this node leads it.
+pub struct LeaderContext {
+    /// The cluster.
+    pub shards: Shards,
+    /// Which shard.
+    pub shard: ShardId,
+    /// In which term.
+    pub term: u64,
+    /// Its state.
+    pub state: SharedState,
+    /// Its events.
+    pub feed: EventFeed,
+    /// Pushes to listening nodes.
+    pub fan_out: FanOut,
+    /// Cancelled when leadership is lost.
+    pub ended: CancellationToken,
+    /// Background workers that stop when leadership is lost.
+    pub workers: Workers,
+    /// Wakes the retention worker when the shard has a new tenant.
+    pub(crate) tenant_added: Notify,
+    pub(crate) directory: SharedDirectory,
+}
+
+impl LeaderContext {
+    /// Proposes one command.
+    pub async fn try_propose(
+        &self,
+        tenant: TenantId,
+        lane: Lane,
+        command: &Command,
+        deadline: Duration,
+    ) -> Result<Result<Receipt, Rejection>, ProposeError> {
+        let version = self.shards.version(self.shard);
+        // Actors decide and keep time: nothing of theirs is large, or newer than what is on.
+        let bytes = codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?;
+        let bytes = runtime::next_format::encode(bytes, || version);
+        let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
+        let proposed = match proposing.await {
+            // Callers retry errors, and a retry would fail in the same way.
+            Err(ProposeError::Invalid(why)) => return Ok(Err(crate::engine::invalid_command(&why))),
+            proposed => proposed?,
+        };
+        codec::decode(&proposed.reply, cluster::limits::FRAME_MAX_BYTES).map_err(|_| ProposeError::OutcomeUnknown)
+    }
+
+    /// Proposes a command that an actor's knowledge calls for, until it is applied or refused or the leadership ends.
+    pub fn propose(self: &Arc<Self>, tenant: TenantId, command: Command) {
+        let leader = self.clone();
+        tokio::spawn(async move {
+            while !leader.ended.is_cancelled() {
+                match leader
+                    .try_propose(tenant, Lane::Decision, &command, Duration::from_secs(5))
+                    .await
+                {
+                    Ok(Ok(_)) => return,
+                    Ok(Err(why)) => {
+                        tracing::debug!(shard = %leader.shard, code = why.code(), "an actor's command was refused");
+                        return;
+                    }
+                    Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+                }
+            }
+        });
+    }
+
+    /// The tenant's name, for labels.
+    pub fn tenant_name(&self, tenant: TenantId) -> String {
+        let directory = self.directory.read();
+        directory
+            .tenants
+            .get(&tenant)
+            .map_or_else(|| tenant.to_string(), |place| place.name.clone())
+    }
+}

@@ -1,0 +1,80 @@
+//! Counts that any node adds to, kept in the log as the checkpoint of a document: calls of a model, votes for an article.
+
+use std::time::Duration;
+
+use backon::{ExponentialBuilder, Retryable};
+use routing::command::Command;
+use routing::documents::{Checkpoint, DocumentId};
+use routing::ids::TenantId;
+use routing::rejection::Rejection;
+use runtime::error::EngineError;
+use runtime::keyed_mutex::OneAtATime;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::query;
+use crate::service::commands::Core;
+
+/// For conflicts with other nodes: 20 attempts within about half a second.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(2))
+    .with_max_delay(Duration::from_millis(25))
+    .with_max_times(19)
+    .with_jitter();
+/// Within a node one waits for the other, rather than propose what will be refused.
+static WRITING: OneAtATime<(TenantId, DocumentId)> = OneAtATime::new();
+/// For those before it.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
+
+/// As it stands.
+pub async fn read<T: DeserializeOwned + Default>(
+    core: &dyn Core,
+    tenant: TenantId,
+    document: &DocumentId,
+) -> Result<(T, Checkpoint), EngineError> {
+    match core.query(tenant, query::Checkpoint(document.clone())).await? {
+        Some(kept) => Ok((serde_json::from_str(&kept.content).unwrap_or_default(), kept)),
+        None => Err(EngineError::Rejected(Rejection::UnknownDocument(document.to_string()))),
+    }
+}
+
+/// Changes it by compare-and-set; `false`: `change` has said no.
+pub async fn change<T: Serialize + DeserializeOwned + Default>(
+    core: &dyn Core,
+    tenant: TenantId,
+    document: &DocumentId,
+    change: impl Fn(&mut T) -> bool,
+) -> Result<bool, EngineError> {
+    let alone = timeout(WAIT_MAX, WRITING.lock((tenant, document.clone()))).await;
+    let _alone = alone.map_err(|_| OVERLOADED)?;
+    let attempt = || try_change::<T>(core, tenant, document, &change);
+    match attempt.retry(BACKOFF).when(is_conflict).await {
+        Err(error) if is_conflict(&error) => Err(OVERLOADED),
+        result => result,
+    }
+}
+
+async fn try_change<T: Serialize + DeserializeOwned + Default>(
+    core: &dyn Core,
+    tenant: TenantId,
+    document: &DocumentId,
+    change: &impl Fn(&mut T) -> bool,
+) -> Result<bool, EngineError> {
+    let (mut tally, kept) = read::<T>(core, tenant, document).await?;
+    if !change(&mut tally) {
+        return Ok(false);
+    }
+    let command = Command::Checkpoint {
+        document: document.clone(),
+        expected: kept.revision,
+        content: json!(tally).to_string().into(),
+    };
+    core.command(tenant, None, command).await.map(|_| true)
+}
+
+fn is_conflict(error: &EngineError) -> bool {
+    matches!(error, EngineError::Rejected(Rejection::StaleDocument { .. }))
+}

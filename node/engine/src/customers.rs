@@ -1,0 +1,277 @@
+//! Customers, as their rows tell: nothing of them is in memory, however many there are.
+
+use std::io;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use cluster::state_machine::ShardId;
+use cluster::storage::RowStore;
+use protocol::limits::PAGE_MAX;
+use routing::command::Value;
+use routing::customers::{CustomerFact, Known};
+use routing::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
+use routing::keys::CustomerNumber;
+use runtime::limits::MERGED_MAX;
+use serde::{Deserialize, Serialize};
+
+use crate::query::{Paged, page_read};
+use crate::store::tables::{ADDRESSES, CUSTOMERS, Opener, address_key, customer_key, customer_number, fact_key, visit_key};
+
+/// What is known of a customer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Profile {
+    /// The id that stands for them.
+    pub customer: CustomerId,
+    /// Other ids that have stood for the same person.
+    pub others: Vec<CustomerId>,
+    /// Fields, by name.
+    pub fields: BTreeMap<String, Value>,
+    /// Where they are reached.
+    pub addresses: BTreeSet<(Channel, String)>,
+    /// When something was last told of them; 0: never.
+    pub changed_at_ms: Millis,
+}
+
+impl Paged for Profile {
+    fn text_bytes(&self) -> usize {
+        let fields = self.fields.iter().map(|(name, value)| match value {
+            Value::Text(text) => name.len() + text.len(),
+            _ => name.len(),
+        });
+        let addresses = self.addresses.iter().map(|(_, address)| address.len());
+        fields.chain(addresses).sum()
+    }
+}
+
+/// What one id says.
+#[derive(Default)]
+struct Told {
+    fields: BTreeMap<String, Value>,
+    addresses: BTreeSet<(Channel, String)>,
+    others: BTreeSet<CustomerId>,
+    part_of: Option<CustomerId>,
+    changed_at_ms: Millis,
+}
+
+impl Told {
+    fn add(&mut self, of: &CustomerId, fact: CustomerFact) {
+        self.changed_at_ms = fact.at_ms;
+        match fact.known {
+            Known::Fields(fields) => {
+                for (name, value) in fields {
+                    match value {
+                        Some(value) => _ = self.fields.insert(name, value),
+                        None => _ = self.fields.remove(&name),
+                    }
+                }
+            }
+            Known::Address {
+                channel,
+                address,
+                theirs,
+            } => {
+                let address = (channel, address);
+                match theirs {
+                    true => _ = self.addresses.insert(address),
+                    false => _ = self.addresses.remove(&address),
+                }
+            }
+            // It is in the rows of both.
+            Known::Other { other, merged } if fact.customer == *of => match merged {
+                true => _ = self.others.insert(other),
+                false => _ = self.others.remove(&other),
+            },
+            Known::Other { merged, .. } => match merged {
+                true => self.part_of = Some(fact.customer),
+                false if self.part_of.as_ref() == Some(&fact.customer) => self.part_of = None,
+                false => {}
+            },
+            // It has a table of its own.
+            Known::Feedback(_) => {}
+        }
+    }
+}
+
+/// Rows of the customers of a tenant.
+pub(crate) struct CustomerRows<'a> {
+    pub rows: &'a dyn RowStore,
+    pub opener: &'a Opener,
+    pub shard: ShardId,
+    pub tenant: TenantId,
+}
+
+/// The first key behind all that begin so.
+fn behind(mut prefix: Vec<u8>) -> Vec<u8> {
+    prefix.extend([0xff; 4]);
+    prefix
+}
+
+impl CustomerRows<'_> {
+    /// All rows of a table from one key to another.
+    fn each(
+        &self,
+        table: u8,
+        (mut from, until): (Vec<u8>, Vec<u8>),
+        mut told: impl FnMut(CustomerFact),
+    ) -> io::Result<()> {
+        loop {
+            let page = self.rows.scan(self.shard, table, &from, &until, PAGE_MAX)?;
+            for (_, row) in &page {
+                self.opener.open(row)?.into_iter().for_each(&mut told);
+            }
+            match page.last().filter(|_| page.len() == PAGE_MAX) {
+                Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    fn number(&self, customer: &CustomerId) -> CustomerNumber {
+        self.opener.keys().customer(customer)
+    }
+
+    /// Whose number it is; `None`: they are forgotten.
+    pub(crate) fn whose(&self, number: CustomerNumber) -> io::Result<Option<CustomerId>> {
+        let from = customer_key(self.tenant, number);
+        let first = self.rows.scan(self.shard, CUSTOMERS, &from, &behind(from.clone()), 1)?;
+        first
+            .first()
+            .map_or(Ok(None), |(key, row)| self.owner(number, key, row))
+    }
+
+    /// Of whom a row of the table is.
+    fn owner(&self, number: CustomerNumber, key: &[u8], row: &[u8]) -> io::Result<Option<CustomerId>> {
+        if key >= &visit_key(self.tenant, number, ConversationId(u128::MAX))[..] {
+            return self.opener.open(row);
+        }
+        let fact: Option<CustomerFact> = self.opener.open(row)?;
+        Ok(fact.map(|fact| match fact.known {
+            Known::Other { other, .. } if self.number(&other) == number => other,
+            _ => fact.customer,
+        }))
+    }
+
+    fn told(&self, customer: &CustomerId) -> io::Result<Told> {
+        let key = |index| fact_key(self.tenant, self.number(customer), index, 0);
+        let mut told = Told::default();
+        self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| told.add(customer, fact))?;
+        Ok(told)
+    }
+
+    /// The customer for whom an id stands, with what was told of all of their ids; what was told of the one that stands for them counts more.
+    pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
+        let (mut main, mut told) = (customer.clone(), self.told(customer)?);
+        let mut seen = BTreeSet::from([main.clone()]);
+        while let Some(next) = told.part_of.take().filter(|next| seen.insert(next.clone())) {
+            told = self.told(&next)?;
+            main = next;
+        }
+        if told.changed_at_ms == 0 && self.begun(&main)?.is_none() {
+            return Ok(None);
+        }
+        let mut profile = Profile {
+            customer: main.clone(),
+            others: Vec::new(),
+            fields: told.fields,
+            addresses: told.addresses,
+            changed_at_ms: told.changed_at_ms,
+        };
+        let mut rest: VecDeque<_> = told.others.into_iter().collect();
+        seen = BTreeSet::from([main]);
+        while let Some(other) = rest.pop_front().filter(|_| seen.len() < MERGED_MAX) {
+            if !seen.insert(other.clone()) {
+                continue;
+            }
+            let told = self.told(&other)?;
+            for (name, value) in told.fields {
+                profile.fields.entry(name).or_insert(value);
+            }
+            profile.addresses.extend(told.addresses);
+            profile.changed_at_ms = profile.changed_at_ms.max(told.changed_at_ms);
+            rest.extend(told.others);
+            profile.others.push(other);
+        }
+        Ok(Some(profile))
+    }
+
+    /// The newest that this id has begun.
+    fn begun(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
+        Ok(self.visits(customer, None, 1)?.into_iter().next())
+    }
+
+    fn visits(
+        &self,
+        customer: &CustomerId,
+        before: Option<ConversationId>,
+        limit: usize,
+    ) -> io::Result<Vec<ConversationId>> {
+        let number = self.number(customer);
+        let key = |id| visit_key(self.tenant, number, ConversationId(id));
+        // The newest is the first.
+        let from = before.map_or(key(u128::MAX), |before| key(before.0.saturating_sub(1)));
+        let until = [key(0).as_slice(), &[0]].concat();
+        let found = self.rows.scan(self.shard, CUSTOMERS, &from, &until, limit)?;
+        let id = |(key, _): &(Vec<u8>, Bytes)| key.last_chunk().map(|id| ConversationId(!u128::from_be_bytes(*id)));
+        Ok(found.iter().filter_map(id).collect())
+    }
+
+    /// What these ids have begun, the newest first.
+    pub(crate) fn history(
+        &self,
+        customers: &[CustomerId],
+        before: Option<ConversationId>,
+        limit: usize,
+    ) -> io::Result<Vec<ConversationId>> {
+        let mut all = Vec::new();
+        for customer in customers.iter().take(MERGED_MAX) {
+            all.extend(self.visits(customer, before, limit)?);
+        }
+        all.sort_unstable_by(|a, b| b.cmp(a));
+        all.truncate(limit);
+        Ok(all)
+    }
+
+    /// In an order that means nothing, and stays; who is part of another is shown as that one, and only there.
+    pub(crate) fn list(&self, after: Option<CustomerId>, limit: usize) -> io::Result<Vec<Profile>> {
+        let mut from = match after {
+            Some(after) => behind(customer_key(self.tenant, self.number(&after))),
+            None => self.tenant.0.to_be_bytes().to_vec(),
+        };
+        let until = (self.tenant.0 + 1).to_be_bytes();
+        let mut next = || -> io::Result<Option<Profile>> {
+            loop {
+                let found = self.rows.scan(self.shard, CUSTOMERS, &from, &until, 1)?;
+                let Some((key, row)) = found.first() else {
+                    return Ok(None);
+                };
+                let Some(number) = customer_number(key) else {
+                    return Ok(None);
+                };
+                from = behind(customer_key(self.tenant, number));
+                let Some(customer) = self.owner(number, key, row)? else {
+                    continue;
+                };
+                if let Some(profile) = self.profile(&customer)?.filter(|found| found.customer == customer) {
+                    return Ok(Some(profile));
+                }
+            }
+        };
+        page_read(std::iter::from_fn(|| next().transpose()), limit)
+    }
+
+    /// Whoever was last said to be reached there.
+    pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
+        let key = |index| address_key(self.tenant, channel, address, index, 0);
+        let mut whose = BTreeSet::new();
+        self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.known {
+            Known::Address { theirs: true, .. } => _ = whose.insert(fact.customer),
+            _ => _ = whose.remove(&fact.customer),
+        })?;
+        let mut found: Vec<Profile> = Vec::new();
+        for customer in whose {
+            let profile = self.profile(&customer)?;
+            found.extend(profile.filter(|new| found.iter().all(|known| known.customer != new.customer)));
+        }
+        Ok(found)
+    }
+}

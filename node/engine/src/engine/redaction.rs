@@ -1,0 +1,252 @@
+//! What a tenant has hidden of what people write, before it is a command of the log ([`Redactor`]). Every way in leads through here.
+//!
+//! No other node is asked for a message. One that has a replica of the tenant sees there whether the masks are still those that it knows;
+//! another reads them again after [`KEPT`]. Who changes them is answered when every node that can be reached has them.
+//!
+//! Who repeats a command under its key after the masks have changed may be told `key_reused`: it says something else by then. Nothing is done
+//! twice.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use cluster::codec;
+use cluster::state_machine::ShardId;
+use cluster::transport::NodeId;
+use foldhash::HashMap;
+use futures::future::join_all;
+use parking_lot::RwLock;
+use policy::documents::{Document, RedactionRule, Redactor};
+use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
+use routing::customers::{Known as Told, Verdict};
+use routing::ids::TenantId;
+use routing::state::Tenant;
+use runtime::error::EngineError;
+
+use crate::feedback::SURVEY_INVITATION;
+use crate::rpc::MASKS;
+use crate::service::commands::documents_of;
+use super::Engine;
+
+/// By a node without a replica of the tenant, which may not have been reached when they were changed.
+const KEPT: Duration = Duration::from_secs(1);
+/// For a node to read them when they were changed.
+const TELLING: Duration = Duration::from_secs(2);
+
+/// How many there are, and the version of the newest: after each change it is another.
+type Mark = (usize, u64);
+
+/// Those that this node has read, also of tenants who have none.
+#[derive(Default)]
+pub(super) struct KnownMasks(RwLock<HashMap<TenantId, Known>>);
+
+struct Known {
+    masks: Arc<Redactor>,
+    mark: Mark,
+    asked: Instant,
+    /// The version of all documents at which this node's replica last had that mark.
+    held_at: AtomicU64,
+}
+
+impl Known {
+    fn holds_in(&self, tenant: &Tenant) -> bool {
+        let version = tenant.documents_version();
+        if self.held_at.load(Ordering::Relaxed) == version {
+            return true;
+        }
+        let holds = self.mark == mark(tenant.documents(RedactionRule::KIND, "").map(|(_, version)| version));
+        if holds {
+            self.held_at.store(version, Ordering::Relaxed);
+        }
+        holds
+    }
+}
+
+fn mark(versions: impl Iterator<Item = u64>) -> Mark {
+    versions.fold((0, 0), |(count, newest), version| (count + 1, newest.max(version)))
+}
+
+/// What people have written in it. Where somebody wants to be called back is none of that: a long number there is a telephone's. Nor is what
+/// a signed token says.
+fn written(command: &mut Command) -> Vec<&mut String> {
+    let text = |value| match value {
+        &mut Value::Text(ref mut text) => Some(text),
+        _ => None,
+    };
+    match command {
+        Command::PostMessage { body, .. }
+        | Command::PostNote { body, .. }
+        | Command::PostWhisper { body, .. }
+        | Command::Mention { body, .. } => vec![&mut body.text],
+        Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
+        Command::Receive { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
+            let texts = attributes.values_mut().filter_map(text);
+            texts.chain([&mut body.text]).collect()
+        }
+        Command::StartConversation {
+            attributes, message, ..
+        } => written_at_start(attributes, message.as_mut()),
+        Command::StartOutbound(start) => written_at_start(&mut start.attributes, start.message.as_mut()),
+        Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
+        Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
+        Command::Turn(turn) => {
+            let bodies = turn
+                .owner
+                .iter_mut()
+                .flat_map(|(.., moves)| moves.messages.iter_mut().chain(&mut moves.note));
+            (turn.attributes.values_mut().flatten())
+                .filter_map(text)
+                .chain(bodies.map(|body| &mut body.text))
+                .collect()
+        }
+        Command::Rate { comment, .. } => comment.as_mut().into_iter().collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn written_at_start<'a>(
+    attributes: &'a mut std::collections::BTreeMap<String, Value>,
+    message: Option<&'a mut routing::command::Body>,
+) -> Vec<&'a mut String> {
+    let texts = attributes.iter_mut().filter_map(|(name, value)| match value {
+        Value::Text(text) if !name.starts_with(TOKEN_ATTRIBUTES) => Some(text),
+        _ => None,
+    });
+    texts.chain(message.map(|body| &mut body.text)).collect()
+}
+
+/// To a survey.
+fn answers(told: &mut Told) -> Vec<&mut String> {
+    if let Told::Feedback(feedback) = told
+        && let Verdict::Opinion { words, .. } = &mut feedback.verdict
+    {
+        return words.values_mut().collect();
+    }
+    Vec::new()
+}
+
+/// Whether it changes masks.
+pub(super) fn are_set(command: &Command) -> bool {
+    let Command::ChangeDocuments { changes, .. } = command else {
+        return false;
+    };
+    changes.iter().any(|change| change.document.kind == RedactionRule::KIND)
+}
+
+impl Engine {
+    /// Hides what the tenant wants hidden.
+    pub(super) async fn mask(
+        &self,
+        tenant: TenantId,
+        shard: ShardId,
+        command: &mut Command,
+    ) -> Result<(), EngineError> {
+        let written = written(command);
+        if !written.is_empty() {
+            let masks = match self.known_masks(tenant, shard) {
+                Some(masks) => masks,
+                None => Box::pin(self.read_masks(tenant)).await?,
+            };
+            written.into_iter().for_each(|text| masks.hide(text));
+        }
+        Ok(())
+    }
+
+    fn known_masks(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
+        let state = self.inner.replicas.state(shard);
+        let state = state.filter(|_| self.inner.shards.is_here(shard));
+        let state = state.as_ref().map(|state| state.read());
+        let all = self.inner.masks.0.read();
+        let known = all.get(&tenant)?;
+        let holds = match state.as_ref().and_then(|state| state.tenant(tenant)) {
+            Some(here) => known.holds_in(here),
+            None => known.asked.elapsed() < KEPT,
+        };
+        holds.then(|| known.masks.clone())
+    }
+
+    /// Reads them behind a barrier: this node's replica may be behind when it begins.
+    async fn read_masks(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
+        let asked = Instant::now();
+        let documents = documents_of(self, tenant, RedactionRule::KIND).await?;
+        let mark = mark(documents.iter().map(|document| document.version));
+        let said = documents.iter().filter_map(|document| document.body.as_deref());
+        let masks: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
+        let masks = Arc::new(masks.map_err(|error| EngineError::Internal(error.to_string()))?);
+        let mut known = self.inner.masks.0.write();
+        if known.get(&tenant).is_none_or(|known| known.asked <= asked) {
+            let masks = masks.clone();
+            let held_at = u64::MAX.into();
+            known.insert(
+                tenant,
+                Known {
+                    masks,
+                    mark,
+                    asked,
+                    held_at,
+                },
+            );
+        }
+        Ok(masks)
+    }
+
+    /// They have changed.
+    pub(super) async fn learn_masks(&self, tenant: TenantId) {
+        self.inner.masks.0.write().remove(&tenant);
+        if let Err(error) = self.read_masks(tenant).await {
+            tracing::debug!(%tenant, %error, "its masks are read with the next message");
+        }
+    }
+
+    /// Has every node read them, this one too: its own replica may be behind.
+    pub(super) async fn tell_of_masks(&self, tenant: TenantId) {
+        let tell = async |node| {
+            let told = self.inner.shards.call(node, MASKS, codec::encode(&tenant), TELLING);
+            if let Err(error) = told.await {
+                tracing::warn!(%tenant, %node, %error, "this node has the new masks when it has caught up");
+            }
+        };
+        let directory = self.directory();
+        join_all(directory.nodes.keys().map(|node| tell(NodeId(*node)))).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::command::Body;
+    use routing::ids::ConversationId;
+
+    use super::*;
+
+    #[test]
+    fn what_people_write_is_found() {
+        let conversation = ConversationId(1);
+        let text = |text: &str| Value::Text(text.to_owned());
+        let said = [
+            ("topic", text("a")),
+            ("token.plan", text("b")),
+            ("items", Value::Number(2)),
+        ];
+        let mut start = Command::StartConversation {
+            conversation,
+            channel: routing::ids::Channel("web_chat".to_owned()),
+            customer: routing::ids::CustomerId("ann".to_owned()),
+            attributes: said.map(|(name, value)| (name.to_owned(), value)).into(),
+            tags: Default::default(),
+            classification: Default::default(),
+            message: Some(Body {
+                media_type: "text/plain".to_owned(),
+                text: "c".to_owned(),
+            }),
+            schedule: None,
+            callback: Some("d".to_owned()),
+        };
+        assert_eq!(written(&mut start), ["a", "c"]);
+        let mut rated = Command::Rate {
+            conversation,
+            rating: 5,
+            comment: Some("e".to_owned()),
+        };
+        assert_eq!(written(&mut rated), ["e"]);
+    }
+}

@@ -1,0 +1,293 @@
+//! Looks through everything that was said, the newest first.
+//!
+//! There is no index: what people say is sealed, each conversation with a key of its own, and what is forgotten has to be gone at once. So rows are
+//! opened and read, for a short time in each question; whoever wants more asks again from where it stopped.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use cluster::state_machine::ShardId;
+use cluster::storage::RowStore;
+use icu_normalizer::ComposingNormalizerBorrowed;
+use protocol::access::had_last;
+use protocol::limits::SEARCH_EXCERPTS_MAX;
+use routing::command::Value;
+use routing::event::{ConversationView, Entry, EntryKind, Phase};
+use routing::ids::{ConversationId, Millis, TenantId};
+use runtime::clock;
+use runtime::error::EngineError;
+use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS, SEARCH_SPAN_CONVERSATIONS, SEARCH_TIME};
+
+use crate::query::{Excerpt, SearchHit, SearchResult, SearchScope, dated_from, internal, is_full, self};
+use crate::store::state_machine::SharedState;
+use crate::store::tables::{CLOSED, ENTRIES, Opener, conversation_key, entry_key};
+
+/// Characters of an excerpt before what was found, and in all.
+const EXCERPT: (usize, usize) = (40, 160);
+const SPAN_FIRST_MS: Millis = 3_600_000;
+const SPAN_MAX_MS: Millis = 10 * 366 * 24 * 3_600_000;
+
+/// A text as it is compared: capitals, wide letters and half-width katakana are as the others (NFKC).
+fn folded(text: &str) -> String {
+    match text.is_ascii() {
+        true => text.to_ascii_lowercase(),
+        false => ComposingNormalizerBorrowed::new_nfkc().normalize(text).to_lowercase(),
+    }
+}
+
+/// Whether there is anything to look for.
+pub(crate) fn has_words(text: &str) -> bool {
+    !words_of(text).is_empty()
+}
+
+/// The words that are looked for, as they are compared.
+fn words_of(text: &str) -> Vec<String> {
+    folded(text).split_whitespace().map(str::to_owned).collect()
+}
+
+/// Around the last place where a word stands in a text.
+fn excerpt(text: &str, word: &str) -> String {
+    let places: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
+    // Folding changes lengths; but what stands behind the word has it no more.
+    let has_it = places.partition_point(|at| folded(&text[*at..]).contains(word));
+    let (before, all) = EXCERPT;
+    let from = has_it.saturating_sub(before + 1);
+    let part = |at: usize| places.get(at).copied().unwrap_or(text.len());
+    let (begin, end) = (part(from), part(from + all));
+    let dots = |cut: bool| if cut { "…" } else { "" };
+    format!(
+        "{}{}{}",
+        dots(from > 0),
+        text[begin..end].trim(),
+        dots(end < text.len())
+    )
+}
+
+fn said(entry: &Entry) -> Option<&str> {
+    match &entry.kind {
+        EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. } => {
+            Some(&body.text)
+        }
+        EntryKind::File { name, .. } => Some(name),
+        EntryKind::Rated { comment, .. } => comment.as_deref(),
+        _ => None,
+    }
+}
+
+impl SearchScope {
+    /// Whether an agent may read it; `None`: what was said has to tell.
+    fn has(&self, view: &ConversationView) -> Option<bool> {
+        let is_theirs = self.conversations.contains(&view.conversation)
+            || view.features.mentioned.contains(&self.agent)
+            || (view.phase == Phase::Closed && self.customers.contains(&view.customer));
+        match is_theirs {
+            true => Some(true),
+            false => (view.phase != Phase::Closed).then_some(false),
+        }
+    }
+}
+
+/// Rows of a tenant, and what of it is still in the state.
+pub(crate) struct Search<'a> {
+    pub state: &'a SharedState,
+    pub rows: &'a dyn RowStore,
+    pub opener: &'a Opener,
+    pub shard: ShardId,
+    pub tenant: TenantId,
+}
+
+impl Search<'_> {
+    pub(crate) fn run(&self, question: &query::Search) -> Result<SearchResult, EngineError> {
+        let words = words_of(&question.text);
+        let until = Instant::now() + SEARCH_TIME;
+        let mut result = SearchResult::default();
+        let newest = clock::now_ms().saturating_add(GATEWAY_CLOCK_SKEW_MS);
+        let mut before = question.before.unwrap_or_else(|| dated_from(newest));
+        let oldest = self.oldest()?;
+        let mut span_ms = SPAN_FIRST_MS;
+        while before > oldest {
+            let (from, views) = self.span(before, &mut span_ms)?;
+            for (id, view) in views.into_iter().rev() {
+                result.found.extend(self.look(view, &words, question.reach.as_ref())?);
+                if is_full(&result.found, question.limit) || Instant::now() > until {
+                    result.before = Some(id).filter(|id| *id > oldest);
+                    return Ok(result);
+                }
+            }
+            before = from;
+        }
+        Ok(result)
+    }
+
+    /// The first that there is.
+    fn oldest(&self) -> Result<ConversationId, EngineError> {
+        let key = |id| conversation_key(self.tenant, ConversationId(id));
+        let first = self
+            .rows
+            .scan(self.shard, CLOSED, &key(0), &key(u128::MAX), 1)
+            .map_err(internal)?;
+        let closed = first.first().map(|(key, _)| id_of(key));
+        let state = self.state.read();
+        let open = state
+            .tenant(self.tenant)
+            .and_then(|tenant| tenant.conversations(None).next());
+        let open = open.map(|view| view.conversation);
+        Ok(closed
+            .into_iter()
+            .chain(open)
+            .min()
+            .unwrap_or(ConversationId(u128::MAX)))
+    }
+
+    /// Those of a time that ends with `before`: so long that there are some, and not too many.
+    fn span(
+        &self,
+        before: ConversationId,
+        span_ms: &mut Millis,
+    ) -> Result<(ConversationId, BTreeMap<ConversationId, ConversationView>), EngineError> {
+        let max = SEARCH_SPAN_CONVERSATIONS;
+        loop {
+            let end_ms = Millis::try_from(before.0 >> 80).unwrap_or(Millis::MAX);
+            let from = dated_from(end_ms.saturating_sub(*span_ms));
+            let keys = [from, before].map(|id| conversation_key(self.tenant, id));
+            let closed = self
+                .rows
+                .scan(self.shard, CLOSED, &keys[0], &keys[1], max)
+                .map_err(internal)?;
+            if closed.len() == max && *span_ms > 1 {
+                *span_ms = (*span_ms / 8).max(1);
+                continue;
+            }
+            let mut views = BTreeMap::new();
+            for (key, row) in &closed {
+                let id = id_of(key);
+                let view = self.opener.open_of::<ConversationView>(id, row).map_err(internal)?;
+                views.extend(view.map(|view| (id, view)));
+            }
+            // Of what is open, the state has the last word.
+            let state = self.state.read();
+            if let Some(tenant) = state.tenant(self.tenant) {
+                let after = ConversationId(from.0.saturating_sub(1));
+                let open = tenant
+                    .conversations(Some(after))
+                    .take_while(|view| view.conversation < before);
+                views.extend(open.map(|view| (view.conversation, view)));
+            }
+            if closed.len() < max / 8 {
+                *span_ms = (*span_ms * 4).min(SPAN_MAX_MS);
+            }
+            return Ok((from, views));
+        }
+    }
+
+    /// Whether all words are in a conversation, and where.
+    fn look(
+        &self,
+        view: ConversationView,
+        words: &[String],
+        reach: Option<&SearchScope>,
+    ) -> Result<Option<SearchHit>, EngineError> {
+        let within = reach.map_or(Some(true), |reach| reach.has(&view));
+        if within == Some(false) {
+            return Ok(None);
+        }
+        let texts = view.attributes.values().filter_map(|value| match value {
+            Value::Text(text) => Some(folded(text)),
+            _ => None,
+        });
+        let addresses = view
+            .features
+            .external_participants
+            .iter()
+            .map(|one| &*one.reach.address);
+        let names = view.features.tags.iter().map(String::as_str).chain(addresses);
+        let known: Vec<String> = texts
+            .chain(names.map(folded))
+            .chain([folded(&view.customer.0)])
+            .collect();
+        let mut missing: Vec<bool> = words
+            .iter()
+            .map(|word| !known.iter().any(|text| text.contains(word)))
+            .collect();
+        // Newest last; the one with the most words is shown.
+        let mut hits: Vec<(usize, Excerpt)> = Vec::new();
+        let mut had = None;
+        let mut after = 0;
+        loop {
+            let keys = [after + 1, u64::MAX].map(|seq| entry_key(self.tenant, view.conversation, seq));
+            let rows = self
+                .rows
+                .scan(self.shard, ENTRIES, &keys[0], &keys[1], ENTRIES_PAGE_MAX);
+            let rows = rows.map_err(internal)?;
+            let mut page = Vec::new();
+            for (_, row) in &rows {
+                page.extend(self.opener.open_of::<Entry>(view.conversation, row).map_err(internal)?);
+            }
+            had = had_last(&page).or(had);
+            for entry in &page {
+                let Some(text) = said(entry) else { continue };
+                let folded = folded(text);
+                let mut found = None;
+                let mut count = 0;
+                for (word, missing) in words.iter().zip(&mut missing) {
+                    if folded.contains(word) {
+                        *missing = false;
+                        count += 1;
+                        found = found.or(Some(word));
+                    }
+                }
+                let is_shown = words.is_empty() && matches!(entry.kind, EntryKind::Rated { .. });
+                if found.is_some() || is_shown {
+                    let text = excerpt(text, found.map_or("", String::as_str));
+                    let (seq, at_ms) = (entry.seq, entry.at_ms);
+                    hits.push((count, Excerpt { seq, at_ms, text }));
+                }
+            }
+            match page.last().filter(|_| rows.len() == ENTRIES_PAGE_MAX) {
+                Some(last) => after = last.seq,
+                None => break,
+            }
+        }
+        let is_theirs = within.unwrap_or_else(|| reach.is_some_and(|reach| had == Some(Some(reach.agent))));
+        if missing.contains(&true) || !is_theirs {
+            return Ok(None);
+        }
+        hits.sort_by_key(|(count, hit)| (std::cmp::Reverse(*count), std::cmp::Reverse(hit.seq)));
+        let excerpts = hits.into_iter().take(SEARCH_EXCERPTS_MAX).map(|(_, hit)| hit).collect();
+        Ok(Some(SearchHit { view, excerpts }))
+    }
+}
+
+fn id_of(key: &[u8]) -> ConversationId {
+    ConversationId(key.last_chunk().copied().map_or(0, u128::from_be_bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_written_otherwise_is_found() {
+        for (text, search) in [
+            ("My PARCEL is late", "parcel"),
+            ("ｶﾞｿﾘﾝ が ない", "ガソリン"),
+            ("ＡＢＣ－１２", "abc"),
+            ("Straße Σίσυφος", "σίσυφος"),
+        ] {
+            let words = words_of(search);
+            assert!(words.iter().all(|word| folded(text).contains(word)), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_excerpt_is_about_what_was_found() {
+        assert_eq!(excerpt("Where is my Parcel?", "parcel"), "Where is my Parcel?");
+        let long = format!("{}ｶﾞｿﾘﾝ{}", "あ".repeat(500), "い".repeat(500));
+        let found = excerpt(&long, "ガソリン");
+        assert!(
+            found.starts_with("…あ") && found.ends_with("い…") && found.contains("ｶﾞｿﾘﾝ"),
+            "{found}"
+        );
+        assert!(found.chars().count() <= EXCERPT.1 + 2);
+    }
+}

@@ -1,0 +1,6 @@
+//! Extractors and response types that the routes of all features share.
+
+pub mod action;
+pub mod caller;
+pub mod input;
+pub mod receipt;

@@ -1,0 +1,70 @@
+//! One act on one conversation, as most of the routes take it: who, on which, under which key, and what the body says of it.
+
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use protocol::access::{Action, Identity};
+use protocol::frames::ClientFrame;
+use routing::command::Command;
+use routing::event::ConversationView;
+use routing::ids::ConversationId;
+use runtime::problem::Problem;
+use serde::de::DeserializeOwned;
+use utoipa::ToSchema;
+
+use crate::service::{AppState, Reply};
+use super::caller::{Caller, RequestKey};
+use super::input::{At, Given};
+use super::receipt::ReceiptBody;
+
+/// An act and the body of its request.
+pub struct Act<T>(pub Acting, pub T);
+
+/// Who acts on which conversation.
+pub struct Acting {
+    /// Who.
+    pub identity: Identity,
+    /// Of the path.
+    pub conversation: ConversationId,
+    key: RequestKey,
+    state: AppState,
+}
+
+impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for Act<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &AppState) -> Result<Self, Problem> {
+        let (mut parts, body) = request.into_parts();
+        let Caller(identity) = Caller::from_request_parts(&mut parts, state).await?;
+        let At(conversation) = At::from_request_parts(&mut parts, state).await?;
+        let key = RequestKey::from_request_parts(&mut parts, state).await?;
+        let Given(body) = Given::<T>::from_request(Request::from_parts(parts, body), state).await?;
+        let acting = Acting {
+            identity,
+            conversation,
+            key,
+            state: state.clone(),
+        };
+        Ok(Self(acting, body))
+    }
+}
+
+impl Acting {
+    /// The number of its idempotency key, as frames have it.
+    pub(super) fn number(&self) -> u64 {
+        self.key.number
+    }
+
+    /// The conversation, if they may do this to it.
+    pub(super) async fn permitted(&self, action: Action) -> Result<ConversationView, Problem> {
+        self.state.permitted(&self.identity, action, self.conversation).await
+    }
+
+    /// Has it carried out, as a WebSocket client's frame is.
+    pub(super) async fn carry_out(self, frame: ClientFrame) -> Reply<ReceiptBody> {
+        self.state.carry_out(&self.identity, self.key, frame).await
+    }
+
+    /// Has a command carried out for which there is no frame: see [`Self::permitted`].
+    pub(super) async fn submit(self, command: Command) -> Reply<ReceiptBody> {
+        self.state.act(&self.identity, self.key, command).await
+    }
+}

@@ -1,0 +1,248 @@
+//! Who calls, from the headers: tokens, API keys, idempotency keys.
+
+use std::sync::{Arc, LazyLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use axum::extract::FromRequestParts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::http::header::{AUTHORIZATION, HeaderName};
+use axum::http::request::Parts;
+use protocol::access::{Identity, Who};
+use protocol::attribute::attributes_in;
+use protocol::token::Role;
+use routing::ids::{CustomerId, TenantId};
+use runtime::metrics;
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+use tokio::time::Instant;
+
+use crate::query;
+use crate::service::AppState;
+use crate::service::auth::{AuthError, Verified};
+use crate::service::backend::{Authority, Backend};
+
+/// A customer, agent or supervisor, by their token.
+pub struct Caller(pub Identity);
+
+/// An agent or supervisor, by their token.
+pub struct Staff(pub Identity);
+
+/// A supervisor, by their token.
+pub struct Supervisor(pub Identity);
+
+/// An administrator, by the name of their API key.
+pub struct Administrator(pub String);
+
+impl Administrator {
+    /// As one who acts in a tenant.
+    pub fn within(self, tenant: TenantId) -> Identity {
+        Identity {
+            tenant,
+            who: Who::Admin(self.0),
+            signed: Arc::default(),
+        }
+    }
+}
+
+/// The header `Idempotency-Key: <instance>-<number>`; without it, a key of this node's, so that the engine may still try
+/// the command again when a leader dies, and do it once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestKey {
+    /// Which instance of the client.
+    pub instance: u64,
+    /// Which of its commands.
+    pub number: u64,
+}
+
+/// Instances that stand for callers without a key. A few, because numbers of one instance may overtake each other only as
+/// far as the state remembers; not one per command, because each takes a place among its caller's own.
+const OWN_INSTANCES: u64 = 4;
+static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);
+static OWN_NUMBER: AtomicU64 = AtomicU64::new(OWN_INSTANCES);
+
+/// The header's name.
+pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// The header of an API key, beside `Authorization: Bearer`.
+pub const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
+
+impl RequestKey {
+    /// Reads `<instance>-<number>`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (instance, number) = text.split_once('-')?;
+        let digits = |text: &str| {
+            text.bytes()
+                .all(|b| b.is_ascii_digit())
+                .then(|| text.parse().ok())
+                .flatten()
+        };
+        Some(Self {
+            instance: digits(instance)?,
+            number: digits(number)?,
+        })
+    }
+
+    /// One of this node's.
+    pub(crate) fn own() -> Self {
+        let next = OWN_NUMBER.fetch_add(1, Ordering::Relaxed);
+        Self {
+            instance: OWN_INSTANCE.wrapping_add(next % OWN_INSTANCES),
+            number: next / OWN_INSTANCES,
+        }
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for RequestKey {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        let Some(value) = parts.headers.get(IDEMPOTENCY_KEY) else {
+            return Ok(Self::own());
+        };
+        value.to_str().ok().and_then(Self::parse).ok_or_else(|| {
+            Problem::bad_request(
+                "bad_idempotency_key",
+                "Idempotency-Key is written <instance>-<number>: two unsigned 64-bit integers",
+            )
+        })
+    }
+}
+
+/// The token or key of `Authorization: Bearer …`.
+pub fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    let token = token.trim();
+    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
+}
+
+impl From<AuthError> for Problem {
+    /// Counts it, too: whoever is refused is told by this.
+    fn from(error: AuthError) -> Self {
+        metrics::auth_failure(error.reason());
+        let code = match &error {
+            AuthError::Missing => "unauthenticated",
+            AuthError::Expired => "token_expired",
+            AuthError::UnknownAdminKey => "api_key_invalid",
+            AuthError::UnknownAgent | AuthError::Disabled => return Self::forbidden(error.to_string()),
+            _ => "token_invalid",
+        };
+        Self::unauthenticated(code, error.to_string())
+    }
+}
+
+/// What a token proves. A key that is not known here is looked for once more when the local directory is up to date: a client
+/// that comes back as soon as a node has started is not sent away for good.
+pub async fn verify(
+    authority: &dyn Authority,
+    backend: &dyn Backend,
+    bearer: &str,
+) -> Result<Result<Verified, AuthError>, EngineError> {
+    match authority.token(bearer) {
+        Err(AuthError::UnknownKey) => {
+            backend.refresh_directory().await?;
+            Ok(authority.token(bearer))
+        }
+        known => Ok(known),
+    }
+}
+
+/// Finds the agent whom a token names; a customer is who the token says. For the gateway too.
+pub async fn identify(backend: &dyn Backend, verified: Verified) -> Result<Identity, Problem> {
+    let Verified {
+        tenant,
+        role,
+        subject,
+        agent,
+        attributes,
+        ..
+    } = verified;
+    let signed = Arc::new(attributes_in(attributes));
+    if role == Role::Customer {
+        let who = Who::Customer(CustomerId(subject));
+        return Ok(Identity { tenant, who, signed });
+    }
+    let record = match agent {
+        Some(agent) => backend.query(tenant, query::Agent(agent)).await?,
+        None => backend.query(tenant, query::AgentByName(subject)).await?,
+    };
+    let record = record.ok_or(AuthError::UnknownAgent)?;
+    let (agent, settings) = (record.agent, Arc::clone(&record.settings));
+    if backend.directory().is_disabled(tenant, agent) {
+        return Err(AuthError::Disabled.into());
+    }
+    let who = match role {
+        Role::Supervisor if !settings.supervisor => {
+            return Err(Problem::forbidden(
+                "the token says supervisor, but the agent is not one: set `supervisor = true` in the agent's settings",
+            ));
+        }
+        Role::Supervisor => Who::Supervisor { agent, settings },
+        _ => Who::Agent { agent, settings },
+    };
+    Ok(Identity { tenant, who, signed })
+}
+
+impl FromRequestParts<AppState> for Caller {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
+        let token = bearer(&parts.headers).ok_or(AuthError::Missing)?;
+        let verified = verify(&*state.authority, &*state.backend, token).await??;
+        let identity = identify(&*state.backend, verified).await?;
+        within_rate(state, &identity)?;
+        Ok(Self(identity))
+    }
+}
+
+/// Counts a request of theirs.
+pub fn within_rate(state: &AppState, identity: &Identity) -> Result<(), Problem> {
+    state.rates.of(identity).take(Instant::now()).map_err(|retry_after_ms| {
+        metrics::rate_limited("requests");
+        let detail = "too many requests at once; this goes for all connections together";
+        Problem {
+            retry_after_ms: Some(retry_after_ms),
+            ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
+        }
+    })
+}
+
+/// Supervisors only.
+pub fn oversees(identity: &Identity) -> Result<(), Problem> {
+    if identity.oversees() {
+        return Ok(());
+    }
+    Err(Problem::forbidden("not permitted: this needs a supervisor"))
+}
+
+impl FromRequestParts<AppState> for Supervisor {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
+        let Caller(identity) = Caller::from_request_parts(parts, state).await?;
+        oversees(&identity).map(|()| Self(identity))
+    }
+}
+
+impl FromRequestParts<AppState> for Staff {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
+        let Caller(identity) = Caller::from_request_parts(parts, state).await?;
+        match identity.who {
+            Who::Customer(_) => Err(Problem::forbidden("this is for staff")),
+            _ => Ok(Self(identity)),
+        }
+    }
+}
+
+impl FromRequestParts<AppState> for Administrator {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
+        let given = parts.headers.get(API_KEY).and_then(|value| value.to_str().ok());
+        let Some(key) = given.or_else(|| bearer(&parts.headers)) else {
+            let detail = "an API key is needed: `Authorization: Bearer <key>` or `X-Api-Key: <key>`";
+            return Err(Problem::unauthenticated("unauthenticated", detail));
+        };
+        Ok(Self(state.authority.api_key(key)?))
+    }
+}

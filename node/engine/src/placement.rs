@@ -1,0 +1,107 @@
+//! Has the cluster hold its shards as the directory wants it: on so many nodes, in as many zones as there are. The node that leads the
+//! directory looks to it.
+
+use std::time::{Duration, Instant};
+
+use cluster::error::MembershipError;
+use cluster::shards::{PlacementPolicy, Placer, Step};
+use cluster::transport::NodeId;
+
+use crate::engine::Engine;
+use crate::metadata::{DirectoryCommand, DirectoryState, Placement};
+use crate::replicas::DIRECTORY;
+
+/// Between two looks when nothing was to be done.
+const LOOK_EVERY: Duration = Duration::from_secs(3);
+/// For others to take what a node holds that leaves. Who asks may ask again.
+const LEFT_WITHIN: Duration = Duration::from_secs(540);
+const ASKED_AGAIN: Duration = Duration::from_millis(500);
+
+fn wanted(directory: &DirectoryState) -> Option<PlacementPolicy> {
+    let Placement {
+        replicas,
+        zones,
+        leaving,
+    } = &directory.placement;
+    Some(PlacementPolicy {
+        replicas: (*replicas)?.into(),
+        zones: zones.iter().map(|(node, zone)| (NodeId(*node), zone.clone())).collect(),
+        leaving: leaving.union(&directory.retired).copied().map(NodeId).collect(),
+    })
+}
+
+/// Looks to it whenever this node leads the directory.
+pub async fn keep(engine: Engine, replace_after: Duration) {
+    let mut placer = None;
+    let mut changes = engine.directory_changes();
+    loop {
+        changes.mark_unchanged();
+        let mut leadership = engine.shards().leadership(DIRECTORY);
+        let leads = leadership.as_mut().is_some_and(|now| now.borrow_and_update().ready);
+        let step = match wanted(&engine.directory()).filter(|_| leads) {
+            Some(wanted) => {
+                let placer = placer.get_or_insert_with(|| Placer::new(engine.shards().clone(), replace_after));
+                placer.step(&wanted).await
+            }
+            None => {
+                placer = None;
+                if let Some(leadership) = &mut leadership {
+                    tokio::select! {
+                        _ = leadership.changed() => {}
+                        _ = changes.changed() => {}
+                    }
+                }
+                Ok(None)
+            }
+        };
+        match &step {
+            Ok(Some(Step::Add(shard, node))) => tracing::info!(%shard, %node, "the node holds the shard now"),
+            Ok(Some(Step::Remove(shard, node))) => tracing::info!(%shard, %node, "the node holds the shard no longer"),
+            Err(error) => tracing::warn!(%error, "a replica is not yet where it is wanted"),
+            Ok(None) => {}
+        }
+        if !matches!(step, Ok(Some(_))) {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+/// Says whether a node is being removed.
+///
+/// # Errors
+/// The directory has no leader.
+pub async fn set_leaving(engine: &Engine, node: NodeId, leaving: bool) -> Result<(), MembershipError> {
+    let command = DirectoryCommand::SetLeaving { node: node.0, leaving };
+    engine.direct(command).await.map_err(|error| {
+        tracing::warn!(%node, %error, "the directory was not told whether the node leaves");
+        MembershipError::NoLeader(DIRECTORY)
+    })
+}
+
+/// Has others hold what a node holds that is removed, if there are enough of them.
+///
+/// # Errors
+/// It holds some of it still. The cluster goes on with it, and whoever asks may ask again.
+pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError> {
+    let Some(replicas) = engine.directory().placement.replicas else {
+        return Ok(());
+    };
+    // First of all, so that nothing is placed there any more.
+    set_leaving(engine, node, true).await?;
+    if usize::from(replicas) >= engine.shards().status().nodes.len() {
+        return Ok(());
+    }
+    let until = Instant::now() + LEFT_WITHIN;
+    loop {
+        let mut voters = engine.shards().voters().await.into_iter();
+        let held = voters.find(|(shard, voters)| *shard != DIRECTORY && voters.contains(&node));
+        match held {
+            None => return Ok(()),
+            Some((shard, _)) if Instant::now() >= until => {
+                let why = format!("node {node} still holds it; others take it over, ask again");
+                return Err(MembershipError::Timeout(shard, why));
+            }
+            Some(_) => tokio::time::sleep(ASKED_AGAIN).await,
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Typed, read-only queries on a tenant's state.
+//!
+//! Each query is a struct that implements [`Query`]. Running it returns its [`Query::Output`]:
+//!
+//! ```text
+//! let view: Option<ConversationView> = engine.query(tenant, query::Conversation(id)).await?;
+//! ```
+//!
+//! The engine runs queries behind a read barrier, so an output reflects every command that was acknowledged before the
+//! query started.
+//!
+//! To add a query, define its struct and its `execute` method in the file of its topic, and add a line to the list in
+//! this file.
+
+mod agents;
+mod contacts;
+mod conversations;
+mod files;
+mod leader;
+mod logs;
+mod page;
+mod replica;
+mod reports;
+mod resources;
+mod search;
+mod settings;
+
+use std::collections::BTreeMap;
+
+use routing::documents::DocumentVersion;
+use routing::event::{ConversationView, Entry};
+use routing::files::Blob;
+use routing::ids::{AgentId, Millis, SkillName};
+use routing::keys::Seed;
+use routing::view::{Mention, Presence};
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use crate::customers::Profile;
+use crate::feedback::FeedbackPage;
+use crate::reports::{LiveReport, ReportLine};
+use crate::reports::wallboard::Board;
+
+pub use crate::query::agents::*;
+pub use crate::query::contacts::*;
+pub use crate::query::conversations::*;
+pub use crate::query::files::*;
+pub use crate::query::leader::*;
+pub use crate::query::logs::*;
+pub use crate::query::page::*;
+pub use crate::query::replica::*;
+pub use crate::query::reports::*;
+pub use crate::query::resources::*;
+pub use crate::query::search::*;
+pub use crate::query::settings::*;
+
+/// A read-only request to a tenant's state. The list in this module generates the implementations.
+pub trait Query: Into<AnyQuery> + Send + 'static {
+    /// The result of the query.
+    type Output: Send;
+
+    /// Returns the query inside `query` if it has this type.
+    fn from_any(query: &AnyQuery) -> Option<&Self>;
+
+    /// Erases the type of an output.
+    fn wrap_output(output: Self::Output) -> AnyOutput;
+
+    /// Restores the type of an output.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::Internal`] if the output belongs to another type of query.
+    fn unwrap_output(output: AnyOutput) -> Result<Self::Output, EngineError>;
+}
+
+/// A query with its type erased, as it passes through trait objects and between nodes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct AnyQuery(WireQuery);
+
+/// The output of an [`AnyQuery`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct AnyOutput(WireOutput);
+
+impl AnyQuery {
+    /// Returns the output of `answer` if this query has the type `Q`. Lets a test double answer selected queries.
+    pub fn answer_with<Q: Query>(&self, answer: impl FnOnce(&Q) -> Q::Output) -> Option<AnyOutput> {
+        Q::from_any(self).map(answer).map(Q::wrap_output)
+    }
+}
+
+/// How the engine runs a query and transfers its output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum QueryClass {
+    /// A short read on any replica.
+    Plain,
+    /// A short read whose output contains settings. Settings have no binary encoding, so nodes exchange it as a document.
+    Settings,
+    /// A long scan. A node runs one at a time, on a blocking thread.
+    Scan,
+    /// A read that needs the queue manager, which only the shard's leader has.
+    Leader,
+}
+
+fn mismatched_output() -> EngineError {
+    EngineError::Internal("the output belongs to another type of query".to_owned())
+}
+
+/// Generates the wire enums, the dispatch and the [`Query`] implementations.
+///
+/// A `replica` query has `fn execute(self, &Replica)`. A `leader` query has `async fn execute(self, &Leader)`.
+macro_rules! queries {
+    (
+        replica { $($name:ident: $class:ident -> $output:ty,)* }
+        leader { $($leader_name:ident -> $leader_output:ty,)* }
+    ) => {
+        queries!(@types $($name -> $output,)* $($leader_name -> $leader_output,)*);
+
+        impl AnyQuery {
+            pub(crate) fn class(&self) -> QueryClass {
+                match &self.0 {
+                    $(WireQuery::$name(_) => QueryClass::$class,)*
+                    $(WireQuery::$leader_name(_) => QueryClass::Leader,)*
+                }
+            }
+
+            /// Runs the query on a replica as it is now, without a read barrier.
+            ///
+            /// # Errors
+            /// Returns an error if the query fails, or if only the leader can answer it.
+            pub fn execute(self, replica: &Replica<'_>) -> Result<AnyOutput, EngineError> {
+                let output = match self.0 {
+                    $(WireQuery::$name(query) => query.execute(replica).map(WireOutput::$name),)*
+                    _ => Err(EngineError::Internal("only the leader can answer this query".to_owned())),
+                };
+                output.map(AnyOutput)
+            }
+
+            pub(crate) async fn execute_on_leader(self, leader: &Leader<'_>) -> Result<AnyOutput, EngineError> {
+                let output = match self.0 {
+                    $(WireQuery::$leader_name(query) => query.execute(leader).await.map(WireOutput::$leader_name),)*
+                    other => return leader.read(|replica| Self(other).execute(replica)),
+                };
+                output.map(AnyOutput)
+            }
+        }
+    };
+    (@types $($name:ident -> $output:ty,)*) => {
+        #[derive(Clone, Debug, Serialize, Deserialize)]
+        enum WireQuery {
+            $($name($name),)*
+        }
+
+        #[derive(Debug, Serialize, Deserialize)]
+        enum WireOutput {
+            $($name($output),)*
+        }
+
+        $(
+            impl From<$name> for AnyQuery {
+                fn from(query: $name) -> Self {
+                    Self(WireQuery::$name(query))
+                }
+            }
+
+            impl Query for $name {
+                type Output = $output;
+
+                fn from_any(query: &AnyQuery) -> Option<&Self> {
+                    match &query.0 {
+                        WireQuery::$name(query) => Some(query),
+                        _ => None,
+                    }
+                }
+
+                fn wrap_output(output: Self::Output) -> AnyOutput {
+                    AnyOutput(WireOutput::$name(output))
+                }
+
+                fn unwrap_output(output: AnyOutput) -> Result<Self::Output, EngineError> {
+                    match output.0 {
+                        WireOutput::$name(output) => Ok(output),
+                        _ => Err(mismatched_output()),
+                    }
+                }
+            }
+        )*
+    };
+}
+
+// A query's position in this list is its tag on the wire, so a change here changes the peer format.
+queries! {
+    replica {
+        Conversation: Plain -> Option<ConversationView>,
+        Conversations: Plain -> Vec<ConversationView>,
+        ClosedConversations: Plain -> Vec<ConversationView>,
+        Entries: Plain -> Vec<Entry>,
+        ConversationKey: Plain -> Option<Seed>,
+        Search: Scan -> SearchResult,
+        Agent: Settings -> Option<AgentRecord>,
+        AgentByName: Settings -> Option<AgentRecord>,
+        Agents: Settings -> Vec<AgentRecord>,
+        SearchAgents: Settings -> Vec<AgentRecord>,
+        AgentEvents: Plain -> AgentStream,
+        Mentions: Plain -> Vec<Mention>,
+        PresenceChanges: Plain -> Vec<(AgentId, Millis, Presence)>,
+        Contact: Plain -> Option<Profile>,
+        Contacts: Plain -> Vec<Profile>,
+        ContactsByAddress: Plain -> Vec<Profile>,
+        ContactHistory: Plain -> Vec<ConversationView>,
+        Queues: Settings -> Vec<QueueRecord>,
+        Skills: Plain -> BTreeMap<SkillName, String>,
+        Rules: Settings -> RuleSet,
+        Settings: Settings -> TenantSettings,
+        Policy: Settings -> VersionedPolicy,
+        PolicyVersions: Plain -> Vec<PolicyVersionRecord>,
+        Resource: Plain -> Option<DocumentVersion>,
+        Resources: Plain -> Vec<DocumentVersion>,
+        ResourceVersions: Plain -> Vec<DocumentVersion>,
+        Checkpoint: Plain -> Option<routing::documents::Checkpoint>,
+        File: Plain -> Option<FileState>,
+        FilePart: Plain -> Option<Blob>,
+        Feed: Plain -> FeedPage,
+        AuditLog: Plain -> Vec<String>,
+        Report: Scan -> Vec<ReportLine>,
+        LiveMetrics: Plain -> Box<LiveReport>,
+        Wallboard: Plain -> Box<Board>,
+        Feedback: Plain -> FeedbackPage,
+    }
+    leader {
+        Explain -> RoutingExplanation,
+        QueuePosition -> Option<WaitStatus>,
+        Availability -> QueueAvailability,
+        QueueCapacity -> Option<SpareCapacity>,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_of_another_query_is_an_error() {
+        let output = || Contacts::wrap_output(Vec::new());
+        assert_eq!(Contacts::unwrap_output(output()), Ok(Vec::new()));
+        assert_eq!(ContactsByAddress::unwrap_output(output()), Err(mismatched_output()));
+    }
+}

@@ -1,0 +1,155 @@
+//! Queries for conversations and their transcripts.
+
+use protocol::limits::PAGE_MAX;
+use routing::event::{ConversationView, Entry, Phase};
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, Seq};
+use routing::keys::{Place, Seed};
+use runtime::error::EngineError;
+use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS};
+use serde::{Deserialize, Serialize};
+
+use crate::store::tables::{CLOSED, ENTRIES, conversation_key, entry_key};
+use super::page::{page_of, page_read};
+use super::replica::{Replica, internal};
+
+/// Returns a conversation, whether open, closed or archived.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Conversation(pub ConversationId);
+
+impl Conversation {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<ConversationView>, EngineError> {
+        replica.conversation(self.0)
+    }
+}
+
+/// Returns a page of the conversations that are not archived, ordered by ID.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Conversations {
+    /// The conversations to include.
+    pub filter: ConversationFilter,
+    /// The last ID of the previous page.
+    pub after: Option<ConversationId>,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+/// A filter for [`Conversations`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ConversationFilter {
+    /// All conversations.
+    All,
+    /// A customer's conversations.
+    Customer(CustomerId),
+    /// An agent's conversations.
+    Agent(AgentId),
+    /// The conversations that are waiting or offered in a queue.
+    Queue(QueueId),
+}
+
+impl Conversations {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationView>, EngineError> {
+        let (after, limit) = (self.after, self.limit.clamp(1, PAGE_MAX));
+        let later = |id: &ConversationId| after.is_none_or(|after| *id > after);
+        replica.with_tenant(|tenant| {
+            let views = |ids: &mut dyn Iterator<Item = ConversationId>| -> Vec<ConversationView> {
+                page_of(ids.filter(later).filter_map(|id| tenant.conversation(id)), limit)
+            };
+            match &self.filter {
+                ConversationFilter::All => page_of(tenant.conversations(after), limit),
+                ConversationFilter::Customer(customer) => views(&mut tenant.conversations_of_customer(customer)),
+                ConversationFilter::Agent(agent) => views(&mut tenant.conversations_of_agent(*agent)),
+                ConversationFilter::Queue(queue) => {
+                    let waits = |view: &ConversationView| matches!(view.phase, Phase::Waiting | Phase::Offered);
+                    let in_queue = |view: &ConversationView| view.queue == Some(*queue) && waits(view);
+                    page_of(tenant.conversations(after).filter(in_queue), limit)
+                }
+            }
+        })
+    }
+}
+
+/// Returns a page of the closed conversations that started in a period, ordered by ID.
+///
+/// The period is widened by the allowed clock skew. Filter by `started_at_ms` for exact bounds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ClosedConversations {
+    /// The start of the period, inclusive.
+    pub from_ms: Millis,
+    /// The end of the period, exclusive.
+    pub until_ms: Millis,
+    /// The last ID of the previous page.
+    pub after: Option<ConversationId>,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+impl ClosedConversations {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationView>, EngineError> {
+        let limit = self.limit.clamp(1, PAGE_MAX);
+        let from = self.after.map_or_else(
+            || dated_from(self.from_ms.saturating_sub(GATEWAY_CLOCK_SKEW_MS)),
+            |after| ConversationId(after.0.saturating_add(1)),
+        );
+        let until = dated_from(self.until_ms.saturating_add(GATEWAY_CLOCK_SKEW_MS));
+        let mut from = conversation_key(replica.tenant, from);
+        let until = conversation_key(replica.tenant, until);
+        let mut views: Vec<ConversationView> = Vec::new();
+        loop {
+            let found = replica.scan(CLOSED, &from, &until, limit)?;
+            for (key, row) in &found {
+                let id = ConversationId(key.last_chunk().copied().map_or(0, u128::from_be_bytes));
+                views.extend(replica.opener.open_of::<ConversationView>(id, row).map_err(internal)?);
+            }
+            match found.last().filter(|_| found.len() == limit && views.len() < limit) {
+                // Erased conversations leave gaps, so the page is not full yet.
+                Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
+                None => return Ok(page_of(views.into_iter(), limit)),
+            }
+        }
+    }
+}
+
+/// Returns the lowest conversation ID of a moment. IDs are UUIDv7, so they sort by the clock of the gateway that made them.
+pub(crate) fn dated_from(at_ms: Millis) -> ConversationId {
+    ConversationId(u128::from(at_ms.min((1 << 48) - 1)) << 80)
+}
+
+/// Returns a page of a conversation's transcript, in order.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Entries {
+    /// The conversation to read.
+    pub conversation: ConversationId,
+    /// The last sequence number of the previous page, or 0.
+    pub after: Seq,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+impl Entries {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<Entry>, EngineError> {
+        let conversation = self.conversation;
+        // Most reads only confirm that no push was lost, and need no scan.
+        let last_seq = replica.with_tenant(|tenant| tenant.last_seq(conversation))?;
+        if last_seq.is_some_and(|last| last <= self.after) {
+            return Ok(Vec::new());
+        }
+        let [from, until] =
+            [self.after.saturating_add(1), u64::MAX].map(|seq| entry_key(replica.tenant, conversation, seq));
+        let found = replica.scan(ENTRIES, &from, &until, self.limit.clamp(1, ENTRIES_PAGE_MAX))?;
+        let entries = found
+            .iter()
+            .filter_map(|(_, row)| replica.opener.open_of(conversation, row).transpose());
+        page_read(entries, self.limit).map_err(internal)
+    }
+}
+
+/// Returns the key that encrypts a conversation's data outside the cluster, or `None` if the conversation is erased or
+/// the tenant has no keys.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ConversationKey(pub ConversationId);
+
+impl ConversationKey {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<Seed>, EngineError> {
+        Ok(replica.opener.keys().key(Place::conversation(self.0)))
+    }
+}

@@ -1,0 +1,113 @@
+//! The data that a query reads.
+
+use bytes::Bytes;
+use cluster::state_machine::ShardId;
+use cluster::storage::RowStore;
+use routing::event::ConversationView;
+use routing::ids::{ConversationId, TenantId};
+use routing::state::Tenant;
+use runtime::error::EngineError;
+use serde::de::DeserializeOwned;
+
+use crate::customers::CustomerRows;
+use crate::store::state_machine::SharedState;
+use crate::store::tables::{CLOSED, Opener, conversation_key};
+use super::{AnyQuery, Query};
+
+/// One tenant's state and stored rows on this node.
+///
+/// Queries read rows after releasing the state's lock. That is safe because rows are only appended.
+pub struct Replica<'a> {
+    pub(super) state: &'a SharedState,
+    pub(super) rows: &'a dyn RowStore,
+    pub(super) opener: Opener,
+    pub(super) shard: ShardId,
+    pub(super) tenant: TenantId,
+}
+
+impl<'a> Replica<'a> {
+    /// Opens a tenant for reading, with the encryption keys that it has now.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::UnknownTenant`] if the state has no such tenant.
+    pub fn new(
+        state: &'a SharedState,
+        rows: &'a dyn RowStore,
+        shard: ShardId,
+        tenant: TenantId,
+    ) -> Result<Self, EngineError> {
+        let keys = state.read().tenant(tenant).map(|tenant| tenant.keys().clone());
+        Ok(Self {
+            state,
+            rows,
+            opener: Opener::new(keys.ok_or(EngineError::UnknownTenant)?),
+            shard,
+            tenant,
+        })
+    }
+
+    /// Runs a query without a read barrier, so the output may be stale.
+    ///
+    /// # Errors
+    /// Returns an error if the query fails, or if only the leader can answer it.
+    pub fn query<Q: Query>(&self, query: Q) -> Result<Q::Output, EngineError> {
+        let query: AnyQuery = query.into();
+        Q::unwrap_output(query.execute(self)?)
+    }
+
+    /// Calls `read` under the state's read lock.
+    pub(super) fn with_tenant<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Result<T, EngineError> {
+        let state = self.state.read();
+        state.tenant(self.tenant).map(read).ok_or(EngineError::UnknownTenant)
+    }
+
+    pub(super) fn get(&self, table: u8, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.rows.get(self.shard, table, key).map_err(internal)
+    }
+
+    /// Returns up to `limit` rows with keys in `[from, until)`.
+    pub(super) fn scan(
+        &self,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> Result<Vec<(Vec<u8>, Bytes)>, EngineError> {
+        self.rows.scan(self.shard, table, from, until, limit).map_err(internal)
+    }
+
+    /// Reads and decrypts a row of a conversation. Returns `None` if the row is missing or erased.
+    pub(super) fn conversation_row<T: DeserializeOwned>(
+        &self,
+        conversation: ConversationId,
+        table: u8,
+        key: &[u8],
+    ) -> Result<Option<T>, EngineError> {
+        match self.get(table, key)? {
+            Some(row) => self.opener.open_of(conversation, &row).map_err(internal),
+            None => Ok(None),
+        }
+    }
+
+    /// Looks for a conversation in the state, then in the archive.
+    pub(super) fn conversation(&self, id: ConversationId) -> Result<Option<ConversationView>, EngineError> {
+        match self.with_tenant(|tenant| tenant.conversation(id))? {
+            Some(view) => Ok(Some(view)),
+            None => self.conversation_row(id, CLOSED, &conversation_key(self.tenant, id)),
+        }
+    }
+
+    pub(super) fn contacts(&self) -> CustomerRows<'_> {
+        CustomerRows {
+            rows: self.rows,
+            opener: &self.opener,
+            shard: self.shard,
+            tenant: self.tenant,
+        }
+    }
+}
+
+/// Converts a storage error.
+pub(crate) fn internal(error: std::io::Error) -> EngineError {
+    EngineError::Internal(error.to_string())
+}

@@ -1,0 +1,66 @@
+//! Queries for reports.
+
+use routing::ids::{ConversationId, Millis};
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use crate::feedback::{FeedbackPage, Position, self};
+use crate::reports::{LiveReport, ReportLine, ReportQuestion, self};
+use crate::reports::wallboard::{Board, board};
+use super::replica::Replica;
+
+/// Returns the metrics of a period.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Report(pub ReportQuestion);
+
+impl Report {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ReportLine>, EngineError> {
+        reports::read(replica.state, replica.rows, replica.shard, replica.tenant, &self.0)
+    }
+}
+
+/// Returns the current metrics.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LiveMetrics;
+
+impl LiveMetrics {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<LiveReport>, EngineError> {
+        let state = replica.state.read();
+        let tenant = state.tenant(replica.tenant).ok_or(EngineError::UnknownTenant)?;
+        Ok(Box::new(reports::live(tenant, state.at_ms())))
+    }
+}
+
+/// Returns the data of the wallboard.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Wallboard {
+    /// The caller's clock. The log's clock does not advance while the shard is idle.
+    pub now_ms: Millis,
+}
+
+impl Wallboard {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<Board>, EngineError> {
+        let at_ms = replica.state.read().at_ms().max(self.now_ms);
+        replica.with_tenant(|tenant| Box::new(board(tenant, at_ms)))
+    }
+}
+
+/// Returns a page of customer feedback, ordered by conversation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Feedback {
+    /// The first position, inclusive.
+    pub from: Position,
+    /// The first conversation to exclude.
+    pub until: ConversationId,
+}
+
+impl Feedback {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<FeedbackPage, EngineError> {
+        feedback::page(
+            (replica.rows, &replica.opener),
+            (replica.shard, replica.tenant),
+            (self.from, self.until),
+            |id| replica.conversation(id),
+        )
+    }
+}

@@ -1,0 +1,96 @@
+//! The full-text search query.
+
+use std::collections::BTreeSet;
+
+use routing::event::ConversationView;
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, Seq};
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use crate::engine::search;
+use super::page::Paged;
+use super::replica::Replica;
+
+/// Searches transcripts, newest first, for a limited time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Search {
+    /// The words that a conversation must all contain. Without words every conversation matches, with the customer's
+    /// closing comment as its excerpt.
+    pub text: String,
+    /// Only conversations that started before this one.
+    pub before: Option<ConversationId>,
+    /// The maximum number of conversations.
+    pub limit: usize,
+    /// The conversations that the caller may read, or `None` for all.
+    pub reach: Option<SearchScope>,
+}
+
+impl Search {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<SearchResult, EngineError> {
+        let search = search::Search {
+            state: replica.state,
+            rows: replica.rows,
+            opener: &replica.opener,
+            shard: replica.shard,
+            tenant: replica.tenant,
+        };
+        search.run(&self)
+    }
+}
+
+/// The conversations that an agent may read, in addition to those that the agent handled last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchScope {
+    /// The agent.
+    pub agent: AgentId,
+    /// The conversations that the agent is involved in now.
+    pub conversations: BTreeSet<ConversationId>,
+    /// All IDs of the customers that the agent serves now.
+    pub customers: BTreeSet<CustomerId>,
+}
+
+impl SearchScope {
+    /// Returns a scope with only the conversations that were assigned to `agent` when they closed.
+    pub fn last_of(agent: AgentId) -> Self {
+        Self {
+            agent,
+            conversations: BTreeSet::new(),
+            customers: BTreeSet::new(),
+        }
+    }
+}
+
+/// The output of [`Search`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchResult {
+    /// The matches, newest first.
+    pub found: Vec<SearchHit>,
+    /// The cursor for the next search, or `None` if nothing older exists.
+    pub before: Option<ConversationId>,
+}
+
+/// A conversation that contains all search words.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchHit {
+    /// The conversation.
+    pub view: ConversationView,
+    /// The matching entries, those with the most search words first.
+    pub excerpts: Vec<Excerpt>,
+}
+
+impl Paged for SearchHit {
+    fn text_bytes(&self) -> usize {
+        self.view.text_bytes()
+    }
+}
+
+/// A part of a matching transcript entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The entry's sequence number.
+    pub seq: Seq,
+    /// The entry's time.
+    pub at_ms: Millis,
+    /// The text around the match.
+    pub text: String,
+}

@@ -1,0 +1,211 @@
+//! Queries for a tenant's routing configuration.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use policy::documents::{Assistant, Document as _};
+use policy::rules::fallback;
+use routing::command::Principal;
+use routing::documents::DocumentVersion;
+use routing::ids::{AgentId, CalendarId, Millis, QueueId, SkillName};
+use routing::settings::{AgentSettings, Classification, PolicyVersion, QueueSettings, Rule};
+use routing::state::Tenant;
+use routing::view::QueueView;
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use super::replica::Replica;
+
+/// Returns all queues.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Queues;
+
+/// A queue's settings and backlog.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueRecord {
+    /// The queue's ID.
+    pub queue: QueueId,
+    /// The queue's settings.
+    pub settings: Arc<QueueSettings>,
+    /// The number of waiting conversations.
+    pub waiting: u64,
+    /// When the oldest waiting conversation started to wait.
+    pub oldest_since_ms: Option<Millis>,
+}
+
+impl Queues {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<QueueRecord>, EngineError> {
+        replica.with_tenant(|tenant| {
+            let record = |queue: QueueView| QueueRecord {
+                queue: queue.queue,
+                settings: queue.settings,
+                waiting: u64::from(tenant.queue_counts(queue.queue).in_queue()),
+                oldest_since_ms: tenant.oldest_in_queue(queue.queue),
+            };
+            tenant.queues().map(record).collect()
+        })
+    }
+}
+
+/// Returns all skills with their descriptions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Skills;
+
+impl Skills {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<BTreeMap<SkillName, String>, EngineError> {
+        replica.with_tenant(|tenant| tenant.skills().clone())
+    }
+}
+
+/// Returns everything that is needed to classify a new conversation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Rules;
+
+/// The output of [`Rules`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleSet {
+    /// The routing rules, in order.
+    pub rules: Vec<Rule>,
+    /// The classification to use if no rule matches.
+    pub fallback: Option<Classification>,
+    /// The retention rules, ordered by name.
+    pub retention: Vec<DocumentVersion>,
+    /// The first assistant by name.
+    pub assistant: Option<DocumentVersion>,
+}
+
+impl Rules {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<RuleSet, EngineError> {
+        let (rules, fallback) = replica.with_tenant(|tenant| {
+            let (rules, configured) = tenant.rules();
+            let queues = tenant.queues().map(|view| view.queue);
+            (rules.to_vec(), fallback(rules, configured, queues))
+        })?;
+        Ok(RuleSet {
+            rules,
+            fallback,
+            retention: replica.retention_rules()?,
+            assistant: replica.resources(Assistant::KIND, "", 1)?.pop(),
+        })
+    }
+}
+
+/// Returns the active routing policy and the settings of all agents.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Settings;
+
+/// The output of [`Settings`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TenantSettings {
+    /// The active routing policy.
+    pub policy: Box<routing::settings::Policy>,
+    /// All agents, ordered by ID.
+    pub agents: Vec<(AgentId, Arc<AgentSettings>)>,
+}
+
+impl Settings {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<TenantSettings, EngineError> {
+        replica.with_tenant(|tenant| TenantSettings {
+            policy: Box::new(tenant.policy()),
+            agents: tenant.agents().map(|view| (view.agent, view.settings)).collect(),
+        })
+    }
+}
+
+/// Returns one version of the routing policy.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Policy {
+    /// The version, or `None` for the active one.
+    pub version: Option<u64>,
+}
+
+/// The output of [`Policy`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionedPolicy {
+    /// The version number.
+    pub version: u64,
+    /// The policy, or `None` if that version is not retained.
+    pub policy: Option<Box<routing::settings::Policy>>,
+}
+
+impl Policy {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<VersionedPolicy, EngineError> {
+        replica.with_tenant(|tenant| {
+            let active = tenant.policy_version();
+            let version = self.version.unwrap_or(active);
+            let policy = match version == active {
+                true => Some(tenant.policy()),
+                false => tenant.policy_of(version),
+            };
+            VersionedPolicy {
+                version,
+                policy: policy.map(Box::new),
+            }
+        })
+    }
+}
+
+/// Returns the retained versions of the routing policy, oldest first.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PolicyVersions;
+
+/// An entry in the history of the routing policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyVersionRecord {
+    /// The version number, starting at 1.
+    pub version: u64,
+    /// The log index at which the version became active.
+    pub index: u64,
+    /// When the version became active.
+    pub at_ms: Millis,
+    /// The author, if the command named one.
+    pub by: Option<Principal>,
+    /// The author's note.
+    pub note: String,
+    /// The changed parts, such as `queue support` or `rules`.
+    pub changed: Vec<String>,
+}
+
+impl PolicyVersions {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<PolicyVersionRecord>, EngineError> {
+        replica.with_tenant(policy_versions)
+    }
+}
+
+fn policy_versions(tenant: &Tenant) -> Vec<PolicyVersionRecord> {
+    let record = |version: &PolicyVersion| {
+        let changed = version.changed();
+        let queue = |id: &QueueId| {
+            let known = tenant.queue(*id);
+            format!(
+                "queue {}",
+                known.map_or_else(|| id.to_string(), |view| view.settings.name.clone())
+            )
+        };
+        let calendar = |id: &CalendarId| {
+            let known = tenant.calendars().find(|(known, ..)| known == id);
+            format!(
+                "calendar {}",
+                known.map_or_else(|| id.to_string(), |(_, given, ..)| given.settings.name.clone())
+            )
+        };
+        let mut parts: Vec<String> = changed
+            .skills
+            .iter()
+            .map(|skill| format!("skill {}", skill.0))
+            .collect();
+        parts.extend(changed.queues.iter().map(queue));
+        parts.extend(changed.calendars.iter().map(calendar));
+        parts.extend(changed.rules.then(|| "rules".to_owned()));
+        parts.extend(changed.routing.then(|| "routing".to_owned()));
+        PolicyVersionRecord {
+            version: version.version,
+            index: version.index,
+            at_ms: version.at_ms,
+            by: version.by.clone(),
+            note: version.note.clone(),
+            changed: parts,
+        }
+    };
+    tenant.policies().iter().map(record).collect()
+}

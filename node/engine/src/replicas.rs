@@ -1,0 +1,165 @@
+//! The replicas on this node: their states, for readers, and their supervisors, for calls to the leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cluster::shards::Shards;
+use cluster::state_machine::{ShardId, StateMachine, StateMachineFactory};
+use parking_lot::RwLock;
+use protocol::access::RightsVersion;
+use routing::state::State;
+use runtime::workers::Workers;
+use tokio::sync::{Mutex, mpsc, watch};
+
+use crate::actors::applied_events::EventFeed;
+use crate::actors::mailbox::Mailbox;
+use crate::actors::sink::Sinks;
+use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
+use crate::actors::telemetry::ActorFigures;
+use crate::metadata::{DirectoryHost, SharedDirectory};
+use crate::store::state_machine::{ShardHost, SharedState};
+use crate::subscriptions::Hub;
+
+/// The directory's shard.
+pub const DIRECTORY: ShardId = ShardId(0);
+
+/// All local replicas. A cheap clone.
+#[derive(Clone)]
+pub struct Replicas {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    directory: SharedDirectory,
+    directory_changes: watch::Sender<()>,
+    rights: RightsVersion,
+    workers: Workers,
+    figures: ActorFigures,
+    parts: RwLock<BTreeMap<ShardId, Replica>>,
+    opened: mpsc::UnboundedSender<ShardId>,
+}
+
+#[derive(Clone)]
+struct Replica {
+    state: SharedState,
+    feed: EventFeed,
+    supervisor: Option<Mailbox<SupervisorMessage>>,
+}
+
+/// Tells of replicas that were opened; as many as shards, each once.
+#[derive(Clone)]
+pub struct Opened(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
+
+impl Replicas {
+    /// None yet.
+    pub fn new(directory: SharedDirectory) -> (Self, Opened) {
+        let (opened, receiver) = mpsc::unbounded_channel();
+        let inner = Inner {
+            directory,
+            directory_changes: watch::Sender::new(()),
+            rights: RightsVersion::default(),
+            workers: Workers::default(),
+            figures: ActorFigures::default(),
+            parts: RwLock::default(),
+            opened,
+        };
+        (Self { inner: Arc::new(inner) }, Opened(Arc::new(Mutex::new(receiver))))
+    }
+
+    /// Makes the state machines that the cluster replicates.
+    pub fn factory(&self) -> StateMachineFactory {
+        let replicas = self.clone();
+        Arc::new(move |shard| runtime::next_format::wrap(replicas.open(shard)))
+    }
+
+    fn open(&self, shard: ShardId) -> Box<dyn StateMachine> {
+        if shard == DIRECTORY {
+            let host = DirectoryHost::new(self.inner.directory.clone(), self.inner.rights.clone());
+            return Box::new(host.notifying(self.inner.directory_changes.clone()));
+        }
+        let mut parts = self.inner.parts.write();
+        let replica = parts.entry(shard).or_insert_with(|| {
+            // The other end lives as long as the node.
+            let _ = self.inner.opened.send(shard);
+            Replica {
+                state: Arc::new(RwLock::new(State::new())),
+                feed: EventFeed::default(),
+                supervisor: None,
+            }
+        });
+        *replica.state.write() = State::new();
+        let rights = self.inner.rights.clone();
+        Box::new(ShardHost::new(replica.state.clone(), replica.feed.clone(), rights))
+    }
+
+    /// Starts a supervisor for each replica, as they open.
+    pub async fn supervise(self, shards: Shards, hub: Hub, sinks: Sinks, opened: Opened) {
+        let mut opened = opened.0.lock().await;
+        while let Some(shard) = opened.recv().await {
+            let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
+                continue;
+            };
+            let supervisor = ShardSupervisor {
+                shards: shards.clone(),
+                hub: hub.clone(),
+                shard,
+                state: replica.state,
+                feed: replica.feed,
+                directory: self.inner.directory.clone(),
+                figures: self.inner.figures.clone(),
+                directory_changes: self.directory_changes(),
+                sinks: sinks.clone(),
+                workers: self.inner.workers.clone(),
+            };
+            let replicas = self.clone();
+            tokio::spawn(supervisor.run(move |mailbox| {
+                if let Some(replica) = replicas.inner.parts.write().get_mut(&shard) {
+                    replica.supervisor = Some(mailbox);
+                }
+            }));
+        }
+    }
+
+    /// The state of a local replica.
+    pub fn state(&self, shard: ShardId) -> Option<SharedState> {
+        self.inner.parts.read().get(&shard).map(|replica| replica.state.clone())
+    }
+
+    /// Those of all local replicas.
+    pub fn states(&self) -> Vec<(ShardId, SharedState)> {
+        let parts = self.inner.parts.read();
+        parts
+            .iter()
+            .map(|(shard, replica)| (*shard, replica.state.clone()))
+            .collect()
+    }
+
+    /// The way to a shard's supervisor on this node.
+    pub fn supervisor(&self, shard: ShardId) -> Option<Mailbox<SupervisorMessage>> {
+        self.inner
+            .parts
+            .read()
+            .get(&shard)
+            .and_then(|replica| replica.supervisor.clone())
+    }
+
+    /// Grows with what is applied here of agents and keys.
+    pub fn rights(&self) -> &RightsVersion {
+        &self.inner.rights
+    }
+
+    /// Returns the node's background workers.
+    pub fn workers(&self) -> &Workers {
+        &self.inner.workers
+    }
+
+    /// Returns a receiver that is signaled when the applied directory may have changed.
+    pub fn directory_changes(&self) -> watch::Receiver<()> {
+        self.inner.directory_changes.subscribe()
+    }
+
+    /// The applied directory.
+    pub fn directory(&self) -> &SharedDirectory {
+        &self.inner.directory
+    }
+}

@@ -1,0 +1,81 @@
+//! Deduplicates audit records of staff viewing a conversation, so that paging through a transcript is recorded once.
+
+use std::time::Duration;
+
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
+use routing::command::Principal;
+use routing::ids::{ConversationId, TenantId};
+use runtime::limits::LOOK_HOLDS;
+
+/// Evicting a view early only causes one more audit record.
+const VIEWS_MAX: u64 = 100_000;
+
+/// A view of a conversation by a principal.
+pub type Look = (TenantId, Principal, ConversationId);
+
+/// The views that this node recorded in the audit log within the last [`LOOK_HOLDS`].
+#[derive(Debug)]
+pub struct Looks(Cache<Look, ()>);
+
+impl Default for Looks {
+    fn default() -> Self {
+        Self::new(LOOK_HOLDS)
+    }
+}
+
+impl Looks {
+    fn new(ttl: Duration) -> Self {
+        let cache = Cache::builder()
+            .max_capacity(VIEWS_MAX)
+            .eviction_policy(EvictionPolicy::lru())
+            .time_to_live(ttl)
+            .build();
+        Self(cache)
+    }
+
+    /// Returns whether the view was recorded recently.
+    pub fn has(&self, look: &Look) -> bool {
+        self.0.contains_key(look)
+    }
+
+    /// Remembers that the view is in the audit log.
+    pub fn noted(&self, look: Look) {
+        self.0.insert(look, ());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+
+    fn view(conversation: u128) -> Look {
+        (
+            TenantId(1),
+            Principal::Admin("root".to_owned()),
+            ConversationId(conversation),
+        )
+    }
+
+    #[test]
+    fn a_view_is_remembered_for_its_conversation_only() {
+        let views = Looks::default();
+        assert!(!views.has(&view(1)));
+        views.noted(view(1));
+        assert!(views.has(&view(1)) && !views.has(&view(2)));
+    }
+
+    #[test]
+    fn a_view_expires() {
+        let ttl = Duration::from_millis(20);
+        let (views, noted) = (Looks::new(ttl), Instant::now());
+        views.noted(view(1));
+        while views.has(&view(1)) {
+            assert!(noted.elapsed() < Duration::from_secs(30), "the view did not expire");
+            std::thread::yield_now();
+        }
+        assert!(noted.elapsed() >= ttl);
+    }
+}

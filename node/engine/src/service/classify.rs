@@ -1,0 +1,94 @@
+//! What the tenant's rules make of a new conversation, and what operators are told of it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use policy::documents::RetentionRule;
+use policy::rules::{Classified, ClassifyError, Wishes, split_draw};
+use routing::documents::DocumentVersion;
+use routing::ids::TenantId;
+use routing::keys::RuleNumber;
+use routing::settings::Classification;
+use runtime::metrics;
+use runtime::problem::Problem;
+
+use crate::query;
+use crate::metadata::DirectoryState;
+use super::AppState;
+use super::commands::{Core, Start};
+
+/// A hook that labels a new conversation before the rules run. A feature installs it as an `Arc<dyn Labeler>`.
+///
+/// It is called only for tenants that have an `assistant` resource.
+#[async_trait]
+pub trait Labeler: Send + Sync {
+    /// Adds attributes such as language and intent to `start`.
+    ///
+    /// # Errors
+    /// The cluster is unavailable. A failing model is not an error.
+    async fn label(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start) -> Result<(), Problem>;
+
+    /// Raises the priority that the rules chose, if the labels call for it.
+    fn escalate(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start, classification: &mut Classification);
+}
+
+/// By the rules as they are now, which also say how long it is kept; the caller's `wishes` go before them.
+pub async fn classify(
+    state: &AppState,
+    tenant: TenantId,
+    start: &mut Start,
+    wishes: &Wishes,
+) -> Result<Classification, Problem> {
+    let (core, classifier) = (&*state.backend, &state.classifier);
+    let query::RuleSet {
+        rules,
+        fallback,
+        retention,
+        assistant,
+    } = core.query(tenant, query::Rules).await?;
+    let labeler = assistant.as_ref().zip(state.extensions.get::<Arc<dyn Labeler>>());
+    if let Some((assistant, labeler)) = labeler {
+        labeler.label(core, tenant, assistant, start).await?;
+    }
+    let draw = split_draw(start.conversation);
+    let classified = classifier
+        .classify(&rules, fallback.as_ref(), start.situation(), wishes, draw)
+        .map_err(|error| {
+            let code = match error {
+                ClassifyError::NothingMatches => "no_queue",
+                ClassifyError::TooManyRequirements(_) | ClassifyError::TooManyQueues(_) => "too_large",
+            };
+            Problem::unprocessable(code, error.to_string())
+        })?;
+    let mut classification = report(classified, tenant, &core.directory());
+    if let Some((assistant, labeler)) = labeler {
+        labeler.escalate(core, tenant, assistant, start, &mut classification);
+    }
+    // The id says for ever which rule keeps it.
+    let queue = classification.queues.first();
+    let kept_by = retention.iter().find_map(|rule| {
+        let said: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
+        let number = said.number(&rule.document.name);
+        (number != RuleNumber::default() && said.fits(queue, &start.channel)).then_some(number)
+    });
+    start.conversation = kept_by.unwrap_or_default().keeps(start.conversation);
+    Ok(classification)
+}
+
+/// Gives the classification; the rules that failed are counted and told to the log, by the tenant's name in `directory`.
+fn report(classified: Classified, tenant: TenantId, directory: &DirectoryState) -> Classification {
+    log_failed_rules(&classified, tenant);
+    if !classified.failed.is_empty() {
+        let place = directory.tenants.get(&tenant);
+        let name = place.map_or_else(|| tenant.to_string(), |place| place.name.clone());
+        metrics::rule_failures(&name, classified.failed.len() as u64);
+    }
+    classified.classification
+}
+
+/// Logs a warning for each rule that could not be evaluated.
+pub(crate) fn log_failed_rules(classified: &Classified, tenant: TenantId) {
+    for (rule, why) in &classified.failed {
+        tracing::warn!(%tenant, %rule, %why, "a rule failed and was passed over");
+    }
+}

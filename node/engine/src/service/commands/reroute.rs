@@ -1,0 +1,82 @@
+//! Reopening a conversation whose queue was deleted. The state cannot evaluate routing rules, so the node does it here.
+
+use policy::rules::{Classifier, Situation, Wishes, split_draw};
+use routing::command::{Author, Command, IdempotencyKey};
+use routing::event::Receipt;
+use routing::ids::{ConversationId, TenantId};
+use routing::rejection::Rejection;
+use routing::settings::Classification;
+use runtime::error::EngineError;
+
+use crate::query;
+use crate::service::classify::log_failed_rules;
+use super::Core;
+
+/// How often a conversation is rerouted for one command. Each further attempt means that the new queue was deleted too.
+const ATTEMPTS: usize = 3;
+
+/// Returns whether the command can reopen a closed conversation.
+pub(super) fn may_reopen(command: &Command) -> bool {
+    match command {
+        Command::PostMessage { author, .. } => *author == Author::Customer,
+        Command::Reopen { .. } | Command::Receive { .. } | Command::FinishFile { .. } => true,
+        _ => false,
+    }
+}
+
+/// Routes the conversation to a new queue and repeats `command`, which was rejected with [`Rejection::QueueDeleted`].
+/// A rejected command does not use up its idempotency key.
+///
+/// # Errors
+/// `queue_deleted` if the tenant has no queue left, and any error of `command` itself.
+pub(super) async fn and_retry(
+    core: &dyn Core,
+    tenant: TenantId,
+    conversation: ConversationId,
+    (key, command): (Option<IdempotencyKey>, Command),
+) -> Result<Receipt, EngineError> {
+    for _ in 0..ATTEMPTS {
+        let reroute = Command::Reroute {
+            conversation,
+            classification: classify(core, tenant, conversation).await?,
+        };
+        match core.command(tenant, None, reroute).await {
+            // The policy changed after the rules were read, or the result is unknown. Rerouting twice is harmless.
+            Err(
+                EngineError::Rejected(Rejection::UnknownQueue(_) | Rejection::UnknownSkill(_))
+                | EngineError::OutcomeUnknown,
+            ) => continue,
+            rerouted => rerouted?,
+        };
+        match core.command(tenant, key.clone(), command.clone()).await {
+            Err(EngineError::Rejected(Rejection::QueueDeleted(_))) => {}
+            result => return result,
+        }
+    }
+    Err(EngineError::Rejected(Rejection::QueueDeleted(conversation)))
+}
+
+/// Evaluates the current rules against the conversation's current attributes. Returns `None` if they name no queue.
+async fn classify(
+    core: &dyn Core,
+    tenant: TenantId,
+    conversation: ConversationId,
+) -> Result<Option<Classification>, EngineError> {
+    let Some(view) = core.query(tenant, query::Conversation(conversation)).await? else {
+        return Err(EngineError::Rejected(Rejection::UnknownConversation(conversation)));
+    };
+    let query::RuleSet { rules, fallback, .. } = core.query(tenant, query::Rules).await?;
+    let situation = Situation {
+        attributes: &view.attributes,
+        tags: &view.features.tags,
+        channel: &view.channel,
+        customer: &view.customer,
+    };
+    // This path is too rare to need the node's cache of compiled rules.
+    let (classifier, draw) = (Classifier::default(), split_draw(conversation));
+    let classified = classifier.classify(&rules, fallback.as_ref(), situation, &Wishes::default(), draw);
+    Ok(classified.ok().map(|classified| {
+        log_failed_rules(&classified, tenant);
+        classified.classification
+    }))
+}

@@ -1,0 +1,114 @@
+//! Reads that several features share.
+
+use std::collections::HashMap;
+
+use policy::documents::{ChannelAccount, Secret};
+use policy::lint::{Agents, Finding, lint_channels};
+use protocol::access::Identity;
+use protocol::conversation::TranscriptEntry;
+use routing::event::{Entry, EntryKind};
+use routing::ids::{ConversationId, Seq, TenantId};
+use routing::settings::{AgentSettings, Policy};
+use runtime::limits::ENTRIES_PAGE_MAX;
+use runtime::problem::Problem;
+
+use crate::query::{is_full, self};
+use super::AppState;
+use super::commands::documents_of;
+
+/// What these documents of the kind `secret` say, by their names.
+pub async fn secrets_of(
+    state: &AppState,
+    tenant: TenantId,
+    names: impl Iterator<Item = &str>,
+) -> Result<HashMap<String, Secret>, Problem> {
+    let mut secrets = HashMap::new();
+    for name in names {
+        if let Some(found) = state.document(tenant, name).await? {
+            secrets.insert(name.to_owned(), found);
+        }
+    }
+    Ok(secrets)
+}
+
+/// What is set in a tenant: what decides routing, and its agents.
+pub async fn routing_config(state: &AppState, tenant: TenantId) -> Result<(Policy, Agents), Problem> {
+    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let agents = agents.into_iter().map(|(id, agent)| (id, AgentSettings::clone(&agent)));
+    Ok((*policy, agents.collect()))
+}
+
+/// Returns the linter's findings about the tenant's channel accounts under `policy`.
+pub async fn channel_findings(
+    state: &AppState,
+    tenant: TenantId,
+    policy: &Policy,
+    agents: &Agents,
+) -> Result<Vec<Finding>, Problem> {
+    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts: Vec<_> = (documents.into_iter())
+        .filter_map(|one| Some((one.document.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
+        .collect();
+    Ok(lint_channels(policy, agents, &accounts))
+}
+
+/// A page of what the caller may see of a transcript after `after`, and after what the next begins, if there may be one.
+pub async fn visible_entries(
+    state: &AppState,
+    identity: &Identity,
+    conversation: ConversationId,
+    mut after: Seq,
+    limit: usize,
+) -> Result<(Vec<TranscriptEntry>, Option<Seq>), Problem> {
+    loop {
+        let question = query::Entries {
+            conversation,
+            after,
+            limit,
+        };
+        let found = state.ask(identity.tenant, question).await?;
+        let full = is_full(&found, limit);
+        let last = found.last().map(|entry| entry.seq);
+        let entries: Vec<_> = found
+            .iter()
+            .filter_map(|entry| TranscriptEntry::of(entry, identity.eyes()))
+            .map(|entry| entry.named(|agent| state.backend.agent_name(identity.tenant, agent)))
+            .collect();
+        match last {
+            // A page of which the caller may see nothing is not the end.
+            Some(last) if full && entries.is_empty() && last > after => after = last,
+            _ => return Ok((entries, last.filter(|_| full))),
+        }
+    }
+}
+
+/// The whole of it but what was said.
+pub async fn lifecycle_entries(
+    state: &AppState,
+    tenant: TenantId,
+    conversation: ConversationId,
+) -> Result<Vec<Entry>, Problem> {
+    let (mut all, mut after) = (Vec::new(), 0);
+    loop {
+        let question = query::Entries {
+            conversation,
+            after,
+            limit: ENTRIES_PAGE_MAX,
+        };
+        let page = state.ask(tenant, question).await?;
+        let last = page.last().map(|entry| entry.seq);
+        let whole = !is_full(&page, ENTRIES_PAGE_MAX);
+        let said = |entry: &Entry| {
+            let kind = &entry.kind;
+            matches!(
+                kind,
+                EntryKind::Message { .. } | EntryKind::Note { .. } | EntryKind::Whisper { .. }
+            )
+        };
+        all.extend(page.into_iter().filter(|entry| !said(entry)));
+        match last {
+            Some(last) if !whole => after = last,
+            _ => return Ok(all),
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! What a refusal may tell. The state fences agents itself (see [`protocol::access`]), and its refusals say how a conversation stands: to an agent who
+//! may not see it and was never told of it, a conversation that is there and one that is not give the same answer.
+
+use std::future::Future;
+
+use protocol::access::{Identity, Who};
+use routing::command::Command;
+use routing::event::AgentItemKind;
+use routing::ids::{AgentId, ConversationId};
+use routing::limits::AGENT_STREAM_WINDOW;
+use routing::rejection::Rejection;
+use runtime::error::EngineError;
+
+use crate::query::{AnyOutput, AnyQuery, Query, self};
+
+/// The refusal of a command about a conversation, as the one who gave it may hear it. Who had to do with the conversation a while ago hears
+/// the truth (`stale_epoch`, `offer_taken`, `not_a_participant`). `ask`: a query in the identity's tenant.
+pub async fn refusal<F>(
+    identity: &Identity,
+    conversation: Option<ConversationId>,
+    error: EngineError,
+    ask: impl Fn(AnyQuery) -> F,
+) -> EngineError
+where
+    F: Future<Output = Result<AnyOutput, EngineError>>,
+{
+    let (Who::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
+        return error;
+    };
+    if !matches!(error, EngineError::Rejected(_)) {
+        return error;
+    }
+    let output = ask(query::Conversation(conversation).into()).await;
+    let hears = match output.and_then(query::Conversation::unwrap_output) {
+        Ok(Some(view)) if identity.may_see(&view) => Ok(true),
+        Ok(Some(_)) => was_told(*agent, conversation, ask).await,
+        Ok(None) => Ok(false),
+        Err(error) => Err(error),
+    };
+    match hears {
+        Ok(true) => error,
+        Ok(false) => EngineError::Rejected(Rejection::UnknownConversation(conversation)),
+        Err(error) => error,
+    }
+}
+
+/// Whether the agent's own stream tells of the conversation, as far back as it is kept.
+async fn was_told<F>(
+    agent: AgentId,
+    conversation: ConversationId,
+    ask: impl Fn(AnyQuery) -> F,
+) -> Result<bool, EngineError>
+where
+    F: Future<Output = Result<AnyOutput, EngineError>>,
+{
+    let read = async |after: u64| {
+        let output = ask(query::AgentEvents { agent, after }.into()).await;
+        output.and_then(query::AgentEvents::unwrap_output)
+    };
+    let last = read(u64::MAX).await?.agent_seq;
+    let kept = read(last.saturating_sub(AGENT_STREAM_WINDOW as u64)).await?;
+    Ok(kept.items.iter().any(|item| about(&item.kind) == Some(conversation)))
+}
+
+fn about(kind: &AgentItemKind) -> Option<ConversationId> {
+    match kind {
+        AgentItemKind::Offered { conversation, .. }
+        | AgentItemKind::OfferEnded { conversation, .. }
+        | AgentItemKind::Assigned { conversation, .. }
+        | AgentItemKind::Unassigned { conversation, .. }
+        | AgentItemKind::WrapUp { conversation, .. }
+        | AgentItemKind::WrapUpEnded { conversation, .. }
+        | AgentItemKind::Invited { conversation, .. }
+        | AgentItemKind::InvitationEnded { conversation, .. }
+        | AgentItemKind::Joined { conversation, .. }
+        | AgentItemKind::Left { conversation, .. }
+        | AgentItemKind::Mentioned { conversation, .. } => Some(*conversation),
+        AgentItemKind::Presence { .. } => None,
+    }
+}
+
+/// The conversation that people name in a command. `None`: they name none.
+pub fn named(command: &Command) -> Option<ConversationId> {
+    match command {
+        Command::PostMessage { conversation, .. }
+        | Command::PostNote { conversation, .. }
+        | Command::MarkRead { conversation, .. }
+        | Command::SetAttributes { conversation, .. }
+        | Command::ChangeTags { conversation, .. }
+        | Command::SetExternalParticipant { conversation, .. }
+        | Command::SetPushSubscription { conversation, .. }
+        | Command::Pause { conversation, .. }
+        | Command::Resume { conversation, .. }
+        | Command::Close { conversation, .. }
+        | Command::Reopen { conversation, .. }
+        | Command::Reroute { conversation, .. }
+        | Command::CustomerLeft { conversation }
+        | Command::CustomerReturned { conversation }
+        | Command::OverrideConversation { conversation, .. }
+        | Command::Transfer { conversation, .. }
+        | Command::Pull { conversation, .. }
+        | Command::AssignByHand { conversation, .. }
+        | Command::AcceptOffer { conversation, .. }
+        | Command::DeclineOffer { conversation, .. }
+        | Command::FinishWrapUp { conversation, .. }
+        | Command::ExtendWrapUp { conversation, .. }
+        | Command::Offer { conversation, .. }
+        | Command::OfferToMany { conversation, .. }
+        | Command::Invite { conversation, .. }
+        | Command::AnswerInvitation { conversation, .. }
+        | Command::JoinAs { conversation, .. }
+        | Command::LeaveConversation { conversation, .. }
+        | Command::RemoveParticipant { conversation, .. }
+        | Command::CompleteTransfer { conversation, .. }
+        | Command::PostWhisper { conversation, .. }
+        | Command::Schedule { conversation, .. }
+        | Command::CancelSchedule { conversation, .. }
+        | Command::RequestCallback { conversation, .. }
+        | Command::Rate { conversation, .. }
+        | Command::BeginFile { conversation, .. }
+        | Command::Look { conversation, .. }
+        | Command::Mention { conversation, .. }
+        | Command::WantPerson { conversation }
+        | Command::Receive { conversation, .. }
+        | Command::BeginOutbound { conversation, .. } => Some(*conversation),
+        Command::Turn(turn) => Some(turn.conversation),
+        Command::StartConversation { .. }
+        | Command::StartOutbound(_)
+        | Command::PutTenant { .. }
+        | Command::PutQueue { .. }
+        | Command::RemoveQueue { .. }
+        | Command::PutSkill { .. }
+        | Command::RemoveSkill { .. }
+        | Command::PutAgent { .. }
+        | Command::RemoveAgent { .. }
+        | Command::PutRules { .. }
+        | Command::SignIn { .. }
+        | Command::SignOut { .. }
+        | Command::SetPresence { .. }
+        | Command::ConnectionsLost { .. }
+        | Command::ConnectionsBack { .. }
+        | Command::Fire { .. }
+        | Command::ShareRing { .. }
+        | Command::ActivatePolicy { .. }
+        | Command::PutRouting { .. }
+        | Command::PutCalendar { .. }
+        | Command::RemoveCalendar { .. }
+        | Command::ExtendCalendar { .. }
+        | Command::ExtendDays { .. }
+        | Command::ChangeDocuments { .. }
+        | Command::Checkpoint { .. }
+        | Command::LearnOfCustomers { .. }
+        | Command::Identify { .. }
+        | Command::AppendFile { .. }
+        | Command::FinishFile { .. }
+        | Command::RemoveFile { .. }
+        | Command::BeginKeys { .. }
+        | Command::Forget { .. }
+        | Command::ForgetBefore { .. }
+        | Command::NoteChange { .. }
+        | Command::SeeMentions { .. }
+        | Command::Fate { .. } => None,
+    }
+}

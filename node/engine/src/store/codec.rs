@@ -1,0 +1,160 @@
+//! Commands as the log has them.
+//!
+//! | First byte | What follows |
+//! |---|---|
+//! | 2 | the [`Envelope`] in binary |
+//! | 3 | for settings: the tenant, the key, and the command as a deflated document ([`routing::document`]) |
+
+use bytes::Bytes;
+use cluster::codec::{CodecError, self};
+use cluster::limits::COMMAND_MAX_BYTES;
+use routing::document;
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
+use routing::ids::TenantId;
+use runtime::limits::DOCUMENT_MAX_BYTES;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+const DOCUMENT_SCHEMA: u16 = 3;
+/// Of deflate, 0–10: half a megabyte of queues in some milliseconds, and most of what more would save.
+const EFFORT: u8 = 6;
+/// Most commands are shorter. To find a command's size costs half as much as to write it.
+const COMMAND_USUAL_BYTES: usize = 512;
+
+/// What stands for a command that is a document.
+type Sealed = (u16, TenantId, Option<IdempotencyKey>, Bytes);
+
+/// Encodes a command for the log.
+///
+/// # Errors
+/// The document is larger than [`DOCUMENT_MAX_BYTES`]: its size.
+pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Bytes, usize> {
+    if !command.is_settings() {
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant,
+            key,
+            command,
+        };
+        let mut bytes = Vec::with_capacity(COMMAND_USUAL_BYTES);
+        codec::encode_into(&mut bytes, &envelope);
+        return Ok(bytes.into());
+    }
+    let sealed: Sealed = (DOCUMENT_SCHEMA, tenant, key, pack(&command, DOCUMENT_MAX_BYTES)?);
+    Ok(codec::encode(&sealed))
+}
+
+/// A deflated document.
+///
+/// # Errors
+/// It is larger than `most`, before it is deflated: its size.
+pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
+    // A type without a form in JSON would be a mistake in the type, and would show in the first test.
+    let document = document::write(value).unwrap_or_default();
+    match document.len() > most {
+        true => Err(document.len()),
+        false => Ok(miniz_oxide::deflate::compress_to_vec(&document, EFFORT).into()),
+    }
+}
+
+/// Reads a reply that another node wrote with [`pack`], with the same `most`. Unknown fields are ignored, which is safe
+/// only because a reply never changes replicated state.
+///
+/// # Errors
+/// The bytes are not a deflated document of this type, or inflate to more than `most` bytes.
+pub fn unpack<T: DeserializeOwned>(packed: &[u8], most: usize) -> Result<T, CodecError> {
+    serde_json::from_slice(&inflate(packed, most)?).map_err(malformed_document)
+}
+
+fn inflate(packed: &[u8], most: usize) -> Result<Vec<u8>, CodecError> {
+    miniz_oxide::inflate::decompress_to_vec_with_limit(packed, most).map_err(malformed_document)
+}
+
+fn malformed_document(error: impl std::fmt::Display) -> CodecError {
+    CodecError::Malformed(format!("a document: {error}"))
+}
+
+/// Decodes the output of [`encode`].
+///
+/// # Errors
+/// The bytes are malformed, or have a schema, variant or field that this build does not know.
+pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
+    // The codec writes a small number in one byte.
+    match bytes.first().copied().map(u16::from) {
+        Some(COMMAND_SCHEMA) => codec::decode(bytes, COMMAND_MAX_BYTES),
+        Some(DOCUMENT_SCHEMA) => of_document(bytes),
+        Some(schema) => Err(CodecError::Malformed(format!("unknown command schema {schema}"))),
+        None => Err(CodecError::Malformed("empty command".to_owned())),
+    }
+}
+
+fn of_document(bytes: &[u8]) -> Result<Envelope, CodecError> {
+    let (_, tenant, key, packed): Sealed = codec::decode(bytes, COMMAND_MAX_BYTES)?;
+    let command = document::read(&inflate(&packed, DOCUMENT_MAX_BYTES)?).map_err(malformed_document)?;
+    Ok(Envelope {
+        schema: COMMAND_SCHEMA,
+        tenant,
+        key,
+        command,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::command::Principal;
+    use routing::ids::QueueId;
+    use routing::settings::{Policy, QueueSettings};
+
+    use super::*;
+
+    fn policy(queues: u128) -> Command {
+        let queue = |n| (QueueId(n), QueueSettings::named(&format!("queue {n}")));
+        Command::ActivatePolicy {
+            policy: Box::new(Policy {
+                queues: (1..=queues).map(queue).collect(),
+                ..Policy::default()
+            }),
+            expected: None,
+            by: Principal::Admin("root".to_owned()),
+            note: String::new(),
+        }
+    }
+
+    #[test]
+    fn settings_are_documents_and_everything_is_read_back() {
+        let put = |name: &str| Command::PutTenant { name: name.to_owned() };
+        for (command, begins_with) in [(policy(3), 3), (put("acme"), 2)] {
+            let key = Some(IdempotencyKey {
+                principal: Principal::Admin("root".to_owned()),
+                instance: 1,
+                number: 2,
+            });
+            let bytes = encode(TenantId(5), key.clone(), command.clone()).unwrap();
+            assert_eq!(bytes[0], begins_with);
+            let envelope = decode(&bytes).unwrap();
+            assert_eq!(
+                (envelope.tenant, envelope.key, envelope.command),
+                (TenantId(5), key, command)
+            );
+            for cut in [0, 1, bytes.len() / 2, bytes.len() - 1] {
+                assert!(decode(&bytes[..cut]).is_err(), "cut at {cut}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_policy_with_a_thousand_queues_fits_in_a_command() {
+        let size = encode(TenantId(1), None, policy(1_000)).unwrap().len();
+        assert!(size <= COMMAND_MAX_BYTES, "{size}");
+    }
+
+    #[test]
+    fn a_document_that_unpacks_to_too_much_is_refused() {
+        let deflated = Bytes::from(miniz_oxide::deflate::compress_to_vec(
+            &vec![b' '; DOCUMENT_MAX_BYTES + 1],
+            EFFORT,
+        ));
+        let sealed: Sealed = (DOCUMENT_SCHEMA, TenantId(1), None, deflated);
+        assert!(decode(&codec::encode(&sealed)).is_err());
+    }
+}

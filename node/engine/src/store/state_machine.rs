@@ -1,0 +1,464 @@
+//! Routing's state as a cluster state machine: commands in, receipts out, transcripts to the row store, events to the
+//! shard's dispatcher.
+
+use std::collections::BTreeMap;
+use std::io::{Read, self};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cluster::codec::{CodecError, self};
+use cluster::limits::ROW_VALUE_MAX_BYTES;
+use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, Validator};
+use parking_lot::RwLock;
+use protocol::access::RightsVersion;
+use routing::command::Command;
+use routing::customers::{Feedback, Known, Verdict};
+use routing::event::{AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent};
+use routing::feed::FeedItem;
+use routing::files::parts;
+use routing::ids::TenantId;
+use routing::keys::Place;
+use routing::rejection::Rejection;
+use routing::state::State;
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::actors::applied_events::EventFeed;
+use super::codec;
+use super::tables::{ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FEEDBACK, FILES, FILE_PARTS, PRESENCES, REPORTS, Sealer, address_key, conversation_key, document_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key, report_key, visit_key};
+
+/// A shard's state, shared with those who read it.
+pub type SharedState = Arc<RwLock<State>>;
+
+/// One replica of a shard of conversations.
+pub struct ShardHost {
+    state: SharedState,
+    feed: EventFeed,
+    rights: RightsVersion,
+    sealer: Sealer,
+}
+
+impl ShardHost {
+    /// A host whose readers share `state` and whose events go to `feed`; `rights` grow with each change of an agent.
+    pub fn new(state: SharedState, feed: EventFeed, rights: RightsVersion) -> Self {
+        let sealer = Sealer::default();
+        Self {
+            state,
+            feed,
+            rights,
+            sealer,
+        }
+    }
+}
+
+impl StateMachine for ShardHost {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        let mut decoded = Vec::with_capacity(batch.commands.len());
+        for bytes in batch.commands {
+            decoded.push(codec::decode(bytes)?);
+        }
+        let mut events = Vec::with_capacity(batch.commands.len());
+        let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
+        let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
+        let mut of_agents = false;
+        let mut state = self.state.write();
+        state.enter(batch.version);
+        for envelope in &decoded {
+            *commands.entry(envelope.tenant).or_default() += 1;
+            of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
+            if matches!(envelope.command, Command::Checkpoint { .. }) {
+                self.feed.checkpointed(envelope.tenant);
+            }
+            results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
+        }
+        for (id, count) in commands {
+            if let Some(tenant) = state.tenant(id) {
+                runtime::metrics::tenant_commands(tenant.name(), count);
+            }
+        }
+        let rows = rows(&events, batch.index, &state, &mut self.sealer);
+        // Under the lock: who reads the state at an index finds every later event still to come.
+        self.feed.publish(batch.index, events);
+        drop(state);
+        if of_agents {
+            self.rights.grow();
+        }
+        let replies = codec::encode_each(&results);
+        Ok(Applied { replies, rows })
+    }
+
+    fn validator(&self) -> Validator {
+        Arc::new(|bytes| codec::decode(bytes).map(|envelope| envelope.command.since()))
+    }
+
+    fn digest(&self) -> u64 {
+        self.state.read().digest()
+    }
+
+    fn snapshot(&mut self) -> SnapshotWriter {
+        let captured = self.state.read().capture();
+        Box::new(move |to| captured.write(to))
+    }
+
+    fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
+        *self.state.write() = State::read(from)?;
+        self.sealer.keys_changed();
+        self.rights.grow();
+        Ok(())
+    }
+
+    fn restored_at(&mut self, index: u64) {
+        self.feed.restored_at(index);
+    }
+}
+
+/// All rows that the events of an index leave behind. The state has applied it.
+pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Sealer) -> Vec<Row> {
+    if events.iter().any(|told| told.event == Event::KeysChanged) {
+        sealer.keys_changed();
+    }
+    let mut writing = Writing {
+        // A message has two: itself, and its item of the feed.
+        rows: Vec::with_capacity(2 * events.len()),
+        state,
+        sealer,
+    };
+    writing.events(events, index);
+    writing.customers(events, index);
+    writing.feedback(events);
+    writing.feed(events);
+    writing.rows
+}
+
+struct Writing<'a> {
+    rows: Vec<Row>,
+    state: &'a State,
+    sealer: &'a mut Sealer,
+}
+
+impl Writing<'_> {
+    fn put(&mut self, table: u8, key: Vec<u8>, value: Option<Bytes>) {
+        self.rows.push(Row { table, key, value });
+    }
+
+    fn seal<T: Serialize>(&mut self, tenant: TenantId, place: Place, value: &T) -> Option<Bytes> {
+        let keys = self.state.tenant(tenant)?.keys();
+        self.sealer.seal(tenant, keys, place, value)
+    }
+
+    /// Entries, the last view of what is closed, and whatever else is read later.
+    fn events(&mut self, events: &[TenantEvent], index: u64) {
+        let mut reported = 0;
+        for TenantEvent { tenant, event } in events {
+            let tenant = *tenant;
+            match event {
+                Event::Entry(entry) => {
+                    let sealed = self.seal(tenant, Place::conversation(entry.conversation), entry);
+                    // No row of a run can be removed.
+                    if sealed.is_some() {
+                        self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
+                    }
+                }
+                // The last word is that of the archive: a note after the end, for one, changes no view before it.
+                Event::Archived { view, .. } => self.closed(tenant, view),
+                Event::Conversation(view) if view.phase == Phase::Closed => self.closed(tenant, view),
+                Event::Forgotten { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
+                Event::Agent(AgentItem {
+                    agent,
+                    agent_seq,
+                    at_ms,
+                    kind: AgentItemKind::Presence { presence },
+                }) => {
+                    let key = presence_key(tenant, *at_ms, *agent, *agent_seq);
+                    self.put(PRESENCES, key, Some(plain(&(*agent, *at_ms, presence))));
+                }
+                Event::ReportClosed { key, figures } => {
+                    let row = report_key(tenant, key.quarter_ms, index, reported);
+                    self.put(REPORTS, row, Some(plain(&(key, figures))));
+                    reported += 1;
+                }
+                Event::Document(version) => {
+                    let key = document_key(tenant, &version.document, version.version);
+                    self.put(DOCUMENTS, key, Some(plain(version)));
+                }
+                Event::FilePart {
+                    file,
+                    conversation,
+                    offset,
+                    content,
+                } => {
+                    let sealed = self.seal(tenant, Place::conversation(*conversation), content);
+                    self.put(FILE_PARTS, part_key(tenant, *file, *offset), sealed);
+                }
+                Event::File(head) => {
+                    let sealed = self.seal(tenant, Place::conversation(head.conversation), head);
+                    self.put(FILES, file_key(tenant, head.file), sealed);
+                }
+                Event::FileRemoved { file, bytes } => {
+                    for offset in parts(*bytes) {
+                        self.put(FILE_PARTS, part_key(tenant, *file, offset), None);
+                    }
+                    self.put(FILES, file_key(tenant, *file), None);
+                }
+                Event::Audit(record) => {
+                    let key = feed_key(tenant, record.number);
+                    self.put(AUDIT, key, Some(plain(&record.line)));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn closed(&mut self, tenant: TenantId, view: &ConversationView) {
+        let place = Place::conversation(view.conversation);
+        let mut sealed = self.seal(tenant, place, view);
+        if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
+            // Whom it could go to is the one long thing that matters no more.
+            let short = ConversationView {
+                selectors: Vec::new(),
+                ..view.clone()
+            };
+            sealed = self.seal(tenant, place, &short);
+        }
+        self.put(CLOSED, conversation_key(tenant, view.conversation), sealed);
+    }
+
+    /// What was told of customers, and what they began.
+    fn customers(&mut self, events: &[TenantEvent], index: u64) {
+        for (place, TenantEvent { tenant, event }) in (0..).zip(events) {
+            let (tenant, Some(of)) = (*tenant, self.state.tenant(*tenant)) else {
+                continue;
+            };
+            let number = |customer| of.keys().customer(customer);
+            match event {
+                Event::Started {
+                    customer, conversation, ..
+                } => {
+                    let number = number(customer);
+                    let sealed = self.seal(tenant, Place::customer(number), customer);
+                    self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
+                }
+                Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => {
+                    // Whoever reads one of two that are the same finds the other.
+                    let other = match &fact.known {
+                        Known::Other { other, .. } => Some(other),
+                        _ => None,
+                    };
+                    for customer in [&fact.customer].into_iter().chain(other) {
+                        let number = number(customer);
+                        let sealed = self.seal(tenant, Place::customer(number), fact);
+                        self.put(CUSTOMERS, fact_key(tenant, number, index, place), sealed);
+                    }
+                    if let Known::Address { channel, address, .. } = &fact.known {
+                        let sealed = self.seal(tenant, Place::customer(number(&fact.customer)), fact);
+                        self.put(ADDRESSES, address_key(tenant, channel, address, index, place), sealed);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Ratings, answers to surveys, and orders.
+    fn feedback(&mut self, events: &[TenantEvent]) {
+        // A rating is told twice: its entry has the words, its event the agent.
+        let mut entries = events.iter().filter_map(|told| match &told.event {
+            Event::Entry(Entry {
+                seq,
+                kind: EntryKind::Rated { comment, .. },
+                ..
+            }) => Some((*seq, comment.clone())),
+            _ => None,
+        });
+        for TenantEvent { tenant, event } in events {
+            let (number, feedback) = match event {
+                &Event::Rated {
+                    conversation,
+                    agent,
+                    rating,
+                    ..
+                } => {
+                    let (seq, comment) = entries.next().unwrap_or_default();
+                    let verdict = Verdict::Opinion {
+                        survey: None,
+                        rating: Some(rating),
+                        nps: None,
+                        words: comment.into_iter().map(|text| ("comment".to_owned(), text)).collect(),
+                    };
+                    (
+                        seq,
+                        Feedback {
+                            conversation,
+                            agent,
+                            verdict,
+                        },
+                    )
+                }
+                Event::Customer(fact) => {
+                    let Known::Feedback(feedback) = &fact.known else {
+                        continue;
+                    };
+                    let (kind, name) = match &feedback.verdict {
+                        Verdict::Opinion { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
+                        Verdict::Order { id, .. } => (1, id.as_str()),
+                    };
+                    // Above every seq, and with a number after it.
+                    (
+                        xxh3_64_with_seed(name.as_bytes(), kind) >> 2 | 1 << 62,
+                        Feedback::clone(feedback),
+                    )
+                }
+                _ => continue,
+            };
+            let sealed = self.seal(*tenant, Place::conversation(feedback.conversation), &feedback);
+            self.put(FEEDBACK, feedback_key(*tenant, (feedback.conversation, number)), sealed);
+        }
+    }
+
+    /// The state has counted them: these are the last. They name no customer, but where one is found.
+    fn feed(&mut self, events: &[TenantEvent]) {
+        let items = events.iter();
+        let items: Vec<_> = items
+            .filter_map(|told| Some((told.tenant, FeedItem::of(&told.event)?)))
+            .collect();
+        let mut after: BTreeMap<TenantId, u64> = BTreeMap::new();
+        for (tenant, _) in &items {
+            let last = || self.state.tenant(*tenant).map_or(0, |tenant| tenant.feed().1);
+            let after = after.entry(*tenant).or_insert_with(last);
+            *after = after.saturating_sub(1);
+        }
+        for (tenant, mut item) in items {
+            let number = after.entry(tenant).or_default();
+            *number += 1;
+            let key = feed_key(tenant, *number);
+            let mut of = None;
+            match &mut item {
+                FeedItem::Started { customer, .. } => customer.0.clear(),
+                FeedItem::Customer { customer } => {
+                    let tenant = self.state.tenant(tenant);
+                    of = tenant.map(|tenant| tenant.keys().customer(customer));
+                    customer.0.clear();
+                }
+                _ => {}
+            }
+            self.put(FEED, key, Some(plain(&(self.state.at_ms(), item, of))));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rights_are_looked_at_again_when_an_agent_has_changed_and_only_then() {
+        use routing::ids::AgentId;
+        use routing::settings::AgentSettings;
+
+        let rights = RightsVersion::default();
+        let mut host = ShardHost::new(SharedState::default(), EventFeed::default(), rights.clone());
+        let (agent, settings) = (AgentId(1), AgentSettings::default());
+        let commands = [
+            (Command::PutTenant { name: "t".into() }, false),
+            (Command::PutAgent { agent, settings }, true),
+            (Command::SignOut { agent }, false),
+            (Command::RemoveAgent { agent }, true),
+        ];
+        for (index, (command, changes)) in (1..).zip(commands) {
+            let (before, version) = (rights.now(), routing::command::VERSION);
+            let command = crate::engine::encoded(TenantId(1), None, command, version).expect("allowed");
+            host.apply(Batch {
+                index,
+                term: 1,
+                at_ms: index,
+                version,
+                commands: &[command],
+            })
+            .unwrap();
+            assert_eq!(rights.now() > before, changes, "{index}");
+        }
+    }
+
+    /// A row that is too large ends the process, on all replicas, and again at each start.
+    #[test]
+    fn whatever_a_customer_may_write_has_room_in_its_row() {
+        use routing::command::{Author, Body, Command, Value};
+        use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
+        use routing::limits;
+        use routing::settings::{Classification, QueueSettings, Selector, SelectorTest};
+
+        let (tenant, conversation, queue) = (TenantId(1), ConversationId(2), QueueId(3));
+        let most = |number: usize| {
+            let key = format!("{number:0>width$}", width = limits::ATTRIBUTE_KEY_MAX_BYTES);
+            (key, Value::Text("\0".repeat(limits::ATTRIBUTE_VALUE_MAX_BYTES)))
+        };
+        // The longest that one command holds; the attributes come after it.
+        let selector = |number| Selector {
+            attribute: most(number).0,
+            test: SelectorTest::In((0..6).map(|_| most(number).1).collect()),
+        };
+        let customer = CustomerId("c".repeat(limits::CUSTOMER_MAX_BYTES));
+        let commands = [
+            Command::PutTenant { name: "t".to_owned() },
+            Command::BeginKeys { seed: [7; 16] },
+            Command::PutQueue {
+                queue,
+                settings: QueueSettings::named("q"),
+            },
+            Command::StartConversation {
+                conversation,
+                channel: Channel("web_chat".to_owned()),
+                customer,
+                attributes: BTreeMap::new(),
+                tags: Default::default(),
+                classification: Classification {
+                    queues: vec![queue],
+                    selectors: (0..limits::SELECTORS_MAX).map(selector).collect(),
+                    ..Classification::default()
+                },
+                message: Some(Body {
+                    media_type: "text/plain".to_owned(),
+                    text: "\0".repeat(limits::BODY_MAX_BYTES - 4_096),
+                }),
+                schedule: None,
+                callback: Some("0".repeat(limits::REMARK_MAX_BYTES)),
+            },
+            Command::SetAttributes {
+                conversation,
+                attributes: (0..limits::ATTRIBUTES_MAX)
+                    .map(most)
+                    .map(|(k, v)| (k, Some(v)))
+                    .collect(),
+            },
+            Command::Close {
+                conversation,
+                by: Author::Customer,
+                disposition: None,
+                resolved: None,
+            },
+        ];
+        let mut host = ShardHost::new(SharedState::default(), EventFeed::default(), RightsVersion::default());
+        let mut largest = 0;
+        for (index, command) in (1..).zip(commands) {
+            let version = routing::command::VERSION;
+            let command = crate::engine::encoded(tenant, None, command, version).expect("allowed");
+            let applied = host.apply(Batch {
+                index,
+                term: 1,
+                at_ms: index,
+                version,
+                commands: &[command],
+            });
+            let applied = applied.unwrap();
+            let reply: Result<Receipt, Rejection> = codec::decode(&applied.replies[0], 1 << 20).unwrap();
+            reply.expect("allowed");
+            let sizes = applied.rows.iter().filter_map(|row| row.value.as_ref()).map(Bytes::len);
+            largest = largest.max(sizes.max().unwrap_or(0));
+        }
+        let attributes = limits::ATTRIBUTES_MAX * limits::ATTRIBUTE_VALUE_MAX_BYTES;
+        assert!(
+            (attributes..=cluster::limits::ROW_VALUE_MAX_BYTES).contains(&largest),
+            "{largest}"
+        );
+    }
+}

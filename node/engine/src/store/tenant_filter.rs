@@ -1,0 +1,34 @@
+//! One tenant out of a backup: what is in the directory, in the states and in the rows of it, and nothing of the others.
+
+use std::io::{Read, Write, self};
+
+use cluster::backup::Part;
+use cluster::state_machine::ShardId;
+use routing::ids::TenantId;
+use routing::state::State;
+
+use crate::metadata;
+use crate::replicas::DIRECTORY;
+
+/// The part of a backup that is this tenant's.
+pub struct TenantAlone(pub TenantId);
+
+impl Part for TenantAlone {
+    fn id(&self) -> u128 {
+        self.0.0
+    }
+
+    fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {
+        // All keys begin with the tenant: see `stored.rs`.
+        key.starts_with(&self.0.0.to_be_bytes())
+    }
+
+    fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
+        if shard == DIRECTORY {
+            return metadata::write_alone(self.0, whole, part);
+        }
+        let mut state = State::read(whole)?;
+        state.keep_alone(self.0);
+        state.capture().write(part)
+    }
+}

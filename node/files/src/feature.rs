@@ -1,0 +1,41 @@
+//! Connects this crate to a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::{AppState, Engine, Feature};
+use utoipa_axum::router::OpenApiRouter;
+use runtime::config::FileSettings;
+
+use crate::{Files, orphans, routes};
+
+/// Attachments.
+pub struct FilesFeature {
+    files: Arc<Files>,
+}
+
+impl FilesFeature {
+    /// Creates the feature with the node's virus scanner and object store, if it has them.
+    ///
+    /// # Errors
+    /// The object store's address is invalid.
+    pub fn new(settings: &FileSettings) -> anyhow::Result<Self> {
+        let files = Arc::new(Files::new(settings)?);
+        Ok(Self { files })
+    }
+}
+
+impl Feature for FilesFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(Arc::clone(&self.files));
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        routes::routes()
+    }
+
+    fn start(&self, engine: &Engine, _: &AppState) {
+        let arguments = (engine.clone(), Arc::clone(&self.files));
+        engine.workers().spawn_with("upload_cleanup", arguments, |(engine, files)| orphans::keep(engine, files));
+    }
+}

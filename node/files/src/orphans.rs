@@ -1,0 +1,48 @@
+//! Objects of uploads that came to nothing: a node died after it had brought one to the store, and its sender did not come back. The state
+//! lets go of such an upload after a day, or when it is told to; nobody can finish it then.
+//!
+//! Every node that has a replica looks, so that one may be away in the meantime; an object can be removed more than once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{Engine, query};
+use engine::service::commands::Core;
+use engine::store::tables::FileRef;
+
+use crate::Files;
+
+/// Between two looks. Uploads that are finished as they should be are seldom seen.
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+
+/// Looks for ever, if there is a store.
+pub async fn keep(engine: Engine, files: Arc<Files>) {
+    let mut left_behind = LeftBehind::default();
+    while files.store.is_some() {
+        tokio::time::sleep(LOOK_EVERY).await;
+        left_behind.look(&engine, &files, engine.unfinished_files()).await;
+    }
+}
+
+/// Uploads that were whole and not finished at the last look, and what could not be removed then.
+#[derive(Default)]
+pub struct LeftBehind(Vec<FileRef>);
+
+impl LeftBehind {
+    /// Removes what the store has of those that are not among them any more, and are no file now.
+    pub async fn look(&mut self, core: &dyn Core, files: &Files, unfinished: Vec<FileRef>) {
+        let before = std::mem::replace(&mut self.0, unfinished);
+        for whose in before {
+            if !self.0.contains(&whose) && !is_settled(core, files, &whose).await {
+                self.0.push(whose);
+            }
+        }
+    }
+}
+
+async fn is_settled(core: &dyn Core, files: &Files, whose: &FileRef) -> bool {
+    match (core.query(whose.tenant, query::File(whose.file)).await, &files.store) {
+        (Ok(None), Some(store)) => store.remove(whose).await.is_ok(),
+        (answer, _) => answer.is_ok(),
+    }
+}

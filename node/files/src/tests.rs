@@ -1,0 +1,13 @@
+//! Tests of this crate's routes on the in-memory backend.
+
+pub mod files;
+mod object_store;
+
+use std::sync::Arc;
+
+use runtime::config::settings;
+use testing::Rig;
+
+async fn rig() -> Rig {
+    Rig::new(vec![Arc::new(crate::FilesFeature::new(&settings::blank().files).unwrap())]).await
+}

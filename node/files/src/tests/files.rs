@@ -1,0 +1,200 @@
+//! Files: whole or in parts, for those who see their conversation.
+
+use testing::uploads::{PNG, send};
+use axum::body::Body;
+use axum::http::Request;
+use serde_json::json;
+use testing::{Rig, agent, customer, supervisor};
+
+
+
+pub(super) async fn bytes(response: axum::response::Response) -> Vec<u8> {
+    axum::body::to_bytes(response.into_body(), 1 << 24)
+        .await
+        .unwrap()
+        .to_vec()
+}
+
+async fn rig() -> (Rig, String) {
+    let rig = crate::tests::rig().await;
+    let (id, _) = rig.anns_with_aiko().await;
+    (rig, format!("/v1/conversations/{id}"))
+}
+
+#[tokio::test]
+async fn a_file_is_said_in_its_conversation_and_had_by_those_who_see_that() {
+    let (rig, chat) = rig().await;
+    let sent = send(
+        &rig,
+        "POST",
+        &format!("{chat}/files?name=cat.png"),
+        &customer("ann"),
+        &[],
+        PNG,
+    )
+    .await;
+    assert_eq!(sent.status(), 201);
+    let file = sent.headers()["location"].to_str().unwrap().to_owned();
+    let entries = rig.get(&format!("{chat}/entries"), &agent("aiko")).await.ok();
+    let said = entries["entries"].as_array().unwrap().last().unwrap()["content"].clone();
+    assert_eq!(
+        said,
+        json!({
+            "kind": "file", "author": { "role": "customer" }, "file": file.rsplit('/').next().unwrap(),
+            "name": "cat.png", "media_type": "image/png", "bytes": PNG.len(),
+        })
+    );
+    for token in [customer("ann"), agent("aiko"), supervisor()] {
+        let got = send(&rig, "GET", &file, &token, &[], b"").await;
+        assert_eq!(got.headers()["content-disposition"], "inline; filename*=UTF-8''cat.png");
+        assert_eq!(bytes(got).await, PNG);
+    }
+    for token in [customer("bob"), agent("bert")] {
+        for path in [file.clone(), format!("{file}/link")] {
+            assert_eq!(rig.get(&path, &token).await.problem(), (404, "unknown_file"));
+        }
+        assert_eq!(send(&rig, "HEAD", &file, &token, &[], b"").await.status(), 404);
+    }
+    let link = rig.get(&format!("{file}/link"), &agent("aiko")).await.ok();
+    let link = link["url"].as_str().unwrap();
+    let got = Rig::send(
+        &rig.public,
+        Rig::request("GET", &link.replace("link=", "link=x"), None, None),
+    )
+    .await;
+    assert_eq!(got.problem(), (401, "link_invalid"));
+    let part = Request::get(link)
+        .header("range", "bytes=1-3")
+        .body(Body::empty())
+        .unwrap();
+    let part = tower::ServiceExt::oneshot(rig.public.clone(), part).await.unwrap();
+    assert_eq!(
+        (part.status().as_u16(), &part.headers()["content-range"]),
+        (206, &format!("bytes 1-3/{}", PNG.len()).parse().unwrap())
+    );
+    assert_eq!(bytes(part).await, b"PNG");
+    for (token, expected) in [(customer("bob"), 404), (customer("ann"), 403), (supervisor(), 204)] {
+        let removed = send(&rig, "DELETE", &file, &token, &[], b"").await;
+        assert_eq!(removed.status(), expected);
+    }
+    assert_eq!(rig.get(&file, &supervisor()).await.problem(), (404, "unknown_file"));
+}
+
+#[tokio::test]
+async fn an_upload_goes_on_where_it_was_broken_off() {
+    let (rig, chat) = rig().await;
+    let whole: Vec<u8> = (0..200_000_u32).map(|n| (n * 7 / 3) as u8 | 0x80).collect();
+    let (tus, length) = (("tus-resumable", "1.0.0"), whole.len().to_string());
+    let named = ("upload-metadata", "filetype eA==,filename YS5iaW4=");
+    let path = format!("{chat}/files");
+    let begun = send(
+        &rig,
+        "POST",
+        &path,
+        &agent("aiko"),
+        &[tus, named, ("upload-length", &length)],
+        b"",
+    )
+    .await;
+    assert_eq!(begun.status(), 201);
+    let file = begun.headers()["location"].to_str().unwrap().to_owned();
+    let at = async || {
+        let state = send(&rig, "HEAD", &file, &agent("aiko"), &[tus], b"").await;
+        state.headers()["upload-offset"].to_str().unwrap().to_owned()
+    };
+    assert_eq!(at().await, "0");
+    let some = send(
+        &rig,
+        "PATCH",
+        &file,
+        &agent("aiko"),
+        &[tus, ("upload-offset", "0")],
+        &whole[..100_000],
+    )
+    .await;
+    assert_eq!(some.headers()["upload-offset"], "65536", "whole parts are kept");
+    assert_eq!(
+        rig.get(&file, &agent("aiko")).await.problem(),
+        (404, "unknown_file"),
+        "it is not whole"
+    );
+    let wrong = send(
+        &rig,
+        "PATCH",
+        &file,
+        &agent("aiko"),
+        &[tus, ("upload-offset", "100000")],
+        b"x",
+    )
+    .await;
+    assert_eq!(wrong.status(), 409);
+    let theirs = send(
+        &rig,
+        "PATCH",
+        &file,
+        &customer("ann"),
+        &[tus, ("upload-offset", "65536")],
+        b"x",
+    )
+    .await;
+    assert_eq!(theirs.status(), 404, "it is aiko's");
+    let rest = send(
+        &rig,
+        "PATCH",
+        &file,
+        &agent("aiko"),
+        &[tus, ("upload-offset", "65536")],
+        &whole[65_536..],
+    )
+    .await;
+    assert_eq!(
+        (rest.status().as_u16(), &rest.headers()["upload-offset"]),
+        (204, &length.parse().unwrap())
+    );
+    assert_eq!(at().await, length, "also when the last answer was lost");
+    let got = send(&rig, "GET", &file, &customer("ann"), &[], b"").await;
+    assert_eq!(
+        got.headers()["content-disposition"],
+        "attachment; filename*=UTF-8''a.bin"
+    );
+    assert!(bytes(got).await == whole);
+}
+
+#[tokio::test]
+async fn what_is_too_large_or_ends_early_is_refused() {
+    let (rig, chat) = rig().await;
+    let path = format!("{chat}/files");
+    let large = send(
+        &rig,
+        "POST",
+        &path,
+        &customer("ann"),
+        &[("tus-resumable", "1.0.0"), ("upload-length", "10485761")],
+        b"",
+    )
+    .await;
+    assert_eq!(large.status(), 413);
+    let unknown = send(
+        &rig,
+        "POST",
+        &path,
+        &customer("ann"),
+        &[("tus-resumable", "1.0.0")],
+        b"",
+    )
+    .await;
+    assert_eq!(unknown.status(), 411);
+    assert_eq!(
+        send(&rig, "POST", &path, &customer("ann"), &[], b"").await.status(),
+        422,
+        "an empty one"
+    );
+    let entries = rig.get(&format!("{chat}/entries"), &customer("ann")).await.ok();
+    assert!(
+        entries["entries"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|entry| entry["content"]["kind"] != "file")
+    );
+}

@@ -1,0 +1,243 @@
+//! Files that are scanned, and kept in a store. Both are stand-ins here; the tests of the binary have the real ones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use engine::store::tables::{Cipher, FileRef, TAG_BYTES};
+use parking_lot::Mutex;
+use routing::command::{Command, Principal};
+use routing::files::Blob;
+use routing::ids::FileId;
+use runtime::config::{FileSettings, Secret, settings};
+use testing::{OURS, Rig, agent, customer, supervisor};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+use crate::Files;
+use crate::orphans::LeftBehind;
+use super::files::bytes;
+use testing::uploads::{PNG, send};
+
+/// Objects by path, as long as it is not away.
+#[derive(Default)]
+struct Store {
+    objects: Mutex<BTreeMap<String, Bytes>>,
+    is_away: AtomicBool,
+}
+
+async fn serve(State(store): State<Arc<Store>>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
+    if store.is_away.load(Ordering::Relaxed) {
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    }
+    let mut objects = store.objects.lock();
+    match method {
+        Method::PUT => _ = objects.insert(uri.path().to_owned(), body),
+        Method::DELETE => _ = objects.remove(uri.path()),
+        _ => {
+            let Some(object) = objects.get(uri.path()) else {
+                return (StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").into_response();
+            };
+            let range = headers["range"].to_str().unwrap().strip_prefix("bytes=").unwrap();
+            let (from, last) = range.split_once('-').unwrap();
+            let number = |text: &str| text.parse::<usize>().unwrap();
+            let part = object.slice(number(from)..=number(last));
+            return (StatusCode::PARTIAL_CONTENT, part).into_response();
+        }
+    }
+    StatusCode::OK.into_response()
+}
+
+async fn store() -> (Arc<Store>, FileSettings) {
+    let store = Arc::new(Store::default());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let files = FileSettings {
+        bucket: Some("files/ours".to_owned()),
+        endpoint_url: Some(format!("http://{}", listener.local_addr().unwrap())),
+        region: "anywhere".to_owned(),
+        access_key: Some("kaiwa".to_owned()),
+        secret_key: Some(Secret("sesame".to_owned())),
+        ..settings::blank().files
+    };
+    let router = Router::new().fallback(serve).with_state(store.clone());
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    (store, files)
+}
+
+/// Finds worms.
+async fn clamd() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let (mut command, mut file) = ([0; 10], Vec::new());
+            socket.read_exact(&mut command).await.unwrap();
+            assert_eq!(&command, b"zINSTREAM\0");
+            loop {
+                let mut piece = vec![0; socket.read_u32().await.unwrap() as usize];
+                if piece.is_empty() {
+                    break;
+                }
+                socket.read_exact(&mut piece).await.unwrap();
+                file.extend(piece);
+            }
+            let has_worm = file.windows(4).any(|some| some == b"worm");
+            let answer: &[u8] = if has_worm {
+                b"stream: Test.Worm FOUND\0"
+            } else {
+                b"stream: OK\0"
+            };
+            socket.write_all(answer).await.unwrap();
+        }
+    });
+    at
+}
+
+async fn rig(files: &FileSettings) -> (Rig, String) {
+    let rig = Rig::new(vec![Arc::new(crate::FilesFeature::new(files).unwrap())]).await;
+    let (id, _) = rig.anns_with_aiko().await;
+    (rig, format!("/v1/conversations/{id}/files"))
+}
+
+/// A file of ann's, and where it is then.
+async fn sent(rig: &Rig, path: &str, content: &[u8]) -> String {
+    let sent = send(rig, "POST", path, &customer("ann"), &[], content).await;
+    assert_eq!(sent.status(), 201);
+    sent.headers()["location"].to_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_file_in_the_store_is_had_as_any_other() {
+    let (store, files) = store().await;
+    let (rig, path) = rig(&files).await;
+    let whole: Vec<u8> = (0..200_000_u32).map(|n| (n * 7 / 3) as u8 | 0x80).collect();
+    let file = sent(&rig, &path, &whole).await;
+    let object = format!("/files/ours/{OURS}/{}", file.rsplit('/').next().unwrap());
+    let sealed = store.objects.lock()[&object].clone();
+    assert_eq!(sealed.len(), whole.len() + 4 * TAG_BYTES, "four parts, each sealed");
+    assert!(!sealed.windows(16).any(|some| some == &whole[..16]));
+
+    let got = send(&rig, "GET", &file, &agent("aiko"), &[], b"").await;
+    assert_eq!(got.headers()["content-length"], "200000");
+    assert!(bytes(got).await == whole);
+    for (from, until) in [(0, 1), (65_535, 65_537), (131_072, 196_608), (100_000, 200_000)] {
+        let range = format!("bytes={from}-{}", until - 1);
+        let got = send(&rig, "GET", &file, &agent("aiko"), &[("range", &range)], b"").await;
+        assert_eq!(got.status(), 206);
+        assert!(bytes(got).await == whole[from..until], "{range}");
+    }
+
+    store.is_away.store(true, Ordering::Relaxed);
+    let away = rig.get(&file, &agent("aiko")).await;
+    assert_eq!(away.problem(), (503, "file_store_away"));
+    assert_eq!(away.header("retry-after"), Some("1"));
+    let removed = send(&rig, "DELETE", &file, &supervisor(), &[], b"").await;
+    assert_eq!(removed.status(), 503);
+    let meanwhile = sent(&rig, &path, PNG).await;
+    let got = send(&rig, "GET", &meanwhile, &agent("aiko"), &[], b"").await;
+    assert_eq!(bytes(got).await, PNG, "the cluster keeps it");
+
+    store.is_away.store(false, Ordering::Relaxed);
+    let got = send(&rig, "GET", &file, &agent("aiko"), &[], b"").await;
+    assert!(bytes(got).await == whole, "nothing is lost");
+    let removed = send(&rig, "DELETE", &file, &supervisor(), &[], b"").await;
+    assert_eq!(removed.status(), 204);
+    assert!(store.objects.lock().is_empty());
+    assert_eq!(rig.get(&file, &agent("aiko")).await.problem(), (404, "unknown_file"));
+}
+
+#[tokio::test]
+async fn what_the_scanner_finds_comes_to_nobody() {
+    let (store, files) = store().await;
+    let clamd = Some(clamd().await);
+    let (rig, path) = rig(&FileSettings { clamd, ..files }).await;
+    sent(&rig, &path, PNG).await;
+    let refused = send(&rig, "POST", &path, &customer("ann"), &[], b"a worm in an apple").await;
+    assert_eq!(refused.status(), 422);
+    let told = String::from_utf8(bytes(refused).await).unwrap();
+    assert!(told.contains("file_infected") && told.contains("Test.Worm"), "{told}");
+    assert_eq!(store.objects.lock().len(), 1);
+
+    // In parts, it is gone as well.
+    let (tus, length) = (("tus-resumable", "1.0.0"), ("upload-length", "4"));
+    let begun = send(&rig, "POST", &path, &customer("ann"), &[tus, length], b"").await;
+    let file = begun.headers()["location"].to_str().unwrap().to_owned();
+    let offset = ("upload-offset", "0");
+    let refused = send(&rig, "PATCH", &file, &customer("ann"), &[tus, offset], b"worm").await;
+    assert_eq!(refused.status(), 422);
+    let state = send(&rig, "HEAD", &file, &customer("ann"), &[tus], b"").await;
+    assert_eq!(state.status(), 404);
+}
+
+#[tokio::test]
+async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let nobody = listener.local_addr().unwrap().to_string();
+    drop(listener);
+    for clamd_fail_open in [false, true] {
+        let files = FileSettings {
+            clamd: Some(nobody.clone()),
+            clamd_fail_open,
+            ..settings::blank().files
+        };
+        let (rig, path) = rig(&files).await;
+        let answer = send(&rig, "POST", &path, &customer("ann"), &[], PNG).await;
+        assert_eq!(answer.status(), if clamd_fail_open { 201 } else { 503 });
+        if !clamd_fail_open {
+            assert_eq!(answer.headers()["retry-after"], "1");
+            let told = String::from_utf8(bytes(answer).await).unwrap();
+            assert!(told.contains("scanner_away"), "{told}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
+    let (store, settings) = store().await;
+    let (rig, path) = rig(&settings).await;
+    let files = Files::new(&settings).unwrap();
+    let conversation = path.split('/').nth(3).unwrap().parse().unwrap();
+    let content = Blob(PNG.into());
+    let mut left_behind = LeftBehind::default();
+    for (id, is_finished) in [(1, true), (2, false)] {
+        let (file, bytes, by) = (FileId(id), PNG.len() as u64, Principal::Admin("ops".to_owned()));
+        let begin = Command::BeginFile {
+            file,
+            conversation,
+            by,
+            name: "cat.png".to_owned(),
+            bytes,
+        };
+        let (offset, content) = (0, content.clone());
+        rig.run(OURS, begin);
+        rig.run(OURS, Command::AppendFile { file, offset, content });
+        let whose = FileRef {
+            tenant: OURS,
+            conversation,
+            file,
+        };
+        let key = Cipher::new(&[1; 16]);
+        let store = files.store.as_ref().unwrap();
+        assert!(store.keep(&whose, &key, &[Blob(PNG.into())]).await);
+        left_behind.look(&*rig.node, &files, vec![whose]).await;
+        let end = match is_finished {
+            true => Command::FinishFile {
+                file,
+                media_type: "image/png".to_owned(),
+                sha256: [0; 32],
+                elsewhere: true,
+            },
+            false => Command::RemoveFile { file, bytes },
+        };
+        rig.run(OURS, end);
+        left_behind.look(&*rig.node, &files, vec![]).await;
+    }
+    let objects = store.objects.lock();
+    let kept: Vec<_> = objects.keys().collect();
+    assert_eq!(kept, [&format!("/files/ours/{OURS}/{}", FileId(1))]);
+}

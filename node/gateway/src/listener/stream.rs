@@ -1,0 +1,129 @@
+//! A client's connection, with its place: what comes and what nobody takes is noted on the way.
+
+use std::io::{IoSlice, self};
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
+
+use super::slots::Place;
+
+/// What clients speak on. What is counted is what they read and write, not what TLS makes of it.
+pub(super) type Connection = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+/// What rustls keeps of what it has taken, at most.
+const KEPT_BY_TLS: usize = 64 << 10;
+/// Read of a WebSocket at a time.
+const READ_AHEAD_BYTES: usize = 16 << 10;
+
+pub(super) struct Stream {
+    connection: Connection,
+    place: Place,
+    /// Read, and not yet asked for.
+    ahead: Bytes,
+}
+
+impl Stream {
+    pub(super) fn new(connection: Connection, place: Place) -> Self {
+        Self {
+            connection,
+            place,
+            ahead: Bytes::new(),
+        }
+    }
+
+    /// Most WebSockets are idle, and have little room to read into. What comes in bulk is still taken by one call to the system, and
+    /// takes memory only until it is asked for.
+    fn read_ahead(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.ahead.is_empty() {
+            let mut room = [MaybeUninit::uninit(); READ_AHEAD_BYTES];
+            let mut read = ReadBuf::uninit(&mut room);
+            ready!(Pin::new(&mut self.connection).poll_read(context, &mut read))?;
+            self.ahead = Bytes::copy_from_slice(read.filled());
+        }
+        let taken = self.ahead.len().min(buffer.remaining());
+        buffer.put_slice(&self.ahead.split_to(taken));
+        Poll::Ready(Ok(()))
+    }
+
+    /// What became of a write of `bytes`.
+    fn wrote(&self, context: &Context<'_>, bytes: usize, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        let visit = self.place.visit();
+        if visit.is_settled() {
+            return result;
+        }
+        match result {
+            Poll::Pending => {
+                self.place.waits_for_reader(bytes);
+                if visit.is_cut_or_wakes(context) {
+                    return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+                }
+            }
+            Poll::Ready(Ok(taken)) if visit.unread() > 0 => self.place.waits_for_reader(bytes - taken),
+            Poll::Ready(_) => {}
+        }
+        result
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.place.visit().is_settled() {
+            return self.read_ahead(context, buffer);
+        }
+        let before = buffer.filled().len();
+        let result = Pin::new(&mut self.connection).poll_read(context, buffer);
+        let visit = self.place.visit();
+        if result.is_pending() && visit.is_cut_or_wakes(context) {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
+        if buffer.filled().len() > before {
+            visit.heard();
+        }
+        result
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.connection).poll_write(context, bytes);
+        self.wrote(context, bytes.len(), result)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.connection).poll_write_vectored(context, slices);
+        self.wrote(context, slices.iter().map(|slice| slice.len()).sum(), result)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.connection.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let result = Pin::new(&mut self.connection).poll_flush(context);
+        let unread = self.place.visit().unread();
+        match result {
+            // TLS takes more than the other side reads, and keeps it.
+            Poll::Pending => self.wrote(context, unread.max(KEPT_BY_TLS), Poll::Pending).map_ok(drop),
+            Poll::Ready(Ok(())) if unread > 0 => self.wrote(context, 0, Poll::Ready(Ok(0))).map_ok(drop),
+            Poll::Ready(_) => result,
+        }
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.connection).poll_shutdown(context)
+    }
+}

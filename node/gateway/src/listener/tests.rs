@@ -1,0 +1,350 @@
+//! Strangers, from outside: real connections on loopback that say nothing, little, or read nothing.
+
+use std::time::Duration;
+
+use axum::routing::{get, post};
+use cluster::transport::NodeId;
+use cluster::transport::certificates::{issue_node, make_authority};
+use futures::future::join_all;
+use runtime::config::HttpsFiles;
+use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::{Instant, timeout};
+
+use super::*;
+
+const PATIENCE: Duration = Duration::from_secs(20);
+const ASK: &[u8] = b"GET /small HTTP/1.1\r\nhost: here\r\n\r\n";
+/// More than the system keeps for a reader.
+const LARGE: usize = 16 << 20;
+
+fn limits() -> DoorLimits {
+    DoorLimits {
+        connections: 100,
+        head: PATIENCE,
+        idle: PATIENCE,
+        write: PATIENCE,
+        max_buffered_response_bytes: usize::MAX,
+        ..DoorLimits::default()
+    }
+}
+
+async fn open(limits: DoorLimits) -> (SocketAddr, CancellationToken) {
+    open_with(None, limits).await
+}
+
+async fn open_with(https: Option<Https>, limits: DoorLimits) -> (SocketAddr, CancellationToken) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let router = Router::new()
+        .route("/small", get(|| async { "here" }))
+        .route("/large", get(|| async { vec![b'x'; LARGE] }))
+        .route("/slow", post(|| async { sleep(Duration::from_millis(700)).await }));
+    let stop = CancellationToken::new();
+    tokio::spawn(serve(Listener::new(listener, https), router, limits, stop.clone()));
+    (address, stop)
+}
+
+async fn connect(to: SocketAddr) -> TcpStream {
+    TcpStream::connect(to).await.unwrap()
+}
+
+/// What comes until the connection ends, and how long that took.
+async fn rest(tcp: &mut TcpStream) -> (String, Duration) {
+    let (began, mut text) = (Instant::now(), Vec::new());
+    let _ = timeout(PATIENCE, tcp.read_to_end(&mut text)).await.expect("it ends");
+    (String::from_utf8_lossy(&text).into_owned(), began.elapsed())
+}
+
+/// Asks on a connection that stays open.
+async fn ask(tcp: &mut TcpStream) -> Option<String> {
+    tcp.write_all(ASK).await.ok()?;
+    let mut answer = Vec::new();
+    while !answer.ends_with(b"here") {
+        let mut some = [0; 1_024];
+        match timeout(PATIENCE, tcp.read(&mut some)).await.expect("an answer") {
+            Ok(count) if count > 0 => answer.extend_from_slice(&some[..count]),
+            _ => return None,
+        }
+    }
+    Some(String::from_utf8_lossy(&answer).into_owned())
+}
+
+#[tokio::test]
+async fn who_says_nothing_or_too_little_is_let_go() {
+    let (address, _stop) = open(DoorLimits {
+        head: Duration::from_millis(500),
+        ..limits()
+    })
+    .await;
+    let mut silent = connect(address).await;
+    let dripping = async {
+        let mut tcp = connect(address).await;
+        ask(&mut tcp).await.expect("served");
+        let began = Instant::now();
+        // The next head never ends, whatever keeps coming.
+        while tcp.write_all(b"G").await.is_ok() {
+            assert!(began.elapsed() < PATIENCE);
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let ((said, took), ()) = tokio::join!(rest(&mut silent), dripping);
+    assert_eq!(said, "");
+    assert!(took >= Duration::from_millis(400), "{took:?}");
+}
+
+#[tokio::test]
+async fn a_connection_is_kept_between_requests_and_a_handler_has_its_time() {
+    let (address, _stop) = open(DoorLimits {
+        head: Duration::from_millis(300),
+        idle: Duration::from_millis(1_500),
+        ..limits()
+    })
+    .await;
+    let mut tcp = connect(address).await;
+    ask(&mut tcp).await.expect("served");
+    sleep(Duration::from_millis(600)).await;
+    ask(&mut tcp).await.expect("kept for longer than a head may take");
+    let slow = b"POST /slow HTTP/1.1\r\nhost: here\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+    tcp.write_all(slow).await.unwrap();
+    assert!(rest(&mut tcp).await.0.starts_with("HTTP/1.1 200"));
+    let mut tcp = connect(address).await;
+    ask(&mut tcp).await.expect("served");
+    let (said, took) = rest(&mut tcp).await;
+    assert_eq!(said, "");
+    assert!(took >= Duration::from_millis(1_400), "{took:?}");
+}
+
+#[tokio::test]
+async fn a_newcomer_gets_the_place_of_who_was_silent_longest() {
+    let (address, _stop) = open(DoorLimits {
+        connections: 8,
+        ..limits()
+    })
+    .await;
+    let mut silent = Vec::new();
+    for _ in 0..8 {
+        silent.push(connect(address).await);
+        sleep(Duration::from_millis(5)).await;
+    }
+    for _ in 0..20 {
+        let mut honest = connect(address).await;
+        assert!(ask(&mut honest).await.is_some());
+    }
+    assert_eq!(rest(&mut silent[0]).await.0, "");
+}
+
+#[tokio::test]
+async fn too_many_from_one_address_are_told_when_to_come_back() {
+    let (address, _stop) = open(DoorLimits {
+        per_address: Some(2),
+        ..limits()
+    })
+    .await;
+    let mut first = connect(address).await;
+    let mut second = connect(address).await;
+    ask(&mut first).await.unwrap();
+    ask(&mut second).await.unwrap();
+    let mut third = connect(address).await;
+    third.write_all(ASK).await.unwrap();
+    let (said, _) = rest(&mut third).await;
+    let lower = said.to_lowercase();
+    assert!(said.starts_with("HTTP/1.1 429 "), "{said}");
+    assert!(lower.contains("\r\nretry-after: 1\r\n"), "{said}");
+    assert!(said.contains("\"code\":\"too_many_connections\""), "{said}");
+    drop(first);
+    let until = Instant::now() + PATIENCE;
+    while ask(&mut connect(address).await)
+        .await
+        .is_none_or(|said| !said.starts_with("HTTP/1.1 200"))
+    {
+        assert!(Instant::now() < until, "its place is never free");
+    }
+}
+
+#[tokio::test]
+async fn an_answer_that_nobody_reads_ends() {
+    let (address, _stop) = open(DoorLimits {
+        write: Duration::from_millis(500),
+        ..limits()
+    })
+    .await;
+    let mut tcp = connect(address).await;
+    tcp.write_all(b"GET /large HTTP/1.1\r\nhost: here\r\n\r\n")
+        .await
+        .unwrap();
+    sleep(Duration::from_millis(1_500)).await;
+    assert!(rest(&mut tcp).await.0.len() < LARGE, "it was given up");
+    // Who reads slowly, but reads, gets all of it.
+    let mut slow = connect(address).await;
+    slow.write_all(b"GET /large HTTP/1.1\r\nhost: here\r\nconnection: close\r\n\r\n")
+        .await
+        .unwrap();
+    let (mut count, mut some) = (0, vec![0; 1 << 20]);
+    while let Ok(more @ 1..) = timeout(PATIENCE, slow.read(&mut some)).await.unwrap() {
+        count += more;
+        sleep(Duration::from_millis(20)).await;
+    }
+    assert!(count > LARGE, "{count}");
+}
+
+#[tokio::test]
+async fn answers_that_wait_for_their_readers_are_bounded_in_all() {
+    const MOST: usize = 4;
+    let (address, _stop) = open(DoorLimits {
+        max_buffered_response_bytes: MOST * LARGE,
+        ..limits()
+    })
+    .await;
+    // However many are there who have read all of theirs.
+    let mut idle = Vec::new();
+    for _ in 0..60 {
+        let mut tcp = connect(address).await;
+        ask(&mut tcp).await.expect("served");
+        idle.push(tcp);
+    }
+    let mut deaf = Vec::new();
+    for _ in 0..12 {
+        let mut tcp = connect(address).await;
+        tcp.write_all(b"GET /large HTTP/1.1\r\nhost: here\r\nconnection: close\r\n\r\n")
+            .await
+            .unwrap();
+        deaf.push(tcp);
+        sleep(Duration::from_millis(50)).await;
+    }
+    sleep(Duration::from_millis(300)).await;
+    let read = join_all(deaf.iter_mut().map(rest)).await;
+    let whole = read.iter().filter(|(said, _)| said.len() > LARGE).count();
+    assert!((1..=MOST + 1).contains(&whole), "{whole} were kept");
+    assert!(read[0].0.len() < LARGE, "the first has waited longest");
+    for tcp in &mut idle {
+        ask(tcp).await.expect("none of them is cut");
+    }
+}
+
+#[tokio::test]
+async fn a_stop_waits_for_answers_and_for_nobody_who_is_silent() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let (began, go) = (
+        Arc::new(tokio::sync::Notify::new()),
+        Arc::new(tokio::sync::Notify::new()),
+    );
+    let (tell, wait) = (Arc::clone(&began), Arc::clone(&go));
+    let answer = move || async move {
+        tell.notify_one();
+        wait.notified().await;
+        "here"
+    };
+    let stop = CancellationToken::new();
+    let router = Router::new().route("/small", get(answer));
+    let serving = tokio::spawn(serve(listener, router, limits(), stop.clone()));
+    let mut silent = connect(address).await;
+    let asking = tokio::spawn(async move { ask(&mut connect(address).await).await });
+    began.notified().await;
+    stop.cancel();
+    assert_eq!(rest(&mut silent).await.0, "");
+    assert!(
+        TcpStream::connect(address).await.is_err(),
+        "nobody is accepted any more"
+    );
+    go.notify_one();
+    assert!(asking.await.unwrap().is_some());
+    timeout(PATIENCE, serving).await.expect("it ends").unwrap();
+}
+
+#[tokio::test]
+async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
+    let open = async |proxy: &str| {
+        let limits = DoorLimits {
+            per_address: Some(1),
+            proxies: Proxies::new(&[proxy.parse().unwrap()]),
+            ..limits()
+        };
+        open(limits).await
+    };
+    let from = async |address: SocketAddr, client: &str| {
+        let mut tcp = connect(address).await;
+        let head =
+            format!("GET /small HTTP/1.1\r\nhost: here\r\nupgrade: websocket\r\nx-forwarded-for: {client}\r\n\r\n");
+        tcp.write_all(head.as_bytes()).await.unwrap();
+        let mut answer = [0; 12];
+        timeout(PATIENCE, tcp.read_exact(&mut answer))
+            .await
+            .expect("an answer")
+            .unwrap();
+        (String::from_utf8_lossy(&answer).into_owned(), tcp)
+    };
+    let (trusting, _stop) = open("127.0.0.0/8").await;
+    let (ann, _ann) = from(trusting, "192.0.2.1").await;
+    let (bob, _bob) = from(trusting, "192.0.2.2").await;
+    let (ann_again, _again) = from(trusting, "192.0.2.1").await;
+    assert_eq!([ann, bob, ann_again], ["HTTP/1.1 200", "HTTP/1.1 200", "HTTP/1.1 429"]);
+    // Requests share connections of the proxy: they are nobody's.
+    let (mut one, mut two) = (connect(trusting).await, connect(trusting).await);
+    assert!(ask(&mut one).await.is_some() && ask(&mut two).await.is_some());
+
+    let (wary, _stop) = open("10.0.0.0/8").await;
+    let (one, _one) = from(wary, "192.0.2.1").await;
+    let (two, _two) = from(wary, "192.0.2.2").await;
+    assert_eq!(
+        [one, two],
+        ["HTTP/1.1 200", "HTTP/1.1 429"],
+        "anybody may write such a header"
+    );
+}
+
+#[tokio::test]
+async fn with_a_certificate_it_speaks_tls_and_tells_who_does_not() {
+    let folder = tempfile::tempdir().unwrap();
+    make_authority(folder.path()).unwrap();
+    let files = issue_node(folder.path(), NodeId(1), &["chat.example".to_owned()]).unwrap();
+    let https = Https::load(&HttpsFiles {
+        certificate: files.certificate,
+        key: files.key,
+    });
+    let (address, _stop) = open_with(
+        Some(https.unwrap()),
+        DoorLimits {
+            head: Duration::from_millis(1_500),
+            ..limits()
+        },
+    )
+    .await;
+
+    let mut roots = RootCertStore::empty();
+    roots
+        .add(CertificateDer::from_pem_file(files.authority).unwrap())
+        .unwrap();
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
+    let name = "chat.example".try_into().unwrap();
+    let mut tls = connector
+        .connect(name, connect(address).await)
+        .await
+        .expect("a handshake");
+    let large = b"GET /large HTTP/1.1\r\nhost: here\r\nconnection: close\r\n\r\n";
+    tls.write_all(large).await.unwrap();
+    let mut answer = Vec::new();
+    let _ = timeout(PATIENCE, tls.read_to_end(&mut answer)).await.expect("it ends");
+    assert!(answer.starts_with(b"HTTP/1.1 200") && answer.len() > LARGE);
+
+    let mut plain = connect(address).await;
+    plain.write_all(ASK).await.unwrap();
+    let (said, _) = rest(&mut plain).await;
+    assert!(
+        said.starts_with("HTTP/1.1 400 ") && said.contains("\"code\":\"https_expected\""),
+        "{said}"
+    );
+    assert_eq!(
+        rest(&mut connect(address).await).await.0,
+        "",
+        "who says nothing is let go"
+    );
+}

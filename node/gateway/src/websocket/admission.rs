@@ -1,0 +1,93 @@
+//! How many connections one principal may have. Connections in all and by address are counted where they are accepted
+//! ([`crate::listener`]).
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use routing::command::Principal;
+use routing::ids::TenantId;
+
+use crate::listener::Visitor;
+
+/// Counts connections. A cheap clone.
+#[derive(Clone, Default)]
+pub(super) struct Admission {
+    principals: Arc<Mutex<HashMap<(TenantId, Principal), u64>>>,
+}
+
+/// A place among the connections of a principal; given back when dropped.
+pub(super) struct Place {
+    admission: Admission,
+    visitor: Option<Visitor>,
+    principal: Option<(TenantId, Principal)>,
+}
+
+impl Admission {
+    /// For one who has not greeted yet.
+    pub(super) fn place(&self, visitor: Option<Visitor>) -> Place {
+        Place {
+            admission: self.clone(),
+            visitor,
+            principal: None,
+        }
+    }
+}
+
+impl Place {
+    /// After the greeting.
+    pub(super) fn greeted(
+        &mut self,
+        tenant: TenantId,
+        principal: Principal,
+        principal_max: u64,
+    ) -> Result<(), &'static str> {
+        let mut principals = self.admission.principals.lock();
+        let count = principals.entry((tenant, principal.clone())).or_default();
+        if *count >= principal_max {
+            return Err("connections_per_principal");
+        }
+        *count += 1;
+        drop(principals);
+        self.principal = Some((tenant, principal));
+        if let Some(visitor) = self.visitor.take() {
+            visitor.settled();
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let Some(principal) = self.principal.take() else { return };
+        if let Entry::Occupied(mut count) = self.admission.principals.lock().entry(principal) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use routing::ids::AgentId;
+
+    #[test]
+    fn places_are_counted_and_given_back() {
+        let admission = Admission::default();
+        let greeted = |tenant| {
+            let mut place = admission.place(None);
+            let agent = Principal::Agent(AgentId(1));
+            place.greeted(TenantId(tenant), agent, 1).map(|()| place)
+        };
+        let first = greeted(1).unwrap();
+        assert_eq!(greeted(1).err(), Some("connections_per_principal"));
+        let _other = greeted(2).expect("another tenant's agent");
+        drop(first);
+        assert_eq!(admission.principals.lock().len(), 1);
+        assert!(greeted(1).is_ok());
+    }
+}

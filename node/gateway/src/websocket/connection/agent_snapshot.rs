@@ -1,0 +1,144 @@
+//! An agent's own stream and desk, and what they follow because of them.
+
+use std::sync::Arc;
+
+use engine::query::{AgentStream, self};
+use protocol::access::role_in;
+use protocol::frames::{Conversation, ServerFrame};
+use protocol::limits::FRAME_MAX_BYTES;
+use routing::event::{AgentItem, AgentItemKind, ConversationView, Phase, UnassignReason};
+use routing::ids::ConversationId;
+use runtime::problem::Problem;
+use tokio::time::Instant;
+
+use crate::websocket::outbound::Outbound;
+use super::{Connection, Done};
+use super::subscriptions::ENDED_KEPT;
+
+impl Connection {
+    pub(super) fn stream_done(&mut self, result: Result<AgentStream, Problem>, out: &mut Outbound) {
+        let Some(agent) = &mut self.agent else { return };
+        let stream = match result {
+            Ok(stream) => stream,
+            Err(problem) => {
+                tracing::debug!(code = %problem.code, "an agent's stream could not be read; trying again");
+                agent.cursor.read_failed();
+                return;
+            }
+        };
+        let read = agent.cursor.read(&stream.items, stream.gap, stream.agent_seq);
+        self.send_items(&read.items, out);
+        if read.desk {
+            self.desk(&stream, out);
+        }
+        self.send_items(&read.later, out);
+    }
+
+    fn desk(&mut self, stream: &AgentStream, out: &mut Outbound) {
+        let mut parts = parts(stream.desk.iter().map(|view| self.shown(view)));
+        let last = parts.pop().unwrap_or_default();
+        for conversations in parts {
+            out.push(&ServerFrame::DeskPart { conversations });
+        }
+        out.push(&ServerFrame::Desk {
+            agent_seq: stream.agent_seq,
+            at_ms: self.backend.now_ms(),
+            presence: stream.presence.clone(),
+            conversations: last,
+        });
+        let me = self.caller.identity.agent();
+        let held = |view: &&ConversationView| {
+            let owned = matches!(view.phase, Phase::Assigned | Phase::Paused | Phase::WrapUp) && view.agent == me;
+            owned || me.is_some_and(|me| role_in(me, view).is_some())
+        };
+        let mine: Vec<_> = stream.desk.iter().filter(held).collect();
+        let ends_at = Some(Instant::now() + ENDED_KEPT);
+        for (conversation, followed) in &mut self.conversations {
+            if followed.by_assignment && !mine.iter().any(|view| view.conversation == *conversation) {
+                followed.ends_at = followed.ends_at.or(ends_at);
+            }
+        }
+        for view in mine {
+            self.follow(view.conversation, None, true, Some(Arc::new(view.clone())));
+        }
+    }
+
+    pub(super) fn send_items(&mut self, items: &[Arc<AgentItem>], out: &mut Outbound) {
+        for item in items {
+            out.push(&ServerFrame::of_item(item));
+            let ends_at = Some(Instant::now() + ENDED_KEPT);
+            match &item.kind {
+                AgentItemKind::Assigned { conversation, .. } => self.follow(*conversation, None, true, None),
+                AgentItemKind::WrapUp { conversation, .. } => self.follow(*conversation, None, true, None),
+                AgentItemKind::Unassigned {
+                    conversation,
+                    reason: UnassignReason::Closed,
+                    ..
+                }
+                | AgentItemKind::WrapUpEnded { conversation, .. } => {
+                    if let Some(followed) = self.conversations.get_mut(conversation).filter(|f| f.by_assignment) {
+                        followed.ends_at = ends_at;
+                    }
+                }
+                AgentItemKind::Joined { conversation, .. } => self.follow(*conversation, None, true, None),
+                AgentItemKind::Left { conversation, .. } | AgentItemKind::InvitationEnded { conversation, .. } => {
+                    self.check_again(*conversation);
+                }
+                AgentItemKind::Unassigned { conversation, .. } if !self.caller.identity.oversees() => {
+                    self.drop_following(*conversation);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// A part in a followed conversation is over: may they still follow it (because it is theirs now, say)?
+    fn check_again(&mut self, conversation: ConversationId) {
+        if !self.conversations.contains_key(&conversation) {
+            return;
+        }
+        let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);
+        self.jobs.push(Box::pin(async move {
+            let view = match backend.query(tenant, query::Conversation(conversation)).await {
+                Ok(view) => view.map(Box::new),
+                Err(_) => None,
+            };
+            Done::Checked { conversation, view }
+        }));
+    }
+
+    pub(super) fn checked(&mut self, conversation: ConversationId, view: Option<&ConversationView>) {
+        let identity = &self.caller.identity;
+        let mine = |view: &ConversationView| {
+            identity
+                .agent()
+                .is_some_and(|me| view.agent == Some(me) || role_in(me, view).is_some())
+        };
+        let ended = |view: &ConversationView| matches!(view.phase, Phase::Closed | Phase::WrapUp);
+        let Some(followed) = self.conversations.get_mut(&conversation) else {
+            return;
+        };
+        match view {
+            Some(view) if mine(view) => {}
+            Some(view) if identity.may_see(view) && !followed.by_assignment => {}
+            // Its last entries may still be on their way.
+            Some(view) if ended(view) => followed.ends_at = Some(Instant::now() + ENDED_KEPT),
+            _ => self.drop_following(conversation),
+        }
+    }
+}
+
+/// As many as fit into a frame each: a part ends with the conversation that makes it half as long, and none is longer than that.
+fn parts(conversations: impl Iterator<Item = Conversation>) -> Vec<Vec<Conversation>> {
+    let mut parts: Vec<Vec<Conversation>> = Vec::new();
+    let mut bytes = FRAME_MAX_BYTES;
+    for conversation in conversations {
+        if bytes >= FRAME_MAX_BYTES / 2 {
+            parts.push(Vec::new());
+            bytes = 0;
+        }
+        bytes += serde_json::to_vec(&conversation).map_or(0, |json| json.len());
+        parts.last_mut().expect("one was begun").push(conversation);
+    }
+    parts
+}

@@ -1,0 +1,44 @@
+//! What two browsers tell each other to set up a call. It has their addresses, so nobody else who follows the conversation gets it.
+
+use protocol::access::other_end;
+use protocol::frames::ServerFrame;
+use protocol::limits::SIGNAL_MAX_BYTES;
+use routing::command::Reader;
+use routing::ids::ConversationId;
+use runtime::problem::Problem;
+
+use crate::websocket::outbound::Outbound;
+use super::{Connection, fail};
+
+impl Connection {
+    fn other_end(&self, conversation: ConversationId, from: Reader) -> Option<Reader> {
+        let followed = self.conversations.get(&conversation)?;
+        other_end(from, followed.view.as_deref()?).filter(|_| !followed.cursor.is_in_doubt())
+    }
+
+    pub(super) fn signal(&self, id: u64, conversation: ConversationId, signal: &str, out: &mut Outbound) {
+        if signal.len() > SIGNAL_MAX_BYTES {
+            let detail = format!("a signal has at most {SIGNAL_MAX_BYTES} bytes");
+            return fail(id, Problem::unprocessable("too_large", detail), out);
+        }
+        let identity = &self.caller.identity;
+        match identity
+            .reader()
+            .filter(|me| self.other_end(conversation, *me).is_some())
+        {
+            Some(me) => self.backend.signal(identity.tenant, conversation, me, signal),
+            None => {
+                let detail = "signals go between the customer and the owner of a conversation that they follow";
+                fail(id, Problem::bad_request("not_following", detail), out);
+            }
+        }
+    }
+
+    pub(super) fn signalled(&self, conversation: ConversationId, from: Reader, signal: &str, out: &mut Outbound) {
+        let to = self.other_end(conversation, from);
+        if to.is_some() && to == self.caller.identity.reader() {
+            let signal = signal.to_owned();
+            out.push(&ServerFrame::Signal { conversation, signal });
+        }
+    }
+}

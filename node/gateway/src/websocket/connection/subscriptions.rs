@@ -1,0 +1,472 @@
+//! What a connection follows: customers their own conversations, agents their own stream and what is assigned to them,
+//! and both what they ask for and may see.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::query::{ConversationFilter, is_full, self};
+use engine::service::commands;
+use engine::subscriptions::{ListenAs, Push};
+use protocol::access::Who;
+use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, TranscriptEntry};
+use protocol::limits::PAGE_MAX;
+use routing::event::{ConversationView, Phase};
+use routing::ids::{ConversationId, Seq};
+use runtime::{metrics, traces};
+use runtime::error::EngineError;
+use runtime::limits::{FOLLOWED_MAX, READS_IN_FLIGHT_MAX, READ_PAGE, REMEMBERED_MAX};
+use runtime::problem::Problem;
+use tokio::time::Instant;
+
+use crate::websocket::backend::{Backend, Guard};
+use crate::websocket::delivery::{AgentCursor, EntryCursor};
+use crate::websocket::outbound::Outbound;
+use super::{Connection, Done, PageRead, READ_AGAIN, fail};
+use super::waiting::WaitingTold;
+
+/// How long an agent goes on following a conversation that has ended: its last entries may come after the word of its end.
+pub(super) const ENDED_KEPT: Duration = Duration::from_secs(10);
+
+pub(super) struct Followed {
+    pub(super) cursor: EntryCursor,
+    /// As last told.
+    pub(super) view: Option<Arc<ConversationView>>,
+    view_wanted: bool,
+    /// Because it is assigned to the agent, not because they asked.
+    pub(super) by_assignment: bool,
+    pub(super) ends_at: Option<Instant>,
+    queued: bool,
+    /// A view came by push since the last read of it began: that one counts, the read's may be older.
+    pub(super) view_pushed: bool,
+    pub(super) round: u64,
+    pub(super) waiting: WaitingTold,
+    _guard: Guard,
+}
+
+pub(super) struct AgentFollowed {
+    pub(super) cursor: AgentCursor,
+    _guard: Guard,
+}
+
+impl Connection {
+    pub(super) fn begin(&mut self, resume: Resume) {
+        let identity = &self.caller.identity;
+        let tenant = identity.tenant;
+        self.remembered = resume
+            .conversations
+            .iter()
+            .take(REMEMBERED_MAX)
+            .map(|(id, seq)| (*id, *seq))
+            .collect();
+        if let Some(agent) = identity.agent() {
+            let guard = self.backend.follow_agent(tenant, agent, self.pushes.clone());
+            // Who has nothing gets the desk alone: the items before it are in it.
+            let cursor = AgentCursor::new(resume.agent_seq.unwrap_or(u64::MAX));
+            self.agent = Some(AgentFollowed { cursor, _guard: guard });
+        } else if let Some(customer) = identity.customer().cloned() {
+            for (conversation, cursor) in resume.conversations.into_iter().take(FOLLOWED_MAX) {
+                self.check_follow(None, conversation, cursor);
+            }
+            let backend = Arc::clone(&self.backend);
+            self.jobs.push(Box::pin(async move {
+                Done::Mine(open_conversations(&*backend, tenant, customer).await)
+            }));
+        }
+    }
+
+    /// Asks whether the caller may follow it, then follows.
+    pub(super) fn check_follow(&mut self, id: Option<u64>, conversation: ConversationId, cursor: Seq) {
+        let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
+        self.jobs.push(Box::pin(async move {
+            let mut result = commands::to_follow(&*backend, &caller.identity, conversation).await;
+            if id.is_none() && result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
+                tokio::time::sleep(READ_AGAIN).await; // nobody else repeats what came with the hello
+                result = commands::to_follow(&*backend, &caller.identity, conversation).await;
+            }
+            Done::Follow {
+                id,
+                cursor,
+                conversation,
+                result: result.map(Arc::new),
+            }
+        }));
+    }
+
+    pub(super) fn follow_checked(
+        &mut self,
+        id: Option<u64>,
+        cursor: Seq,
+        conversation: ConversationId,
+        result: Result<Arc<ConversationView>, Problem>,
+        out: &mut Outbound,
+    ) {
+        let result = result.and_then(|view| {
+            let last = self.caller.identity.eyes().conversation(&view).last_seq;
+            if cursor > view.last_seq {
+                let detail = format!("the cursor is {cursor}, the last entry {last}");
+                return Err(Problem::bad_request("cursor_ahead", detail));
+            }
+            if self.conversations.len() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
+                let detail = format!("a connection follows at most {FOLLOWED_MAX} conversations");
+                return Err(Problem::bad_request("too_many_followed", detail));
+            }
+            Ok(view)
+        });
+        match (result, id) {
+            (Ok(view), _) => {
+                // Asked for: from there, whatever has been sent before.
+                if id.is_some() {
+                    self.drop_following(conversation);
+                }
+                self.follow(conversation, Some(cursor), false, Some(view));
+                if let Some(id) = id {
+                    out.push(&ServerFrame::Ack(Ack {
+                        id,
+                        conversation: Some(conversation),
+                        ..self.ack_now()
+                    }));
+                }
+            }
+            (Err(problem), Some(id)) => fail(id, problem, out),
+            (Err(problem), None) => {
+                tracing::debug!(%conversation, code = %problem.code, "a conversation of the hello is not followed");
+                // What is only out of reach for now is the connection's to lose: the client comes back with its cursors.
+                if problem.retry_after_ms.is_some() {
+                    out.give_up("unavailable");
+                }
+            }
+        }
+    }
+
+    /// Follows; it is read when the hub says that pushes come, for one read is enough then. Of what is followed already nothing changes but why.
+    pub(super) fn follow(
+        &mut self,
+        conversation: ConversationId,
+        cursor: Option<Seq>,
+        by_assignment: bool,
+        view: Option<Arc<ConversationView>>,
+    ) {
+        if let Some(followed) = self.conversations.get_mut(&conversation) {
+            followed.ends_at = None;
+            followed.by_assignment &= by_assignment;
+            return;
+        }
+        if self.conversations.len() >= FOLLOWED_MAX {
+            self.forget_ended(true);
+        }
+        let remembered = self.remembered.remove(&conversation);
+        let cursor = cursor.or(remembered).unwrap_or(0);
+        let listen_as = if self.for_customer() {
+            ListenAs::Customer
+        } else {
+            ListenAs::Staff
+        };
+        let identity = &self.caller.identity;
+        let tenant = identity.tenant;
+        let cursor = match identity.who {
+            Who::Agent { .. } => EntryCursor::guarded(cursor),
+            _ => EntryCursor::new(identity.eyes(), cursor),
+        };
+        let guard = self
+            .backend
+            .follow_conversation(tenant, conversation, listen_as, self.pushes.clone());
+        self.rounds += 1;
+        let followed = Followed {
+            cursor,
+            view,
+            view_wanted: true,
+            by_assignment,
+            ends_at: None,
+            queued: false,
+            view_pushed: false,
+            round: self.rounds,
+            waiting: WaitingTold::default(),
+            _guard: guard,
+        };
+        self.conversations.insert(conversation, followed);
+    }
+
+    pub(super) fn unfollow(&mut self, conversation: ConversationId) {
+        self.drop_following(conversation);
+    }
+
+    pub(super) fn drop_following(&mut self, conversation: ConversationId) {
+        if let Some(followed) = self.conversations.remove(&conversation) {
+            if self.remembered.len() >= REMEMBERED_MAX
+                && let Some(any) = self.remembered.keys().next().copied()
+            {
+                self.remembered.remove(&any);
+            }
+            self.remembered.insert(conversation, followed.cursor.have());
+        }
+    }
+
+    /// Ends the following of what has ended for long enough, or (`now`) of all that has ended.
+    pub(in crate::websocket) fn forget_ended(&mut self, now: bool) {
+        let at = Instant::now();
+        let ended = |followed: &Followed| followed.ends_at.is_some_and(|ends_at| now || ends_at <= at);
+        let over: Vec<_> = self
+            .conversations
+            .iter()
+            .filter(|(_, f)| ended(f))
+            .map(|(id, _)| *id)
+            .collect();
+        over.into_iter()
+            .for_each(|conversation| self.drop_following(conversation));
+    }
+
+    /// A push came.
+    pub(in crate::websocket) fn pushed(&mut self, push: Push, out: &mut Outbound) {
+        match push {
+            Push::Entry(entry) => {
+                if let Some(followed) = self.conversations.get_mut(&entry.conversation) {
+                    let conversation = entry.conversation;
+                    let mut frames = Vec::new();
+                    followed.cursor.pushed(entry, &mut frames);
+                    self.send_entries(frames, out);
+                    self.want_read(conversation);
+                }
+            }
+            Push::Conversation(view) => self.view_pushed(view, out),
+            Push::Read(conversation, reader, seq) => {
+                if self.notices(conversation, reader) {
+                    out.push(&ServerFrame::Read {
+                        conversation,
+                        reader: reader.into(),
+                        seq,
+                    });
+                }
+            }
+            Push::Typing(conversation, who, typing) => {
+                if self.notices(conversation, who) && self.caller.identity.reader() != Some(who) {
+                    out.push(&ServerFrame::Typing {
+                        conversation,
+                        who: Party::from(who),
+                        typing,
+                    });
+                }
+            }
+            Push::Signal(conversation, from, signal) => self.signalled(conversation, from, &signal, out),
+            Push::AgentItem(item) => {
+                let items = self
+                    .agent
+                    .as_mut()
+                    .map(|agent| agent.cursor.pushed(item))
+                    .unwrap_or_default();
+                self.send_items(&items, out);
+            }
+            Push::Resync(conversation) => self.resync(conversation),
+            Push::ResyncAgent(_) => {
+                if let Some(agent) = &mut self.agent {
+                    agent.cursor.resync();
+                }
+            }
+            Push::Drain(_) => {} // the socket's
+        }
+    }
+
+    /// Pushes may have been lost anywhere.
+    pub(in crate::websocket) fn resync_all(&mut self) {
+        let all: Vec<_> = self.conversations.keys().copied().collect();
+        all.into_iter().for_each(|conversation| self.resync(conversation));
+        if let Some(agent) = &mut self.agent {
+            agent.cursor.resync();
+        }
+    }
+
+    pub(super) fn resync(&mut self, conversation: ConversationId) {
+        if let Some(followed) = self.conversations.get_mut(&conversation) {
+            followed.cursor.resync();
+            followed.view_wanted = true;
+            self.want_read(conversation);
+        }
+    }
+
+    fn want_read(&mut self, conversation: ConversationId) {
+        if let Some(followed) = self.conversations.get_mut(&conversation)
+            && followed.cursor.wants_read()
+            && !followed.queued
+        {
+            followed.queued = true;
+            self.wanting.push_back(conversation);
+        }
+    }
+
+    /// Starts the reads that are wanted, as far as the outbound queue has room for their pages.
+    pub(in crate::websocket) fn start_reads(&mut self, out: &Outbound) {
+        let (backend, tenant) = (&self.backend, self.caller.identity.tenant);
+        if out.has_room()
+            && let Some(agent_id) = self.caller.identity.agent()
+            && let Some(agent) = &mut self.agent
+            && let Some(after) = agent.cursor.start_read()
+        {
+            let backend = Arc::clone(backend);
+            self.jobs.push(Box::pin(async move {
+                let events = query::AgentEvents { agent: agent_id, after };
+                let result = backend.query(tenant, events).await.map_err(Problem::from);
+                if result.is_err() {
+                    tokio::time::sleep(READ_AGAIN).await;
+                }
+                Done::Stream(result)
+            }));
+        }
+        while self.reads < READS_IN_FLIGHT_MAX && out.has_room() {
+            let Some(conversation) = self.wanting.pop_front() else {
+                return;
+            };
+            let Some(followed) = self.conversations.get_mut(&conversation) else {
+                continue;
+            };
+            followed.queued = false;
+            let Some(after) = followed.cursor.start_read() else {
+                continue;
+            };
+            let with_view = std::mem::take(&mut followed.view_wanted) || followed.cursor.is_guarded();
+            followed.view_pushed &= !with_view;
+            let (round, backend) = (followed.round, Arc::clone(backend));
+            self.reads += 1;
+            self.jobs.push(Box::pin(async move {
+                let result = read_page(&*backend, tenant, conversation, after, with_view).await;
+                if result.is_err() {
+                    tokio::time::sleep(READ_AGAIN).await;
+                }
+                Done::Read {
+                    conversation,
+                    round,
+                    result,
+                }
+            }));
+        }
+    }
+
+    pub(super) fn read_done(
+        &mut self,
+        conversation: ConversationId,
+        round: u64,
+        result: Result<PageRead, Problem>,
+        out: &mut Outbound,
+    ) {
+        self.reads -= 1;
+        let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
+            return;
+        };
+        match result {
+            Ok(page) => {
+                let view = page.view.filter(|_| !followed.view_pushed);
+                let mut frames = Vec::new();
+                if let Some(view) = &view {
+                    if !self.caller.identity.may_see(view) {
+                        followed.cursor.read_failed();
+                        return self.lost_sight(view, (&page.entries, page.more), out);
+                    }
+                    followed.cursor.seen_until(view.last_seq, &mut frames);
+                }
+                followed.cursor.read(&page.entries, page.more, &mut frames);
+                self.send_entries(frames, out);
+                if let Some(view) = view {
+                    self.view_changed(Arc::new(view), out);
+                }
+            }
+            Err(problem) => {
+                tracing::debug!(%conversation, code = %problem.code, "a conversation could not be read; trying again");
+                followed.view_wanted = true;
+                followed.cursor.read_failed();
+            }
+        }
+        self.want_read(conversation);
+    }
+
+    pub(super) fn send_entries(&mut self, frames: Vec<TranscriptEntry>, out: &mut Outbound) {
+        for frame in frames {
+            if matches!(frame.content, EntryContent::Message { .. } | EntryContent::Note { .. }) {
+                metrics::message("out", self.role());
+                // Stamp of the log against this node's clock: as exact as they agree.
+                metrics::message_delivery(Duration::from_millis(self.backend.now_ms().saturating_sub(frame.at_ms)));
+                let tenant = self.caller.identity.tenant;
+                traces::delivered(tenant, frame.conversation, frame.seq, frame.at_ms, self.role());
+            }
+            out.push(&ServerFrame::Entry(frame.named(|agent| self.agent_name(agent))));
+        }
+    }
+
+    pub(super) fn mine_done(&mut self, result: Result<Vec<ConversationView>, Problem>) {
+        match result {
+            Ok(open) => {
+                for view in open {
+                    if self.conversations.len() < FOLLOWED_MAX {
+                        self.follow(view.conversation, None, false, Some(Arc::new(view)));
+                    }
+                }
+            }
+            Err(problem) => tracing::debug!(code = %problem.code, "a customer's conversations could not be listed"),
+        }
+    }
+}
+
+async fn read_page(
+    backend: &dyn Backend,
+    tenant: routing::ids::TenantId,
+    conversation: ConversationId,
+    after: Seq,
+    with_view: bool,
+) -> Result<PageRead, Problem> {
+    let page = query::Entries {
+        conversation,
+        after,
+        limit: READ_PAGE,
+    };
+    let (entries, view) = match with_view {
+        true => {
+            backend
+                .query_both(tenant, page, query::Conversation(conversation))
+                .await?
+        }
+        false => (backend.query(tenant, page).await?, None),
+    };
+    Ok(PageRead {
+        more: is_full(&entries, READ_PAGE),
+        entries,
+        view,
+    })
+}
+
+/// For a customer it has ended when the agent still writes down how.
+fn goes_on(view: &ConversationView) -> bool {
+    !matches!(view.phase, Phase::Closed | Phase::WrapUp)
+}
+
+/// The customer's conversations that are not closed; asked again until there is an answer.
+async fn open_conversations(
+    backend: &dyn Backend,
+    tenant: routing::ids::TenantId,
+    customer: routing::ids::CustomerId,
+) -> Result<Vec<ConversationView>, Problem> {
+    let (mut open, mut after) = (Vec::new(), None);
+    loop {
+        let filter = ConversationFilter::Customer(customer.clone());
+        match backend
+            .query(
+                tenant,
+                query::Conversations {
+                    filter,
+                    after,
+                    limit: PAGE_MAX,
+                },
+            )
+            .await
+        {
+            Ok(page) => {
+                let full = is_full(&page, PAGE_MAX);
+                after = page.last().map(|view| view.conversation);
+                open.extend(page.into_iter().filter(goes_on));
+                if !full || open.len() >= FOLLOWED_MAX {
+                    return Ok(open);
+                }
+            }
+            Err(EngineError::NoLeader | EngineError::OutcomeUnknown | EngineError::Overloaded { .. }) => {
+                tokio::time::sleep(READ_AGAIN).await;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! The gateway's backend in a node: engine, hub, tokens, rules.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use engine::{AppState, Engine};
+use engine::http::caller::{identify, verify};
+use engine::query::{AnyOutput, AnyQuery};
+use engine::service::access_log::Looks;
+use engine::service::backend::{Authority, self};
+use engine::service::classify::classify;
+use engine::service::commands::{Core, Start};
+use engine::subscriptions::ListenAs;
+use engine::subscriptions::inbox::Inbox;
+use futures::future::BoxFuture;
+use policy::rules::Wishes;
+use protocol::access::Who;
+use routing::command::{Command, IdempotencyKey, Reader};
+use routing::event::Receipt;
+use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::settings::{AgentSettings, Classification};
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+
+use super::backend::{Backend, Caller, Guard};
+
+/// A node, as its gateway sees it.
+pub struct NodeBackend {
+    /// Commands, queries, the hub.
+    pub engine: Engine,
+    /// Authentication and classification.
+    pub state: AppState,
+    /// The node's id.
+    pub node: u64,
+}
+
+/// Whose token it is, by the same rules as for REST.
+pub async fn caller_of(
+    authority: &dyn Authority,
+    engine: &dyn backend::Backend,
+    token: &str,
+) -> Result<Caller, Problem> {
+    let verified = verify(authority, engine, token).await.map_err(Problem::from)?;
+    let verified = verified.map_err(Problem::from)?;
+    let (subject, expires_at_s) = (verified.subject.clone(), verified.expires_at_s);
+    let (signed_by, origin) = (verified.signed_by.clone(), verified.origin.clone());
+    let identity = identify(engine, verified).await?;
+    let name = match &identity.who {
+        Who::Agent { settings, .. } | Who::Supervisor { settings, .. } => settings.name.clone(),
+        Who::Customer(_) | Who::Admin(_) => subject,
+    };
+    Ok(Caller {
+        identity,
+        name,
+        origin,
+        expires_at_ms: expires_at_s.saturating_mul(1_000),
+        signed_by,
+    })
+}
+
+#[async_trait]
+impl Core for NodeBackend {
+    // Written out: an `async fn` would keep room for the command beside the engine's future, and copy both.
+    fn command<'a: 'b, 'b>(
+        &'a self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> BoxFuture<'b, Result<Receipt, EngineError>> {
+        Box::pin(self.engine.command(tenant, key, command))
+    }
+
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        self.engine.query_any(tenant, query).await
+    }
+
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.engine.settings_here(tenant, agent)
+    }
+
+    fn looks(&self) -> Option<&Looks> {
+        Some(self.engine.looks())
+    }
+}
+
+#[async_trait]
+impl Backend for NodeBackend {
+    async fn identify(&self, token: &str) -> Result<Caller, Problem> {
+        caller_of(&*self.state.authority, &self.engine, token).await
+    }
+
+    fn rights_version(&self) -> u64 {
+        self.engine.rights_version()
+    }
+
+    fn is_as_before(
+        &self,
+        Caller {
+            identity, signed_by, ..
+        }: &Caller,
+    ) -> bool {
+        let directory = self.engine.directory();
+        let key = directory.keys.get(&signed_by.kid);
+        let agent_is = match &identity.who {
+            Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
+                let now = self.engine.settings_here(identity.tenant, *agent);
+                let may = !directory.is_disabled(identity.tenant, *agent);
+                may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
+            }
+            Who::Customer(_) | Who::Admin(_) => true,
+        };
+        agent_is && key.is_some_and(|(tenant, key)| *tenant == identity.tenant && signed_by.is(key))
+    }
+
+    async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem> {
+        classify(&self.state, tenant, start, &Wishes::default()).await
+    }
+
+    async fn query_both_any(&self, tenant: TenantId, queries: [AnyQuery; 2]) -> Result<[AnyOutput; 2], EngineError> {
+        self.engine.query_both_any(tenant, queries).await
+    }
+
+    fn follow_conversation(
+        &self,
+        tenant: TenantId,
+        conversation: ConversationId,
+        listen_as: ListenAs,
+        to: Inbox,
+    ) -> Guard {
+        Box::new(
+            self.engine
+                .hub()
+                .follow_conversation(tenant, conversation, listen_as, to),
+        )
+    }
+
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard {
+        Box::new(self.engine.hub().follow_agent(tenant, agent, to))
+    }
+
+    fn watch_drain(&self, to: Inbox) -> Guard {
+        Box::new(self.engine.hub().watch_drain(to))
+    }
+
+    fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool) {
+        self.engine.hub().typing(tenant, conversation, who, typing);
+    }
+
+    fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
+        self.engine.hub().signal(tenant, conversation, who, signal);
+    }
+
+    fn draining(&self) -> bool {
+        self.engine.draining()
+    }
+
+    fn node(&self) -> u64 {
+        self.node
+    }
+
+    fn nodes(&self) -> Vec<String> {
+        let directory = self.engine.directory();
+        let up = directory
+            .nodes
+            .iter()
+            .filter(|(node, _)| !directory.draining.contains(node));
+        up.map(|(_, url)| url.clone()).collect()
+    }
+
+    fn all_nodes(&self) -> Vec<String> {
+        self.engine.directory().nodes.values().cloned().collect()
+    }
+
+    fn now_ms(&self) -> Millis {
+        runtime::clock::now_ms()
+    }
+}

@@ -1,0 +1,542 @@
+//! One WebSocket: greeting, reading, writing, deadlines, and the end with its reason. One tokio task each.
+
+use std::sync::Arc;
+use std::task::{Poll, ready};
+use std::time::Duration;
+
+use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket};
+use axum::http::StatusCode;
+use engine::subscriptions::Push;
+use engine::subscriptions::inbox::Inbox;
+use futures::{FutureExt, SinkExt, StreamExt};
+use futures::stream::{SplitSink, SplitStream};
+use protocol::frames::{BadFrame, ClientFrame, ErrorFrame, FromClient, Resume, ServerFrame, Welcome, close};
+use protocol::limits::FRAME_MAX_BYTES;
+use rand::Rng;
+use runtime::metrics;
+use runtime::limits::PAGE_SILENCE_MAX;
+use runtime::problem::Problem;
+use runtime::shutdown::{CLOSE_TIMEOUT, ShutdownSignal, close_for, finish_close};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::Gateway;
+use super::admission::Place;
+use super::backend::Caller;
+use super::connection::{Connection, fail, role_of};
+use super::outbound::Outbound;
+
+/// Label of metrics.
+const TRANSPORT: &str = "websocket";
+/// Clients are told to leave a draining node within so long.
+const DRAIN_SPREAD_MS: u64 = 2_000;
+/// A client that is still there so long after it should have left is disconnected.
+const DRAIN_GRACE: Duration = Duration::from_secs(3);
+/// Frames past the rate in a row before the connection ends.
+const RATE_OFFENCES_MAX: u32 = 256;
+
+/// Why a connection ends: label, close code, and whether what waits is still written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Ending {
+    reason: &'static str,
+    code: Option<u16>,
+    write_rest: bool,
+}
+
+impl Ending {
+    /// The client sent a close frame, which must be answered.
+    const CLIENT_CLOSED: Self = Self::gone("client_closed");
+    /// The node is draining or stopping.
+    const DRAINING: Self = Self::told("draining", close::GOING_AWAY);
+
+    /// With what waits, and a goodbye.
+    const fn told(reason: &'static str, code: u16) -> Self {
+        Self {
+            reason,
+            code: Some(code),
+            write_rest: true,
+        }
+    }
+
+    /// With a goodbye only.
+    const fn cut(reason: &'static str, code: u16) -> Self {
+        Self {
+            reason,
+            code: Some(code),
+            write_rest: false,
+        }
+    }
+
+    /// The other side is gone.
+    const fn gone(reason: &'static str) -> Self {
+        Self {
+            reason,
+            code: None,
+            write_rest: false,
+        }
+    }
+}
+
+/// Who has greeted, and their token.
+type Greeted = (Caller, String);
+
+struct Socket {
+    gateway: Arc<Gateway>,
+    stranger: Option<String>,
+    sink: SplitSink<WebSocket, Message>,
+    stream: SplitStream<WebSocket>,
+    out: Outbound,
+    /// Written, but not yet flushed.
+    unflushed: bool,
+    /// When something could last be written, or nothing waited.
+    wrote_at: Instant,
+    heard_at: Instant,
+    ping_at: Instant,
+    /// It answers `ping`: pongs of the WebSocket, which a browser sends for a page that is frozen or left, count for nothing.
+    answers: bool,
+    reported_bytes: usize,
+    shutdown: ShutdownSignal,
+    /// A read failed, so the rest of the input cannot be parsed.
+    unreadable: bool,
+}
+
+/// Has one socket served until it ends. `stranger`: the origin of its page, where a token has to name it.
+pub(super) async fn serve(
+    gateway: Arc<Gateway>,
+    socket: WebSocket,
+    token: Option<String>,
+    mut place: Place,
+    stranger: Option<String>,
+    shutdown: ShutdownSignal,
+) {
+    let (sink, stream) = socket.split();
+    let now = Instant::now();
+    let mut socket = Socket {
+        out: Outbound::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
+        gateway,
+        stranger,
+        sink,
+        stream,
+        unflushed: false,
+        wrote_at: now,
+        heard_at: now,
+        ping_at: now,
+        answers: false,
+        reported_bytes: 0,
+        shutdown,
+        unreadable: false,
+    };
+    match socket.greeting(token, &mut place).await {
+        Ok(((caller, token), instance, resume)) => {
+            let role = role_of(&caller);
+            metrics::connection_opened(role, TRANSPORT);
+            let (backend, caller) = (Arc::clone(&socket.gateway.backend), Arc::new(caller));
+            let mut connection = Connection::new(
+                backend,
+                (Arc::clone(&caller), token),
+                instance,
+                resume,
+                Inbox::default(),
+            );
+            // A task keeps room for all that it ever had: that of upgrade and greeting ends here.
+            tokio::spawn(async move {
+                let ending = socket.converse(&mut connection, &caller).await;
+                drop(connection);
+                Box::pin(socket.end(place, role, ending)).await;
+            });
+        }
+        Err(ending) => {
+            metrics::connection_opened("none", TRANSPORT);
+            socket.end(place, "none", ending).await;
+        }
+    }
+}
+
+impl Socket {
+    /// Who greets, with their token, and what they say of themselves.
+    async fn greeting(&mut self, token: Option<String>, place: &mut Place) -> Result<(Greeted, u64, Resume), Ending> {
+        let deadline = Instant::now() + self.gateway.settings.handshake;
+        let late = |_| Ending::told("handshake_timeout", close::POLICY);
+        let message = tokio::select! {
+            message = tokio::time::timeout_at(deadline, self.stream.next()) => message.map_err(late)?,
+            () = self.shutdown.fired() => return Err(Ending::DRAINING),
+        };
+        let text = match self.read(message)? {
+            Some(text) => text,
+            None => return Err(Ending::told("handshake", close::POLICY)),
+        };
+        let refuse = |socket: &mut Self, id, problem: Problem, ending| {
+            fail(id, problem, &mut socket.out);
+            Err(ending)
+        };
+        let (id, hello_token, instance, resume) = match FromClient::parse(&text) {
+            Ok(FromClient {
+                id,
+                frame:
+                    ClientFrame::Hello {
+                        token,
+                        instance,
+                        resume,
+                    },
+            }) => (id, token, instance, resume),
+            Ok(FromClient { id, .. }) => {
+                let problem = Problem::bad_request("hello_expected", "the first frame is hello");
+                return refuse(self, id, problem, Ending::told("handshake", close::POLICY));
+            }
+            Err(bad) => {
+                metrics::frame_rejected(bad.code);
+                let problem = Problem::bad_request(bad.code, bad.detail);
+                return refuse(
+                    self,
+                    bad.id.unwrap_or(0),
+                    problem,
+                    Ending::told("handshake", close::POLICY),
+                );
+            }
+        };
+        let Some(token) = hello_token.or(token) else {
+            metrics::auth_failure("missing");
+            let problem = Problem::unauthenticated("unauthenticated", "there is no token");
+            return refuse(self, id, problem, Ending::told("unauthenticated", close::POLICY));
+        };
+        let backend = Arc::clone(&self.gateway.backend);
+        let identified = tokio::time::timeout_at(deadline, backend.identify(&token))
+            .await
+            .map_err(late)?;
+        let caller = match identified {
+            Ok(caller) => caller,
+            Err(problem) if problem.retry_after_ms.is_some() => {
+                return refuse(self, id, problem, Ending::told("unavailable", close::TRY_AGAIN));
+            }
+            Err(problem) => return refuse(self, id, problem, Ending::told("unauthenticated", close::POLICY)),
+        };
+        if self.stranger.is_some() && self.stranger != caller.origin {
+            metrics::auth_failure("origin");
+            let detail = "pages of this origin may not connect: neither the configuration nor the token names it";
+            let problem = Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail);
+            return refuse(self, id, problem, Ending::told("unauthenticated", close::POLICY));
+        }
+        let principals = self.gateway.settings.connections_per_principal;
+        if let Err(limit) = place.greeted(caller.identity.tenant, caller.identity.principal(), principals) {
+            metrics::rate_limited(limit);
+            let detail = "there are too many connections of this principal";
+            let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_connections", detail);
+            return refuse(self, id, problem, Ending::told("limit", close::TRY_AGAIN));
+        }
+        self.out.push(&ServerFrame::Welcome(self.welcome(&caller)));
+        Ok(((caller, token), instance, resume))
+    }
+
+    fn welcome(&self, caller: &Caller) -> Welcome {
+        let identity = &caller.identity;
+        let subject = match (identity.customer(), identity.agent()) {
+            (Some(customer), _) => customer.0.clone(),
+            (None, Some(agent)) => agent.to_string(),
+            (None, None) => caller.name.clone(),
+        };
+        Welcome {
+            node: self.gateway.backend.node(),
+            nodes: self.gateway.backend.nodes(),
+            role: role_of(caller).to_owned(),
+            subject,
+            name: caller.name.clone(),
+            at_ms: self.gateway.backend.now_ms(),
+            expires_at_ms: caller.expires_at_ms,
+            ping_ms: (self.page_silence() / 3).as_millis() as u64,
+        }
+    }
+
+    async fn converse(&mut self, connection: &mut Connection, caller: &Caller) -> Ending {
+        let settings = &self.gateway.settings;
+        let now = Instant::now();
+        let left_ms = caller.expires_at_ms.saturating_sub(self.gateway.backend.now_ms());
+        let token_ends = now + Duration::from_millis(left_ms.min(365 * 86_400_000));
+        let allowance = settings.rates.of(&caller.identity);
+        let mut offences = 0;
+        let mut leave_at: Option<Instant> = None;
+        (self.heard_at, self.wrote_at, self.ping_at) = (now, now, now + settings.idle / 3);
+        let mut sweep_at = now + Duration::from_secs(1);
+        let timer = sleep_until(sweep_at);
+        tokio::pin!(timer);
+        loop {
+            // Neither pushes nor jobs count against the time that tokio gives a task.
+            tokio::task::coop::consume_budget().await;
+            connection.look_at_rights();
+            if connection.is_over() {
+                return Ending::cut("access_ended", close::POLICY);
+            }
+            connection.start_reads(&self.out);
+            if let Some(reason) = self.out.given_up() {
+                return Ending::told(reason, close::TRY_AGAIN);
+            }
+            // At once, whatever has gathered; only what the socket does not take is waited for below.
+            if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
+                return Ending::gone("broken");
+            }
+            self.report_pending();
+            // What the socket took at once is no burden, however much came together.
+            if self.out.is_over() {
+                metrics::slow_consumer_disconnect("client");
+                return Ending::cut("slow_consumer", close::TRY_AGAIN);
+            }
+            let (writing, reading) = (self.writing(), connection.takes_more());
+            let wake_at = sweep_at.min(token_ends).min(leave_at.unwrap_or(token_ends));
+            if timer.deadline() != wake_at {
+                timer.as_mut().reset(wake_at);
+            }
+            tokio::select! {
+                message = self.stream.next(), if reading => {
+                    // With it what else has come, as far as it is taken.
+                    let mut next = Some(message);
+                    while let Some(message) = next {
+                        if let Some(text) = match self.read(message) {
+                            Err(ending) => return ending,
+                            Ok(text) => text,
+                        } {
+                            match allowance.take(self.heard_at) {
+                                Ok(()) => {
+                                    offences = 0;
+                                    self.frame(connection, &text);
+                                }
+                                Err(retry_after_ms) => {
+                                    offences += 1;
+                                    metrics::rate_limited("frames");
+                                    if offences > RATE_OFFENCES_MAX {
+                                        return Ending::told("rate_limited", close::TRY_AGAIN);
+                                    }
+                                    self.too_fast(&text, retry_after_ms);
+                                }
+                            }
+                        }
+                        let more = connection.takes_more() && self.out.has_room();
+                        next = more.then(|| self.stream.next().now_or_never()).flatten();
+                    }
+                },
+                (done, pushed) = connection.news() => {
+                    for done in done {
+                        connection.done(done, &mut self.out);
+                    }
+                    for push in pushed.pushes {
+                        match push {
+                            Push::Drain(url) => leave_at = Some(self.drain(url)),
+                            push => connection.pushed(push, &mut self.out),
+                        }
+                    }
+                    if pushed.lost {
+                        connection.resync_all();
+                    }
+                }
+                result = write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at), if writing => {
+                    if result.is_err() {
+                        return Ending::gone("broken");
+                    }
+                }
+                () = &mut timer => {
+                    let now = Instant::now();
+                    if now >= token_ends {
+                        return Ending::told("token_expired", close::POLICY);
+                    }
+                    if leave_at.is_some_and(|at| now >= at) || self.shutdown.has_fired() {
+                        return Ending::DRAINING;
+                    }
+                    sweep_at = now + Duration::from_secs(1);
+                    connection.forget_ended(false);
+                    connection.ask_lost_views();
+                    connection.ask_waiting();
+                    if let Err(ending) = self.check_deadlines(reading, now) {
+                        return ending;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Something waits to be written, or is written and not flushed.
+    fn writing(&self) -> bool {
+        !self.out.is_empty() || self.unflushed
+    }
+
+    async fn write(&mut self) -> Result<(), axum::Error> {
+        write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at).await
+    }
+
+    /// Once a second.
+    fn check_deadlines(&mut self, reading: bool, now: Instant) -> Result<(), Ending> {
+        let settings = &self.gateway.settings;
+        if !self.writing() {
+            self.wrote_at = now; // nothing waits: what comes next has the whole time
+        }
+        if now.duration_since(self.wrote_at) >= settings.write {
+            metrics::slow_consumer_disconnect("client");
+            return Err(Ending::cut("slow_consumer", close::TRY_AGAIN));
+        }
+        if !reading {
+            self.heard_at = now; // it is not heard because it is not listened to
+        }
+        let silence = self.silence();
+        if now.duration_since(self.heard_at) >= silence {
+            return Err(Ending::cut("idle", close::POLICY));
+        }
+        if now >= self.ping_at {
+            self.ping_at = now + silence / 3;
+            if self.answers {
+                self.out.push(&ServerFrame::Ping {});
+            } else {
+                self.out.ping();
+            }
+        }
+        Ok(())
+    }
+
+    /// How long the other side may say nothing.
+    fn silence(&self) -> Duration {
+        if self.answers {
+            self.page_silence()
+        } else {
+            self.gateway.settings.idle
+        }
+    }
+
+    fn page_silence(&self) -> Duration {
+        self.gateway.settings.idle.min(PAGE_SILENCE_MAX)
+    }
+
+    fn frame(&mut self, connection: &mut Connection, text: &str) {
+        if text.len() > FRAME_MAX_BYTES {
+            // Told, and not cut off for it: a client repeats what has no answer.
+            metrics::frame_rejected("too_large");
+            let detail = format!("a frame has at most {FRAME_MAX_BYTES} bytes");
+            return self.refuse(text, Problem::bad_request("too_large", detail));
+        }
+        match FromClient::parse(text) {
+            Ok(FromClient {
+                frame: ClientFrame::Pong {},
+                ..
+            }) => {
+                self.answers = true;
+                self.ping_at = self.heard_at + self.silence() / 3;
+            }
+            Ok(frame) => connection.frame(frame, &mut self.out),
+            Err(BadFrame { id, code, detail }) => {
+                metrics::frame_rejected(code);
+                self.out.push(&ServerFrame::Error(ErrorFrame {
+                    id,
+                    code: code.to_owned(),
+                    detail,
+                    retry_after_ms: None,
+                }));
+            }
+        }
+    }
+
+    fn too_fast(&mut self, text: &str, retry_after_ms: u64) {
+        let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", "too many frames at once");
+        let retry_after_ms = Some(retry_after_ms);
+        self.refuse(
+            text,
+            Problem {
+                retry_after_ms,
+                ..problem
+            },
+        );
+    }
+
+    /// Without looking at what the frame wants.
+    fn refuse(&mut self, text: &str, problem: Problem) {
+        let id = FromClient::parse(text).map_or_else(|bad| bad.id, |frame| Some(frame.id));
+        self.out.push(&problem.frame(id));
+    }
+
+    /// Tells the client to go; gives when it is made to.
+    fn drain(&mut self, url: Option<String>) -> Instant {
+        let after_ms = rand::rng().random_range(0..DRAIN_SPREAD_MS);
+        self.out.push(&ServerFrame::Drain { url, after_ms });
+        Instant::now() + Duration::from_millis(after_ms) + DRAIN_GRACE
+    }
+
+    /// What came: text, nothing of interest, or the end.
+    fn read(&mut self, message: Option<Result<Message, axum::Error>>) -> Result<Option<Utf8Bytes>, Ending> {
+        let by_itself = matches!(message, Some(Ok(Message::Ping(_) | Message::Pong(_))));
+        if !(self.answers && by_itself) {
+            self.heard_at = Instant::now();
+            self.ping_at = self.heard_at + self.silence() / 3;
+        }
+        match message {
+            None => Err(Ending::gone("client_gone")),
+            Some(Ok(Message::Text(text))) => Ok(Some(text)),
+            Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(None),
+            Some(Ok(Message::Close(_))) => Err(Ending::CLIENT_CLOSED),
+            Some(Ok(Message::Binary(_))) => {
+                metrics::frame_rejected("binary");
+                Err(Ending::told("binary", close::UNSUPPORTED))
+            }
+            Some(Err(error)) => {
+                self.unreadable = true;
+                let (code, reason) = close_for(error).ok_or(Ending::gone("broken"))?;
+                if code == close::TOO_LARGE {
+                    metrics::frame_rejected("too_large");
+                }
+                Err(Ending::told(reason, code))
+            }
+        }
+    }
+
+    fn report_pending(&mut self) {
+        let bytes = self.out.bytes();
+        if bytes != self.reported_bytes {
+            metrics::outbound_pending_bytes(bytes as i64 - self.reported_bytes as i64);
+            self.reported_bytes = bytes;
+        }
+    }
+
+    async fn end(mut self, place: Place, role: &'static str, ending: Ending) {
+        metrics::connection_closed(role, TRANSPORT, ending.reason);
+        tracing::debug!(role, reason = ending.reason, "connection ends");
+        drop(place);
+        if let Some(code) = ending.code {
+            let rest = async {
+                while ending.write_rest && !self.out.is_empty() {
+                    self.write().await?;
+                }
+                self.sink
+                    .send(Message::Close(Some(CloseFrame {
+                        code,
+                        reason: ending.reason.into(),
+                    })))
+                    .await
+            };
+            let told = matches!(timeout(CLOSE_TIMEOUT, rest).await, Ok(Ok(())));
+            // A socket that is dropped with unread bytes resets the connection, and the client may never see why.
+            if told && self.unreadable {
+                sleep(Duration::from_millis(200)).await;
+            } else if told {
+                finish_close(&mut self.stream).await;
+            }
+        } else if ending == Ending::CLIENT_CLOSED {
+            finish_close(&mut self.stream).await;
+        }
+        metrics::outbound_pending_bytes(-(self.reported_bytes as i64));
+    }
+}
+
+/// Writes what waits, and flushes. May be dropped at any point and begun anew.
+async fn write(
+    sink: &mut SplitSink<WebSocket, Message>,
+    out: &mut Outbound,
+    unflushed: &mut bool,
+    wrote_at: &mut Instant,
+) -> Result<(), axum::Error> {
+    std::future::poll_fn(|context| {
+        loop {
+            ready!(sink.poll_ready_unpin(context))?;
+            let Some(message) = out.pop() else { break };
+            sink.start_send_unpin(message)?;
+            *unflushed = true;
+            *wrote_at = Instant::now();
+        }
+        ready!(sink.poll_flush_unpin(context))?;
+        *unflushed = false;
+        *wrote_at = Instant::now();
+        Poll::Ready(Ok(()))
+    })
+    .await
+}

@@ -1,0 +1,90 @@
+//! A socket lasts no longer than the right to it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use routing::command::Command;
+use routing::ids::AgentId;
+use routing::settings::{AgentSettings, Membership};
+use serde_json::json;
+
+use crate::websocket::GatewaySettings;
+use super::sockets::Raw;
+use super::world::{SUPERVISOR, World, serve};
+
+/// Somebody connects, then something changes: how the socket ends.
+async fn ends(token: &str, change: impl Fn(&Arc<World>)) -> (u16, String) {
+    let world = World::new(2);
+    let node = serve(&world, 1, GatewaySettings::default()).await;
+    let mut raw = Raw::greeted(node, token, 1).await;
+    change(&world);
+    let changed = Instant::now();
+    let ended = raw.closed().await;
+    assert!(changed.elapsed() < Duration::from_secs(5), "{:?}", changed.elapsed());
+    ended
+}
+
+#[tokio::test]
+async fn who_has_lost_the_right_to_a_socket_is_closed_by_1008() {
+    let over = (1008, "access_ended".to_owned());
+    let supervisor = format!("supervisor:{}", { SUPERVISOR.0 });
+    let demoted = ends(&supervisor, |world| {
+        let settings = AgentSettings {
+            supervisor: false,
+            ..world.settings(SUPERVISOR)
+        };
+        let agent = SUPERVISOR;
+        world.set(Command::PutAgent { agent, settings });
+    });
+    assert_eq!(demoted.await, over);
+    let removed = ends("agent:2", |world| world.set(Command::RemoveAgent { agent: AgentId(2) }));
+    assert_eq!(removed.await, over);
+    let without_key = ends("customer:ann", |world| {
+        world.no_key.store(true, Ordering::Relaxed);
+        world.rights.grow();
+    });
+    assert_eq!(without_key.await, over);
+    let name_given_anew = ends("agent:agent1", |world| {
+        for (agent, name) in [(AgentId(1), "gone"), (AgentId(2), "agent1")] {
+            let name = name.to_owned();
+            let settings = AgentSettings {
+                name,
+                ..world.settings(agent)
+            };
+            world.set(Command::PutAgent { agent, settings });
+        }
+    });
+    assert_eq!(
+        name_given_anew.await,
+        over,
+        "it was agent 1's, and is not agent 2's now"
+    );
+}
+
+#[tokio::test]
+async fn who_no_longer_serves_a_queue_sees_no_more_of_it_and_stays() {
+    let world = World::new(2);
+    let node = serve(&world, 1, GatewaySettings::default()).await;
+    let mut ann = Raw::greeted(node, "customer:ann", 1).await;
+    ann.send(json!({"v": 1, "id": 1, "type": "start", "number": 1, "message": {"text": "hello"}}))
+        .await;
+    let conversation = ann.frame("ack").await["conversation"].clone();
+    let mut agent = Raw::greeted(node, "agent:2", 1).await;
+    agent
+        .send(json!({"v": 1, "id": 1, "type": "follow", "conversation": conversation}))
+        .await;
+    agent.frame("conversation").await;
+    let settings = AgentSettings {
+        queues: Membership::plain([]),
+        ..world.settings(AgentId(2))
+    };
+    let agent_2 = AgentId(2);
+    world.set(Command::PutAgent {
+        agent: agent_2,
+        settings,
+    });
+    assert_eq!(agent.frame("following_ended").await["conversation"], conversation);
+    agent.send(json!({"v": 1, "id": 2, "type": "ping"})).await;
+    agent.frame("pong").await;
+}

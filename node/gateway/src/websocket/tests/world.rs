@@ -1,0 +1,612 @@
+//! A cluster without a cluster: the real state and queue manager behind a mutex, pushes that may get lost or doubled, nodes
+//! that share it, and wires that can be cut.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engine::query::{AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of, self};
+use engine::service::auth::SignedBy;
+use engine::service::commands::{Core, Start};
+use engine::subscriptions::{ListenAs, Push};
+use engine::subscriptions::inbox::Inbox;
+use parking_lot::Mutex;
+use protocol::access::{Identity, RightsVersion, Who};
+use rand::Rng;
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
+use routing::event::{ConversationView, Entry, Event, Receipt};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
+use routing::queue_manager::{QueueManager, Settled};
+use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification, QueueSettings, WrapUp};
+use routing::state::State;
+use runtime::clock::now_ms;
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crate::listener::{DoorLimits, self};
+use crate::websocket::{GatewaySettings, router};
+use crate::websocket::backend::{Backend, Caller, Guard};
+
+pub(super) const TENANT: TenantId = TenantId(7);
+pub(super) const QUEUE: QueueId = QueueId(1);
+/// Serves no queue.
+pub(super) const SUPERVISOR: AgentId = AgentId(99);
+
+/// What the nodes share.
+pub(super) struct World {
+    inner: Mutex<Inner>,
+    /// Of 100 pushes so many are lost (and owned up to), and as many doubled.
+    pub faults_percent: AtomicU64,
+    /// Queries and commands fail as if there were no leader.
+    pub leaderless: AtomicBool,
+    /// The tenant's key was deleted.
+    pub no_key: AtomicBool,
+    pub rights: RightsVersion,
+    numbers: AtomicU64,
+}
+
+struct Inner {
+    state: State,
+    manager: QueueManager,
+    index: u64,
+    transcripts: HashMap<ConversationId, Vec<Entry>>,
+    followers: Vec<Follower>,
+}
+
+struct Follower {
+    number: u64,
+    what: What,
+    reader: Option<Reader>,
+    to: Inbox,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum What {
+    Conversation(ConversationId),
+    Agent(AgentId),
+    Drain(u64),
+}
+
+struct Following {
+    world: Arc<World>,
+    number: u64,
+}
+
+impl Drop for Following {
+    fn drop(&mut self) {
+        self.world
+            .inner
+            .lock()
+            .followers
+            .retain(|follower| follower.number != self.number);
+    }
+}
+
+impl World {
+    /// A tenant with a queue, and agents 1 to `agents`, who are signed out.
+    pub(super) fn new(agents: u128) -> Arc<Self> {
+        let mut inner = Inner {
+            state: State::new(),
+            manager: QueueManager::new(Default::default()),
+            index: 0,
+            transcripts: HashMap::new(),
+            followers: Vec::new(),
+        };
+        let mut settings = QueueSettings::named("help");
+        settings.wrap_up = WrapUp::Timed {
+            length_ms: 60_000,
+            extension_max_ms: 60_000,
+        };
+        let channel = ChannelCapacity {
+            concurrent_max: 100,
+            cost: 1,
+            exclusive: false,
+            interruptible: false,
+        };
+        let mut commands = vec![
+            Command::PutTenant { name: "test".into() },
+            Command::PutQueue { queue: QUEUE, settings },
+        ];
+        commands.extend((1..=agents).map(|number| Command::PutAgent {
+            agent: AgentId(number),
+            settings: AgentSettings {
+                name: format!("agent{number}"),
+                queues: routing::settings::Membership::plain([QUEUE]),
+                capacity: Capacity {
+                    total: 100,
+                    channels: [(Channel("web_chat".into()), channel.clone())].into(),
+                    interruptible: 0,
+                    other_channels: false,
+                },
+                disconnect_grace_ms: 30_000,
+                ..AgentSettings::default()
+            },
+        }));
+        commands.push(Command::PutAgent {
+            agent: SUPERVISOR,
+            settings: AgentSettings {
+                name: "boss".to_owned(),
+                supervisor: true,
+                disconnect_grace_ms: 30_000,
+                ..AgentSettings::default()
+            },
+        });
+        for command in commands {
+            inner.apply(None, command, 0).expect("set up");
+        }
+        let world = Arc::new(Self {
+            inner: Mutex::new(inner),
+            faults_percent: AtomicU64::new(0),
+            leaderless: AtomicBool::new(false),
+            no_key: AtomicBool::new(false),
+            rights: RightsVersion::default(),
+            numbers: AtomicU64::new(1),
+        });
+        let weak = Arc::downgrade(&world);
+        tokio::spawn(async move {
+            while let Some(world) = weak.upgrade() {
+                world.decide();
+                drop(world);
+                tokio::time::sleep(Duration::from_millis(10)).await; // timers of the state
+            }
+        });
+        world
+    }
+
+    /// Changes settings, as an administrator does.
+    pub(super) fn set(&self, command: Command) {
+        self.inner.lock().apply(None, command, 0).unwrap();
+        self.rights.grow();
+    }
+
+    /// Things happen before anybody can react to the first of them.
+    pub(super) fn happens_at_once(&self, commands: impl IntoIterator<Item = Command>) {
+        let mut inner = self.inner.lock();
+        for command in commands {
+            inner.apply(None, command, 0).unwrap();
+        }
+    }
+
+    /// Things happen of which followers hear nothing but that they may have missed something of the conversation.
+    pub(super) fn happens_unheard(&self, conversation: ConversationId, commands: impl IntoIterator<Item = Command>) {
+        let mut inner = self.inner.lock();
+        let followers = std::mem::take(&mut inner.followers);
+        for command in commands {
+            inner.apply(None, command, 0).unwrap();
+        }
+        inner.followers = followers;
+        inner.tell(What::Conversation(conversation), &Push::Resync(conversation));
+    }
+
+    /// A view is pushed once more, however old it is.
+    pub(super) fn repeat(&self, view: ConversationView) {
+        let what = What::Conversation(view.conversation);
+        self.inner.lock().tell(what, &Push::Conversation(Arc::new(view)));
+    }
+
+    /// A conversation, by the id that a frame has.
+    pub(super) fn view(&self, conversation: &serde_json::Value) -> ConversationView {
+        let id = conversation.as_str().unwrap().parse().unwrap();
+        let inner = self.inner.lock();
+        inner.state.tenant(TENANT).unwrap().conversation(id).unwrap()
+    }
+
+    /// An agent's settings.
+    pub(super) fn settings(&self, agent: AgentId) -> AgentSettings {
+        let view = self.inner.lock().state.tenant(TENANT).unwrap().agent(agent);
+        AgentSettings::clone(&view.unwrap().settings)
+    }
+
+    fn decide(&self) {
+        let faults = self.faults_percent.load(Ordering::Relaxed);
+        let mut inner = self.inner.lock();
+        loop {
+            let decisions = inner.manager.decide(now_ms(), 64);
+            if decisions.is_empty() {
+                return;
+            }
+            for decision in decisions {
+                let settled = match inner.apply(None, decision.command, faults) {
+                    Ok(_) => Settled::Applied,
+                    Err(why) => Settled::Rejected(why),
+                };
+                inner.manager.settle(decision.id, settled);
+            }
+        }
+    }
+
+    /// All entries of a conversation.
+    pub(super) fn transcript(&self, conversation: ConversationId) -> Vec<Entry> {
+        self.inner
+            .lock()
+            .transcripts
+            .get(&conversation)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: Inbox) -> Guard {
+        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        self.inner.lock().followers.push(Follower {
+            number,
+            what,
+            reader,
+            to,
+        });
+        Box::new(Following {
+            world: Arc::clone(self),
+            number,
+        })
+    }
+
+    /// A node drains.
+    pub(super) fn drain(&self, node: u64, url: Option<String>) {
+        for follower in self
+            .inner
+            .lock()
+            .followers
+            .iter()
+            .filter(|f| f.what == What::Drain(node))
+        {
+            follower.to.put(Push::Drain(url.clone()));
+        }
+    }
+
+    fn answer(&self, query: &AnyQuery) -> AnyOutput {
+        let inner = self.inner.lock();
+        let tenant = inner.state.tenant(TENANT).expect("the tenant");
+        let conversations = |page: &query::Conversations| -> Vec<ConversationView> {
+            let ConversationFilter::Customer(customer) = &page.filter else {
+                panic!("the gateway does not ask {page:?}");
+            };
+            let ids = tenant
+                .conversations_of_customer(customer)
+                .filter(|id| Some(*id) > page.after)
+                .take(page.limit);
+            ids.filter_map(|id| tenant.conversation(id)).collect()
+        };
+        let entries = |page: &query::Entries| {
+            let all = inner.transcripts.get(&page.conversation).into_iter().flatten();
+            page_of(all.filter(|entry| entry.seq > page.after).cloned(), page.limit)
+        };
+        let queues = |_: &query::Queues| -> Vec<QueueRecord> {
+            let records = tenant.queues().map(|view| QueueRecord {
+                queue: view.queue,
+                settings: view.settings,
+                waiting: 0,
+                oldest_since_ms: None,
+            });
+            records.collect()
+        };
+        let position = |of: &query::QueuePosition| {
+            inner.manager.explain(of.conversation, None).map(|why| WaitStatus {
+                position: why.ahead + 1,
+                estimate: inner.manager.estimate(of.conversation),
+            })
+        };
+        query
+            .answer_with(|one: &query::Conversation| tenant.conversation(one.0))
+            .or_else(|| query.answer_with(conversations))
+            .or_else(|| query.answer_with(entries))
+            .or_else(|| query.answer_with(queues))
+            .or_else(|| query.answer_with(position))
+            .or_else(|| query.answer_with(|_: &query::Contact| None))
+            .or_else(|| query.answer_with(|events: &query::AgentEvents| events.read(tenant)))
+            .or_else(|| query.answer_with(|search: &query::SearchAgents| search.read(tenant)))
+            .unwrap_or_else(|| panic!("the gateway does not ask {query:?}"))
+    }
+}
+
+impl Inner {
+    fn tell(&self, what: What, push: &Push) {
+        for follower in self.followers.iter().filter(|follower| follower.what == what) {
+            follower.to.put(push.clone());
+        }
+    }
+
+    fn apply(
+        &mut self,
+        key: Option<IdempotencyKey>,
+        command: Command,
+        faults_percent: u64,
+    ) -> Result<Receipt, routing::rejection::Rejection> {
+        self.index += 1;
+        let mut events = Vec::new();
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant: TENANT,
+            key,
+            command,
+        };
+        let receipt = self.state.apply(self.index, now_ms(), &envelope, &mut events)?;
+        for event in events {
+            self.manager.observe(self.index, &event.event);
+            self.push(event.event, faults_percent);
+        }
+        Ok(receipt)
+    }
+
+    fn push(&mut self, event: Event, faults_percent: u64) {
+        let (what, push) = match event {
+            Event::Entry(entry) => {
+                self.transcripts
+                    .entry(entry.conversation)
+                    .or_default()
+                    .push(entry.clone());
+                (What::Conversation(entry.conversation), Push::Entry(Arc::new(entry)))
+            }
+            Event::Conversation(view) => (
+                What::Conversation(view.conversation),
+                Push::Conversation(Arc::from(view)),
+            ),
+            Event::Read {
+                conversation,
+                reader,
+                seq,
+            } => (What::Conversation(conversation), Push::Read(conversation, reader, seq)),
+            Event::Agent(item) => (What::Agent(item.agent), Push::AgentItem(Arc::new(item))),
+            _ => return,
+        };
+        let mut rng = rand::rng();
+        for follower in self.followers.iter().filter(|follower| follower.what == what) {
+            let dice = rng.random_range(0..100);
+            if dice < faults_percent {
+                // Lost; the hub owns up to it a little later.
+                let (to, what) = (follower.to.clone(), what);
+                let after = Duration::from_millis(rng.random_range(0..20));
+                tokio::spawn(async move {
+                    tokio::time::sleep(after).await;
+                    to.put(match what {
+                        What::Agent(agent) => Push::ResyncAgent(agent),
+                        What::Conversation(conversation) => Push::Resync(conversation),
+                        What::Drain(_) => return,
+                    });
+                });
+                continue;
+            }
+            follower.to.put(push.clone());
+            if dice < 2 * faults_percent {
+                follower.to.put(push.clone());
+            }
+        }
+    }
+}
+
+/// One node of the world.
+pub(super) struct Node {
+    world: Arc<World>,
+    number: u64,
+    urls: Vec<String>,
+}
+
+#[async_trait]
+impl Core for Node {
+    async fn command(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> Result<Receipt, EngineError> {
+        assert_eq!(tenant, TENANT);
+        if self.world.leaderless.load(Ordering::Relaxed) {
+            return Err(EngineError::NoLeader);
+        }
+        let faults = self.world.faults_percent.load(Ordering::Relaxed);
+        let result = self.world.inner.lock().apply(key, command, faults);
+        self.world.decide();
+        tokio::task::yield_now().await;
+        // Sometimes nobody hears of it.
+        if faults > 0 && rand::rng().random_range(0..100) < faults {
+            return Err(EngineError::OutcomeUnknown);
+        }
+        result.map_err(EngineError::Rejected)
+    }
+
+    async fn query_any(&self, _: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        if self.world.leaderless.load(Ordering::Relaxed) {
+            return Err(EngineError::NoLeader);
+        }
+        let answer = self.world.answer(&query);
+        if self.world.faults_percent.load(Ordering::Relaxed) > 0 {
+            let late = rand::rng().random_range(0..5);
+            tokio::time::sleep(Duration::from_millis(late)).await;
+        }
+        Ok(answer)
+    }
+
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        let inner = self.world.inner.lock();
+        Some(inner.state.tenant(tenant)?.agent(agent)?.settings)
+    }
+}
+
+#[async_trait]
+impl Backend for Node {
+    /// Tokens of this world: `customer:<name>`, `agent:<number or name>`, `supervisor:<the same>`, and `…@<when it ends>` or `… from <origin>`.
+    async fn identify(&self, token: &str) -> Result<Caller, Problem> {
+        if self.world.no_key.load(Ordering::Relaxed) {
+            return Err(Problem::unauthenticated("token_invalid", "no such key"));
+        }
+        let (token, origin) = match token.split_once(" from ") {
+            Some((token, origin)) => (token, Some(origin.to_owned())),
+            None => (token, None),
+        };
+        let (token, expires_at_ms) = match token.split_once('@') {
+            Some((token, ends)) => (token, ends.parse().unwrap()),
+            None => (token, now_ms() + 3_600_000),
+        };
+        let (name, who) = match token.split_once(':') {
+            Some(("customer", name)) => (name, Who::Customer(CustomerId(name.to_owned()))),
+            Some((role @ ("agent" | "supervisor"), number)) => {
+                let inner = self.world.inner.lock();
+                let tenant = inner.state.tenant(TENANT).unwrap();
+                let agent = number.parse().ok().map(AgentId).or_else(|| tenant.agent_named(number));
+                let view = agent.and_then(|agent| tenant.agent(agent));
+                let view = view.ok_or_else(|| Problem::forbidden("no such agent"))?;
+                let (agent, settings) = (view.agent, view.settings);
+                match role {
+                    "supervisor" if !settings.supervisor => return Err(Problem::forbidden("no supervisor")),
+                    "supervisor" => (number, Who::Supervisor { agent, settings }),
+                    _ => (number, Who::Agent { agent, settings }),
+                }
+            }
+            _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
+        };
+        Ok(Caller {
+            identity: Identity {
+                tenant: TENANT,
+                who,
+                signed: Arc::default(),
+            },
+            name: name.to_owned(),
+            origin,
+            expires_at_ms,
+            signed_by: SignedBy::default(),
+        })
+    }
+
+    fn rights_version(&self) -> u64 {
+        self.world.rights.now()
+    }
+
+    fn is_as_before(&self, caller: &Caller) -> bool {
+        let inner = self.world.inner.lock();
+        let tenant = inner.state.tenant(TENANT).unwrap();
+        let is_there = match &caller.identity.who {
+            Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
+                tenant.agent(*agent).is_some_and(|view| view.settings == *settings)
+            }
+            Who::Customer(_) | Who::Admin(_) => true,
+        };
+        is_there && !self.world.no_key.load(Ordering::Relaxed)
+    }
+
+    async fn classify(&self, _: TenantId, _: &mut Start) -> Result<Classification, Problem> {
+        Ok(Classification {
+            queues: vec![QUEUE],
+            priority: 5,
+            ..Classification::default()
+        })
+    }
+
+    fn follow_conversation(&self, _: TenantId, conversation: ConversationId, listen_as: ListenAs, to: Inbox) -> Guard {
+        let reader = (listen_as == ListenAs::Customer).then_some(Reader::Customer);
+        let following = self.world.follow(What::Conversation(conversation), reader, to.clone());
+        to.put(Push::Resync(conversation));
+        following
+    }
+
+    fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> Guard {
+        self.world.follow(What::Agent(agent), None, to)
+    }
+
+    fn watch_drain(&self, to: Inbox) -> Guard {
+        self.world.follow(What::Drain(self.number), None, to)
+    }
+
+    fn signal(&self, _: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
+        let inner = self.world.inner.lock();
+        for follower in inner
+            .followers
+            .iter()
+            .filter(|f| f.what == What::Conversation(conversation))
+        {
+            follower.to.put(Push::Signal(conversation, who, signal.into()));
+        }
+    }
+
+    fn typing(&self, _: TenantId, conversation: ConversationId, who: Reader, typing: bool) {
+        let inner = self.world.inner.lock();
+        let others = inner
+            .followers
+            .iter()
+            .filter(|f| f.what == What::Conversation(conversation));
+        for follower in others.filter(|f| f.reader != Some(who)) {
+            follower.to.put(Push::Typing(conversation, who, typing));
+        }
+    }
+
+    fn draining(&self) -> bool {
+        false
+    }
+
+    fn node(&self) -> u64 {
+        self.number
+    }
+
+    fn nodes(&self) -> Vec<String> {
+        self.urls.clone()
+    }
+
+    fn now_ms(&self) -> Millis {
+        now_ms()
+    }
+}
+
+/// A node on a port of its own.
+pub(super) async fn serve(world: &Arc<World>, number: u64, settings: GatewaySettings) -> SocketAddr {
+    serve_behind(world, number, settings, DoorLimits::default()).await
+}
+
+/// The same, behind doors of these limits.
+pub(super) async fn serve_behind(
+    world: &Arc<World>,
+    number: u64,
+    settings: GatewaySettings,
+    limits: DoorLimits,
+) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let node = Node {
+        world: Arc::clone(world),
+        number,
+        urls: Vec::new(),
+    };
+    let app = router(Arc::new(node), settings);
+    tokio::spawn(listener::serve(listener, app, limits, CancellationToken::new()));
+    address
+}
+
+/// A wire to an address that can be cut: all connections through it end at once.
+pub(super) struct Wire {
+    pub url: String,
+    cut: mpsc::UnboundedSender<()>,
+}
+
+impl Wire {
+    pub(super) async fn to(address: SocketAddr) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("ws://{}", listener.local_addr().unwrap());
+        let (cut, mut cuts) = mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            let mut connections = JoinSet::new();
+            loop {
+                tokio::select! {
+                    accepted = listener.accept() => {
+                        let (mut near, _) = accepted.unwrap();
+                        connections.spawn(async move {
+                            let mut far = TcpStream::connect(address).await.unwrap();
+                            let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+                        });
+                    }
+                    cut = cuts.recv() => match cut {
+                        Some(()) => connections.abort_all(),
+                        None => return,
+                    },
+                }
+            }
+        });
+        Self { url, cut }
+    }
+
+    pub(super) fn cut(&self) {
+        let _ = self.cut.send(());
+    }
+}

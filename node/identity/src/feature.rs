@@ -1,0 +1,44 @@
+//! Connects this crate to a node.
+
+use axum::http::Extensions;
+use engine::{AppState, Feature};
+use utoipa_axum::router::OpenApiRouter;
+use axum::Router;
+use engine::service::TokenClaims;
+use runtime::config::NodeConfig;
+
+use crate::oidc::Logins;
+use crate::{admin_routes, routes, scim, staff_tokens};
+
+/// Single sign-on, SCIM and staff tokens.
+pub struct IdentityFeature {
+    logins: Logins,
+}
+
+impl IdentityFeature {
+    /// Creates the feature for a node. The scheme of `node.api_advertise` decides whether cookies require HTTPS.
+    pub fn new(config: &NodeConfig) -> Self {
+        let TokenClaims { audience, issuer } = TokenClaims::from(&config.auth);
+        let is_secure = config.node.api_advertise.starts_with("https://");
+        let logins = Logins::new(audience, issuer, if is_secure { "https" } else { "http" });
+        Self { logins }
+    }
+}
+
+impl Feature for IdentityFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(self.logins.clone());
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        routes::routes()
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        admin_routes::routes().merge(staff_tokens::routes())
+    }
+
+    fn protocol_routes(&self, state: &AppState) -> Router {
+        scim::router(state.clone())
+    }
+}

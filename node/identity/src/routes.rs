@@ -1,0 +1,193 @@
+//! Staff comes by the login of their company: addresses that a browser visits, and no program. See [`crate::oidc`].
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{AppendHeaders, IntoResponse, Response};
+use engine::AppState;
+use engine::http::input::Asked;
+use engine::service::signed::{Signed, tenant_of};
+use protocol::login::Login;
+use protocol::token::{TenantKey, unix_now_s};
+use routing::ids::TenantId;
+use runtime::metrics;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::oidc::{ATTEMPT_S, Attempt, LoginError, Logins, Session, SignedIn, as_in_a_form, kid};
+
+/// What was begun.
+const ATTEMPT: &str = "kaiwa_login";
+/// What goes on.
+const SESSION: &str = "kaiwa_session";
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(begin))
+        .routes(routes!(back))
+        .routes(routes!(renew))
+}
+
+/// Where they want to work.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct Where {
+    /// `ten_…`
+    pub tenant: TenantId,
+}
+
+/// Sends a browser to the login of the tenant's company; from there it comes back, and to the desk. What is wrong is said on the desk's page.
+#[utoipa::path(
+    get, path = "/v1/login", tag = "me", params(Where), security(()),
+    responses((status = 303, description = "to the login of the tenant's company, or to the desk"))
+)]
+pub async fn begin(
+    State(state): State<AppState>,
+    Asked(Where { tenant }): Asked<Where>,
+    headers: HeaderMap,
+) -> Response {
+    let begun = async {
+        let (login, key) = login_of(&state, tenant)?;
+        let origin = state.extension::<Logins>().origin(&headers);
+        let origin = origin.ok_or_else(|| LoginError::Refused("the request names no host".to_owned()))?;
+        let back = format!("{origin}/v1/login/back");
+        let (to, attempt) = state.extension::<Logins>().begin(tenant, &login, back).await?;
+        let attempt = attempt.sign(tenant, &key);
+        Ok::<_, LoginError>((to, attempt.map_err(|error| LoginError::Refused(error.to_string()))?))
+    };
+    match begun.await {
+        Ok((to, attempt)) => sent(&to, [cookie(&state, ATTEMPT, &attempt, ATTEMPT_S)]),
+        Err(why) => refused(&state, &why),
+    }
+}
+
+/// What the provider sends back with the browser. Providers add parameters of their own.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(default)]
+pub struct Back {
+    /// Of this attempt.
+    pub state: String,
+    /// What the sign-in is exchanged for.
+    pub code: String,
+    /// Instead of it: why there is none.
+    pub error: Option<String>,
+    /// The same, in words.
+    pub error_description: Option<String>,
+    /// Which provider it is (RFC 9207).
+    pub iss: Option<String>,
+}
+
+/// Where the login of the tenant's company sends the browser back to.
+#[utoipa::path(
+    get, path = "/v1/login/back", tag = "me", params(Back), security(()),
+    responses((status = 303, description = "to the desk, signed in or told why not"))
+)]
+pub async fn back(State(state): State<AppState>, Asked(back): Asked<Back>, headers: HeaderMap) -> Response {
+    let finished = async {
+        let (tenant, signed) = brought(&headers, ATTEMPT)
+            .and_then(tenant_of)
+            .ok_or(LoginError::NotBegun)?;
+        let (login, key) = login_of(&state, tenant)?;
+        let attempt = Attempt::read(signed, &key).ok_or(LoginError::NotBegun)?;
+        if back.iss.is_some_and(|issuer| issuer != login.issuer) {
+            return Err(LoginError::NotBegun);
+        }
+        if let Some(error) = back.error {
+            return Err(LoginError::Refused(back.error_description.unwrap_or(error)));
+        }
+        let answer = (&back.state[..], &back.code[..]);
+        let SignedIn { token, session } = state.extension::<Logins>().finish(&attempt, answer, &login, &key).await?;
+        Ok((token, kept(&state, session, (tenant, &key))))
+    };
+    match finished.await {
+        Ok((token, session)) => {
+            let cookies = [cookie(&state, ATTEMPT, "", 0), session];
+            sent(&format!("/desk#token={token}"), cookies)
+        }
+        Err(why) => refused(&state, &why),
+    }
+}
+
+/// Another token.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Renewed {
+    /// Good for a quarter of an hour.
+    pub token: String,
+}
+
+/// For the desk, before its token ends: another one, if the company still vouches for whoever signed in in this browser.
+#[utoipa::path(
+    post, path = "/v1/login/renew", tag = "me", security(()),
+    responses((status = 200, body = Renewed))
+)]
+pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<Response, Problem> {
+    let renewed = async {
+        let over = || LoginError::Refused("this sign-in is over: sign in again".to_owned());
+        let cookie = brought(&headers, SESSION).ok_or_else(over)?;
+        let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
+        let (login, key) = login_of(&state, tenant)?;
+        let session = Session::open(cookie, &key).ok_or_else(over)?;
+        let SignedIn { token, session } = state.extension::<Logins>().renew((tenant, &key), session, &login).await?;
+        Ok::<_, LoginError>((token, kept(&state, session, (tenant, &key))))
+    };
+    let (token, session) = renewed.await.map_err(|why| match why {
+        // It may answer in a moment.
+        LoginError::Provider(why) => Problem::new(StatusCode::BAD_GATEWAY, "login_unavailable", why),
+        why => Problem::new(StatusCode::UNAUTHORIZED, "sign_in_over", why.to_string()),
+    })?;
+    let headers = [
+        (header::SET_COOKIE, session),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    Ok((headers, axum::Json(Renewed { token })).into_response())
+}
+
+fn kept(state: &AppState, session: Option<Session>, (tenant, key): (TenantId, &TenantKey)) -> String {
+    let sealed = session.as_ref().and_then(|session| session.seal(tenant, key));
+    let left_s = session.map_or(0, |session| session.until_s.saturating_sub(unix_now_s()));
+    cookie(state, SESSION, sealed.as_deref().unwrap_or_default(), left_s)
+}
+
+fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), LoginError> {
+    let directory = state.backend.directory();
+    let key = directory.keys.get(&kid(tenant)).map(|(_, key)| key.clone());
+    let login = directory.logins.get(&tenant).cloned().zip(key);
+    login.ok_or_else(|| {
+        LoginError::Refused("there is no login of a company here: ask for a link with a token".to_owned())
+    })
+}
+
+fn brought<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let all = headers.get_all(header::COOKIE).into_iter();
+    let mut pairs = all
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(';'));
+    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
+}
+
+fn cookie(state: &AppState, name: &str, value: &str, seconds: u64) -> String {
+    let secure = if state.extension::<Logins>().is_secure() { "; Secure" } else { "" };
+    format!("{name}={value}; Path=/v1/login; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
+}
+
+fn sent<const N: usize>(to: &str, cookies: [String; N]) -> Response {
+    let headers = [
+        (header::LOCATION, to),
+        (header::CACHE_CONTROL, "no-store"),
+        (header::REFERRER_POLICY, "no-referrer"),
+    ];
+    let cookies = cookies.map(|cookie| (header::SET_COOKIE, cookie));
+    (StatusCode::SEE_OTHER, headers, AppendHeaders(cookies)).into_response()
+}
+
+fn refused(state: &AppState, why: &LoginError) -> Response {
+    metrics::auth_failure("login");
+    tracing::info!(%why, "somebody was not signed in by the login of their company");
+    let to = format!("/desk#problem={}", as_in_a_form(&why.to_string()));
+    sent(&to, [cookie(state, ATTEMPT, "", 0)])
+}

@@ -1,0 +1,675 @@
+//! Who joins and who leaves the company: SCIM 2.0 (RFC 7643, 7644), by which the company's directory keeps a tenant's agents.
+//!
+//! ```text
+//!   company's directory ──► /scim/v2/ten_…/Users ──► an agent of the tenant: made, renamed, disabled, removed
+//! ```
+//!
+//! Who is disabled is refused everywhere, and their sockets end at once; what they had goes on as if they had lost their connection. Of a
+//! user, the name, whether they are active and what they are called there are kept here; what else a directory sends is ignored. What an agent can do is set as ever.
+
+use axum::Router;
+use axum::extract::{Path, Query as Asked, Request, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use engine::AppState;
+use engine::http::caller::{Administrator, RequestKey, bearer};
+use engine::query::{AgentRecord, Query, self};
+use engine::service::auth::AdminKeys;
+use engine::service::reads::routing_config;
+use policy::settings::AgentBody;
+use protocol::access::Identity;
+use protocol::limits::PAGE_MAX;
+use routing::command::Command;
+use routing::ids::{AgentId, TenantId};
+use routing::settings::AgentSettings;
+use runtime::metrics;
+use runtime::config::AdminKey;
+use runtime::limits::REQUEST_MAX_BYTES;
+use runtime::problem::Problem;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::oidc::Logins;
+
+const USER: &str = "urn:ietf:params:scim:schemas:core:2.0:User";
+const LIST: &str = "urn:ietf:params:scim:api:messages:2.0:ListResponse";
+const ERROR: &str = "urn:ietf:params:scim:api:messages:2.0:Error";
+/// Every node keeps it in memory.
+const EXTERNAL_ID_MAX_BYTES: usize = 256;
+const MEDIA_TYPE: &str = "application/scim+json";
+
+/// `/scim/v2/{tenant}/…`, for the public listener.
+pub fn router(state: AppState) -> Router {
+    let routes = Router::new()
+        .route("/ServiceProviderConfig", get(abilities))
+        .route("/ResourceTypes", get(types))
+        .route("/ResourceTypes/User", get(user_type))
+        .route("/Schemas", get(schemas))
+        .route("/Schemas/{schema}", get(schema))
+        .route("/.search", post(search))
+        .route("/Users/.search", post(search))
+        .route("/Users", get(list).post(create))
+        .route("/Users/{user}", get(show).put(replace).patch(patch).delete(remove))
+        .fallback(nothing)
+        .layer(from_fn_with_state(state.clone(), with_key))
+        .layer(axum::extract::DefaultBodyLimit::max(REQUEST_MAX_BYTES));
+    Router::new().nest("/scim/v2/{tenant}", routes).with_state(state)
+}
+
+/// What went wrong, as SCIM says it.
+struct Refusal {
+    status: StatusCode,
+    kind: Option<&'static str>,
+    detail: String,
+}
+
+impl Refusal {
+    fn new(status: StatusCode, kind: Option<&'static str>, detail: impl Into<String>) -> Self {
+        let detail = detail.into();
+        Self { status, kind, detail }
+    }
+
+    fn invalid(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, Some("invalidValue"), detail)
+    }
+}
+
+impl From<Problem> for Refusal {
+    fn from(problem: Problem) -> Self {
+        let (status, kind) = match problem.code {
+            "already_exists" => (StatusCode::CONFLICT, Some("uniqueness")),
+            _ if problem.status == 422 => (StatusCode::BAD_REQUEST, Some("invalidValue")),
+            _ => (
+                StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+                None,
+            ),
+        };
+        Self::new(status, kind, problem.detail)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let mut body = json!({"schemas": [ERROR], "status": self.status.as_u16().to_string(), "detail": self.detail});
+        if let Some(kind) = self.kind {
+            body["scimType"] = kind.into();
+        }
+        answer(self.status, &body)
+    }
+}
+
+fn answer(status: StatusCode, body: &Value) -> Response {
+    let headers = [(header::CONTENT_TYPE, MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")];
+    (status, headers, body.to_string()).into_response()
+}
+
+type Reply = Result<Response, Refusal>;
+
+/// Lets in who has the tenant's key, as one who administers that tenant.
+async fn with_key(
+    State(state): State<AppState>,
+    Path(path): Path<Vec<(String, String)>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let tenant = path.iter().find(|(name, _)| name == "tenant");
+    let tenant: Option<TenantId> = tenant.and_then(|(_, tenant)| tenant.parse().ok());
+    let directory = state.backend.directory();
+    let login = tenant.and_then(|tenant| directory.logins.get(&tenant));
+    let key = login.and_then(|login| login.scim_token.clone());
+    // Compared as those of administrators are.
+    let name = "provisioning".to_owned();
+    let known = AdminKeys::new(&Vec::from_iter(key.map(|key| AdminKey { name, key })));
+    let provisioning = known.check(bearer(request.headers()).unwrap_or_default());
+    match (tenant, provisioning) {
+        (Some(tenant), Ok(name)) => {
+            request.extensions_mut().insert(Administrator(name).within(tenant));
+            next.run(request).await
+        }
+        _ => {
+            metrics::auth_failure("provisioning");
+            let detail = "send the tenant's SCIM token: `Authorization: Bearer …`";
+            Refusal::new(StatusCode::UNAUTHORIZED, None, detail).into_response()
+        }
+    }
+}
+
+async fn nothing() -> Refusal {
+    Refusal::new(
+        StatusCode::NOT_FOUND,
+        None,
+        "there is nothing here: users are at /Users",
+    )
+}
+
+type Who = axum::Extension<Identity>;
+
+fn location(state: &AppState, headers: &HeaderMap, tenant: TenantId) -> String {
+    format!("{}/scim/v2/{tenant}", state.extension::<Logins>().origin(headers).unwrap_or_default())
+}
+
+async fn abilities(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+    let no = json!({"supported": false});
+    let body = json!({
+        "schemas": ["urn:ietf:params:scim:schemas:core:2.0:ServiceProviderConfig"],
+        "patch": {"supported": true},
+        "bulk": {"supported": false, "maxOperations": 0, "maxPayloadSize": 0},
+        "filter": {"supported": true, "maxResults": PAGE_MAX},
+        "changePassword": no, "sort": no, "etag": no,
+        "authenticationSchemes": [{
+            "type": "oauthbearertoken", "name": "SCIM token", "description": "`scim_token` of the tenant's login", "primary": true,
+        }],
+        "meta": {"resourceType": "ServiceProviderConfig", "location": format!("{}/ServiceProviderConfig", location(&state, &headers, who.tenant))},
+    });
+    answer(StatusCode::OK, &body)
+}
+
+fn type_of_users(base: &str) -> Value {
+    json!({
+        "schemas": ["urn:ietf:params:scim:schemas:core:2.0:ResourceType"],
+        "id": "User", "name": "User", "endpoint": "/Users", "description": "An agent", "schema": USER,
+        "meta": {"resourceType": "ResourceType", "location": format!("{base}/ResourceTypes/User")},
+    })
+}
+
+fn schema_of_users(base: &str) -> Value {
+    let attribute = |name: &str, kind: &str, required: bool, unique: &str, description: &str| {
+        json!({
+            "name": name, "type": kind, "multiValued": false, "required": required, "caseExact": true, "mutability": "readWrite",
+            "returned": "default", "uniqueness": unique, "description": description,
+        })
+    };
+    json!({
+        "schemas": ["urn:ietf:params:scim:schemas:core:2.0:Schema"],
+        "id": USER, "name": "User", "description": "An agent of the tenant",
+        "attributes": [
+            attribute("userName", "string", true, "server", "The agent's name in the tenant"),
+            attribute("active", "boolean", false, "none", "Whether they may work"),
+        ],
+        "meta": {"resourceType": "Schema", "location": format!("{base}/Schemas/{USER}")},
+    })
+}
+
+fn page(resources: &[Value], total: usize, start: usize) -> Response {
+    let body = json!({
+        "schemas": [LIST], "totalResults": total, "startIndex": start, "itemsPerPage": resources.len(), "Resources": resources,
+    });
+    answer(StatusCode::OK, &body)
+}
+
+async fn types(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+    page(&[type_of_users(&location(&state, &headers, who.tenant))], 1, 1)
+}
+
+async fn user_type(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+    answer(StatusCode::OK, &type_of_users(&location(&state, &headers, who.tenant)))
+}
+
+async fn schemas(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+    page(&[schema_of_users(&location(&state, &headers, who.tenant))], 1, 1)
+}
+
+async fn schema(
+    State(state): State<AppState>,
+    who: Who,
+    Path((_, schema)): Path<(String, String)>,
+    headers: HeaderMap,
+) -> Reply {
+    match schema == USER {
+        true => Ok(answer(
+            StatusCode::OK,
+            &schema_of_users(&location(&state, &headers, who.tenant)),
+        )),
+        false => Err(Refusal::new(
+            StatusCode::NOT_FOUND,
+            None,
+            format!("there is no schema {schema}"),
+        )),
+    }
+}
+
+/// One request, with what all of them need.
+struct Desk {
+    state: AppState,
+    who: Identity,
+    base: String,
+}
+
+impl Desk {
+    fn new(state: AppState, who: Who, headers: &HeaderMap) -> Self {
+        let base = location(&state, headers, who.tenant);
+        let axum::Extension(who) = who;
+        Self { state, who, base }
+    }
+
+    fn user(&self, agent: AgentId, name: &str) -> Value {
+        let directory = self.state.backend.directory();
+        let member = directory
+            .staff
+            .get(&(self.who.tenant, agent))
+            .cloned()
+            .unwrap_or_default();
+        let mut user = json!({
+            "schemas": [USER], "id": agent, "userName": name, "active": !member.disabled,
+            "meta": {"resourceType": "User", "location": format!("{}/Users/{agent}", self.base)},
+        });
+        if let Some(external_id) = member.external_id {
+            user["externalId"] = external_id.into();
+        }
+        user
+    }
+
+    async fn found(&self, question: impl Query<Output = Option<AgentRecord>>) -> Result<Option<AgentRecord>, Refusal> {
+        Ok(self.state.ask(self.who.tenant, question).await?)
+    }
+
+    async fn list(&self, asked: &Page, wanted: &Shown) -> Reply {
+        let start = usize::try_from(asked.start_index).unwrap_or(1).max(1);
+        let found = match asked.filter.as_deref().map(filtered) {
+            None => {
+                let (_, agents) = routing_config(&self.state, self.who.tenant).await?;
+                agents
+                    .into_iter()
+                    .map(|(agent, settings)| (agent, settings.name))
+                    .collect()
+            }
+            Some(Some((attribute, value))) => {
+                let found = match attribute.as_str() {
+                    "username" => self.found(query::AgentByName(value)).await?,
+                    "id" => self.agent(&value).await.ok(),
+                    "externalid" => self.called(&value).await?,
+                    _ => None,
+                };
+                let found = found.map(|record| (record.agent, record.settings.name.clone()));
+                Vec::from_iter(found)
+            }
+            Some(None) => {
+                let detail = "filters are written `userName eq \"ann\"`";
+                return Err(Refusal::new(StatusCode::BAD_REQUEST, Some("invalidFilter"), detail));
+            }
+        };
+        let count = usize::try_from(asked.count).unwrap_or(0).min(PAGE_MAX);
+        let shown = found.iter().skip(start - 1).take(count);
+        let users = shown.map(|(agent, name)| wanted.of(self.user(*agent, name)));
+        Ok(page(&users.collect::<Vec<_>>(), found.len(), start))
+    }
+
+    /// By what the company's directory calls them. Somebody of the same name there may have been removed here.
+    async fn called(&self, external_id: &str) -> Result<Option<AgentRecord>, Refusal> {
+        let directory = self.state.backend.directory();
+        for ((tenant, agent), member) in &directory.staff {
+            if *tenant == self.who.tenant
+                && member.external_id.as_deref() == Some(external_id)
+                && let Some(record) = self.found(query::Agent(*agent)).await?
+            {
+                return Ok(Some(record));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn agent(&self, user: &str) -> Result<AgentRecord, Refusal> {
+        let unknown = || Refusal::new(StatusCode::NOT_FOUND, None, format!("there is no user {user}"));
+        let agent = user.parse().map_err(|_| unknown())?;
+        self.found(query::Agent(agent)).await?.ok_or_else(unknown)
+    }
+
+    /// Makes the agent what `wanted` says, and shows them.
+    async fn save(&self, agent: AgentId, settings: &AgentSettings, wanted: Wanted, status: StatusCode) -> Reply {
+        let name = wanted.name.unwrap_or_else(|| settings.name.clone());
+        let is_other = name != settings.name || status == StatusCode::CREATED;
+        if is_other {
+            let known = self.found(query::AgentByName(name.clone())).await?;
+            if known.is_some_and(|other| other.agent != agent) {
+                let detail = format!("there is a user {name} already");
+                return Err(Refusal::new(StatusCode::CONFLICT, Some("uniqueness"), detail));
+            }
+        }
+        // First: who may not work is there for no moment without it.
+        if wanted.active.is_some() || wanted.external_id.is_some() {
+            let disabled = wanted.active.map(|active| !active);
+            let member = (self.who.tenant, agent);
+            if let Some(disabled) = disabled {
+                self.state.note_access(&self.who, agent, disabled).await?;
+            }
+            self.state.note_member(member, disabled, wanted.external_id).await?;
+        }
+        if is_other {
+            let name = name.clone();
+            let settings = AgentSettings {
+                name,
+                ..settings.clone()
+            };
+            let put = Command::PutAgent { agent, settings };
+            let _done = self.state.act(&self.who, RequestKey::own(), put).await?;
+        }
+        let user = self.user(agent, &name);
+        let mut answer = answer(status, &user);
+        if let Some(location) = user["meta"]["location"]
+            .as_str()
+            .and_then(|location| location.parse().ok())
+        {
+            answer.headers_mut().insert(header::LOCATION, location);
+        }
+        Ok(answer)
+    }
+}
+
+/// The name of an attribute: in any case, and with its schema before it if somebody likes.
+fn plain(attribute: &str) -> String {
+    let attribute = attribute.trim();
+    let plain = attribute.strip_prefix(USER).unwrap_or(attribute);
+    plain.trim_start_matches(':').to_ascii_lowercase()
+}
+
+/// What a directory wants a user to be; what it does not speak of stays.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Wanted {
+    name: Option<String>,
+    active: Option<bool>,
+    /// `None` in it: there is none any more.
+    external_id: Option<Option<String>>,
+}
+
+impl Wanted {
+    /// Takes one attribute. Some directories write truth as a text.
+    fn take(&mut self, attribute: &str, value: &Value) -> Result<(), Refusal> {
+        match plain(attribute).as_str() {
+            "username" => match value.as_str().filter(|name| !name.is_empty()) {
+                Some(name) => self.name = Some(name.to_owned()),
+                None => return Err(Refusal::invalid("`userName` is a text")),
+            },
+            "active" => {
+                let text = value.as_str().map(str::to_ascii_lowercase);
+                let said = text.as_deref().and_then(|text| text.parse().ok());
+                let active = value.as_bool().or(said);
+                self.active = Some(active.ok_or_else(|| Refusal::invalid("`active` is true or false"))?);
+            }
+            "externalid" => match value.as_str() {
+                Some(id) if id.len() > EXTERNAL_ID_MAX_BYTES => {
+                    return Err(Refusal::invalid(format!(
+                        "`externalId` has at most {EXTERNAL_ID_MAX_BYTES} bytes"
+                    )));
+                }
+                id => self.external_id = Some(id.map(str::to_owned)),
+            },
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn whole(body: &Value) -> Result<Self, Refusal> {
+        let Some(attributes) = body.as_object() else {
+            return Err(Refusal::new(
+                StatusCode::BAD_REQUEST,
+                Some("invalidSyntax"),
+                "a user is a JSON object",
+            ));
+        };
+        let mut wanted = Self::default();
+        for (attribute, value) in attributes {
+            wanted.take(attribute, value)?;
+        }
+        match wanted.name {
+            Some(_) => Ok(wanted),
+            None => Err(Refusal::invalid("a user has a `userName`")),
+        }
+    }
+
+    /// The operations of a PATCH. Without a path the value is a user of which only what changes is there.
+    fn patch(body: &Value) -> Result<Self, Refusal> {
+        let key = |name: &str| {
+            let fields = body.as_object().into_iter().flatten();
+            fields
+                .into_iter()
+                .find(|(key, _)| key.eq_ignore_ascii_case(name))
+                .map(|(_, value)| value)
+        };
+        let operations = key("operations").and_then(Value::as_array);
+        let operations = operations.ok_or_else(|| Refusal::invalid("`Operations` is a list"))?;
+        let mut wanted = Self::default();
+        for operation in operations {
+            let word = operation["op"].as_str().unwrap_or_default().to_ascii_lowercase();
+            match (word.as_str(), operation["path"].as_str()) {
+                ("add" | "replace", Some(path)) => wanted.take(path, &operation["value"])?,
+                ("add" | "replace", None) => {
+                    for (attribute, value) in operation["value"].as_object().into_iter().flatten() {
+                        wanted.take(attribute, value)?;
+                    }
+                }
+                ("remove", Some(path)) if path.eq_ignore_ascii_case("username") => {
+                    let detail = "a user has a `userName`";
+                    return Err(Refusal::new(StatusCode::BAD_REQUEST, Some("mutability"), detail));
+                }
+                ("remove", Some(path)) if path.eq_ignore_ascii_case("externalid") => wanted.external_id = Some(None),
+                ("remove", Some(path)) if path.eq_ignore_ascii_case("active") => wanted.active = Some(true),
+                ("remove", Some(_)) => {}
+                ("remove", None) => {
+                    return Err(Refusal::new(
+                        StatusCode::BAD_REQUEST,
+                        Some("noTarget"),
+                        "`remove` needs a `path`",
+                    ));
+                }
+                _ => {
+                    return Err(Refusal::new(
+                        StatusCode::BAD_REQUEST,
+                        Some("invalidSyntax"),
+                        "`op` is add, replace or remove",
+                    ));
+                }
+            }
+        }
+        Ok(wanted)
+    }
+}
+
+/// Which attributes of a user are wanted, or not; `id` and `schemas` always are.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Shown {
+    attributes: Option<String>,
+    excluded_attributes: Option<String>,
+}
+
+impl Shown {
+    fn of(&self, mut user: Value) -> Value {
+        let names =
+            |list: &Option<String>| -> Option<Vec<String>> { Some(list.as_ref()?.split(',').map(plain).collect()) };
+        let (wanted, unwanted) = (names(&self.attributes), names(&self.excluded_attributes));
+        if let Some(fields) = user.as_object_mut() {
+            fields.retain(|name, _| {
+                let name = name.to_ascii_lowercase();
+                let is_wanted = wanted.as_ref().is_none_or(|names| names.contains(&name));
+                let is_unwanted = unwanted.as_ref().is_some_and(|names| names.contains(&name));
+                ["id", "schemas"].contains(&name.as_str()) || (is_wanted && !is_unwanted)
+            });
+        }
+        user
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Page {
+    start_index: i64,
+    count: i64,
+    filter: Option<String>,
+}
+
+impl Default for Page {
+    fn default() -> Self {
+        Self {
+            start_index: 1,
+            count: 100,
+            filter: None,
+        }
+    }
+}
+
+/// `userName eq "ann"`: what directories ask before they make somebody.
+fn filtered(filter: &str) -> Option<(String, String)> {
+    let (attribute, rest) = filter.trim().split_once(' ')?;
+    let (operator, value) = rest.trim().split_once(' ')?;
+    let value: String = serde_json::from_str(value.trim()).ok()?;
+    operator
+        .eq_ignore_ascii_case("eq")
+        .then(|| (attribute.to_ascii_lowercase(), value))
+}
+
+async fn list(
+    State(state): State<AppState>,
+    who: Who,
+    Asked(asked): Asked<Page>,
+    Asked(wanted): Asked<Shown>,
+    headers: HeaderMap,
+) -> Reply {
+    Desk::new(state, who, &headers).list(&asked, &wanted).await
+}
+
+/// A list that is asked for in a body: filters may be secret, or long.
+async fn search(State(state): State<AppState>, who: Who, headers: HeaderMap, body: String) -> Reply {
+    let mut body = read(&body)?;
+    for list in ["attributes", "excludedAttributes"] {
+        let names = body[list]
+            .as_array()
+            .map(|names| names.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","));
+        if let Some(names) = names {
+            body[list] = names.into();
+        }
+    }
+    let unreadable = |error: serde_json::Error| Refusal::invalid(error.to_string());
+    let asked = serde_json::from_value(body.clone()).map_err(unreadable)?;
+    let wanted = serde_json::from_value(body).map_err(unreadable)?;
+    Desk::new(state, who, &headers).list(&asked, &wanted).await
+}
+
+async fn show(
+    State(state): State<AppState>,
+    who: Who,
+    Path((_, user)): Path<(String, String)>,
+    Asked(wanted): Asked<Shown>,
+    headers: HeaderMap,
+) -> Reply {
+    let desk = Desk::new(state, who, &headers);
+    let record = desk.agent(&user).await?;
+    Ok(answer(
+        StatusCode::OK,
+        &wanted.of(desk.user(record.agent, &record.settings.name)),
+    ))
+}
+
+/// The body, whatever its `Content-Type` calls it.
+fn read(body: &str) -> Result<Value, Refusal> {
+    let malformed =
+        |error: serde_json::Error| Refusal::new(StatusCode::BAD_REQUEST, Some("invalidSyntax"), error.to_string());
+    serde_json::from_str(body).map_err(malformed)
+}
+
+async fn create(State(state): State<AppState>, who: Who, headers: HeaderMap, body: String) -> Reply {
+    let wanted = Wanted::whole(&read(&body)?)?;
+    let agent = AgentId(uuid::Uuid::now_v7().as_u128());
+    let desk = Desk::new(state, who, &headers);
+    desk.save(agent, &AgentBody::default().into(), wanted, StatusCode::CREATED)
+        .await
+}
+
+async fn replace(
+    State(state): State<AppState>,
+    who: Who,
+    Path((_, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: String,
+) -> Reply {
+    let desk = Desk::new(state, who, &headers);
+    let record = desk.agent(&user).await?;
+    let mut wanted = Wanted::whole(&read(&body)?)?;
+    // What a replacement does not speak of is as at the beginning.
+    wanted.active = wanted.active.or(Some(true));
+    wanted.external_id = wanted.external_id.or(Some(None));
+    desk.save(record.agent, &record.settings, wanted, StatusCode::OK).await
+}
+
+async fn patch(
+    State(state): State<AppState>,
+    who: Who,
+    Path((_, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: String,
+) -> Reply {
+    let desk = Desk::new(state, who, &headers);
+    let record = desk.agent(&user).await?;
+    let wanted = Wanted::patch(&read(&body)?)?;
+    desk.save(record.agent, &record.settings, wanted, StatusCode::OK).await
+}
+
+/// Who still has conversations is disabled first, and removed when it is asked again: directories do.
+async fn remove(
+    State(state): State<AppState>,
+    who: Who,
+    Path((_, user)): Path<(String, String)>,
+    headers: HeaderMap,
+) -> Reply {
+    let desk = Desk::new(state, who, &headers);
+    let AgentRecord { agent, .. } = desk.agent(&user).await?;
+    let member = (desk.who.tenant, agent);
+    desk.state.note_access(&desk.who, agent, true).await?;
+    desk.state.note_member(member, Some(true), None).await?;
+    if let Err(problem) = desk.state.remove_agent(&desk.who, RequestKey::own(), agent).await {
+        let refusal = Refusal::from(problem);
+        if !refusal.status.is_client_error() || refusal.status == StatusCode::TOO_MANY_REQUESTS {
+            return Err(refusal);
+        }
+        let detail = format!("they are disabled, and can be removed later: {}", refusal.detail);
+        return Err(Refusal::new(StatusCode::CONFLICT, None, detail));
+    }
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directories_say_it_in_their_own_ways() {
+        let patch = |body: Value| Wanted::patch(&body).ok();
+        let disabled = Some(Wanted {
+            active: Some(false),
+            ..Wanted::default()
+        });
+        // By the standard; as Entra ID says it; as Okta does.
+        assert_eq!(
+            patch(json!({"Operations": [{"op": "replace", "path": "active", "value": false}]})),
+            disabled
+        );
+        assert_eq!(
+            patch(json!({"Operations": [{"op": "Replace", "path": "active", "value": "False"}]})),
+            disabled
+        );
+        assert_eq!(
+            patch(json!({"Operations": [{"op": "replace", "value": {"active": false}}]})),
+            disabled
+        );
+        let more =
+            json!({"operations": [{"op": "Add", "path": "emails[type eq \"work\"].value", "value": "ann@shop"}]});
+        assert_eq!(patch(more), Some(Wanted::default()));
+        assert_eq!(
+            patch(json!({"Operations": [{"op": "replace", "path": "active", "value": "perhaps"}]})),
+            None
+        );
+        assert_eq!(
+            patch(json!({"Operations": [{"op": "remove", "path": "userName"}]})),
+            None
+        );
+    }
+
+    #[test]
+    fn filters_are_read() {
+        let is = |attribute: &str, value: &str| Some((attribute.to_owned(), value.to_owned()));
+        assert_eq!(filtered(r#"userName eq "ann""#), is("username", "ann"));
+        assert_eq!(filtered(r#"userName Eq "a \"b\" c""#), is("username", r#"a "b" c"#));
+        assert_eq!(filtered("userName sw ann"), None);
+    }
+}

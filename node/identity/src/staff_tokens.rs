@@ -1,0 +1,81 @@
+//! Tokens for staff that the cluster signs itself: for a tenant that has neither a login nor a server of its own yet.
+
+use axum::extract::State;
+use engine::{AppState, Reply, query};
+use engine::http::caller::Administrator;
+use engine::http::input::{At, Given};
+use engine::service::TokenClaims;
+use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
+use routing::ids::{AgentId, TenantId};
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(issue))
+}
+
+/// How long a token holds.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PassWanted {
+    /// Hours.
+    #[schema(minimum = 1, maximum = 720, example = 12)]
+    pub hours: u16,
+}
+
+/// A token for an agent.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Pass {
+    /// A supervisor's, if they are one. `/desk#token=…` signs in with it.
+    pub token: String,
+    /// When it ends.
+    pub expires_at_ms: u64,
+}
+
+/// Signs a token for an agent, and notes that in the audit log. All such tokens end when the key `staff.ten_…` is removed.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = PassWanted,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    responses((status = 200, body = Pass))
+)]
+pub async fn issue(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, agent)): At<(TenantId, AgentId)>,
+    Given(PassWanted { hours }): Given<PassWanted>,
+) -> Reply<Pass> {
+    let Some(record) = state.ask(tenant, query::Agent(agent)).await? else {
+        return Err(Problem::not_found(
+            "unknown_agent",
+            format!("there is no agent {agent}"),
+        ));
+    };
+    state.note_change(&admin.within(tenant), "issue_token", agent).await?;
+    let key = state.own_key(tenant, format!("staff.{tenant}")).await?;
+    let now_s = unix_now_s();
+    let TokenClaims { audience, issuer } = state.token_claims.clone();
+    let grant = Grant {
+        tenant,
+        role: if record.settings.supervisor {
+            Role::Supervisor
+        } else {
+            Role::Agent
+        },
+        subject: record.settings.name.clone(),
+        audience,
+        issuer,
+        origin: None,
+        attributes: Default::default(),
+        not_before_s: now_s,
+        expires_at_s: now_s + u64::from(hours) * 3_600,
+    };
+    let token = issue_token(&key.kid, &SigningKey::Hs256(key.material), &grant);
+    Ok(axum::Json(Pass {
+        token: token.map_err(|_| Problem::internal())?,
+        expires_at_ms: grant.expires_at_s * 1_000,
+    }))
+}

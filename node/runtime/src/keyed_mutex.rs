@@ -1,0 +1,43 @@
+//! A lock for each key: who waits for one keeps nobody from another.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+pub struct OneAtATime<K>(parking_lot::Mutex<BTreeMap<K, Weak<Mutex<()>>>>);
+
+impl<K: Ord> OneAtATime<K> {
+    pub(crate) const fn new() -> Self {
+        Self(parking_lot::Mutex::new(BTreeMap::new()))
+    }
+
+    /// In the order of asking.
+    pub(crate) async fn lock(&self, key: K) -> OwnedMutexGuard<()> {
+        let lock = {
+            let mut all = self.0.lock();
+            all.retain(|_, lock| lock.strong_count() > 0);
+            let lock = all.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+            all.insert(key, Arc::downgrade(&lock));
+            lock
+        };
+        lock.lock_owned().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_same_key_waits_and_keys_do_not_pile_up() {
+        let locks = OneAtATime::new();
+        let held = locks.lock(1).await;
+        assert!(locks.lock(1).now_or_never().is_none() && locks.lock(2).now_or_never().is_some());
+        drop(held);
+        assert!(locks.lock(1).now_or_never().is_some());
+        assert_eq!(locks.0.lock().len(), 1);
+    }
+}

@@ -1,0 +1,535 @@
+//! Names, kinds and help of every metric, and the buckets of histograms.
+
+/// A metric.
+pub struct Metric {
+    /// Full name.
+    pub name: &'static str,
+    /// Kind.
+    pub kind: Kind,
+    /// Help.
+    pub help: &'static str,
+}
+
+/// Kind of a metric.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Kind {
+    /// Only grows.
+    Counter,
+    /// Goes up and down.
+    Gauge,
+    /// The same, told again every few seconds; it ends with what it tells of.
+    Told,
+    /// Distribution; with buckets of its own, if those of its unit do not suit.
+    Histogram(Option<&'static [f64]>),
+}
+
+/// Durations of the machine: 50 µs to 30 s.
+pub const DURATION_BUCKETS_S: &[f64] = &[
+    0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
+    10.0, 30.0,
+];
+/// Durations of people: half a second to two hours.
+const PEOPLE_BUCKETS_S: &[f64] = &[
+    0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1_200.0, 2_400.0, 7_200.0,
+];
+/// Decisions: a microsecond to a second.
+const DECISION_BUCKETS_S: &[f64] = &[
+    0.000_001, 0.000_002, 0.000_005, 0.000_01, 0.000_025, 0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.005, 0.01,
+    0.025, 0.1, 1.0,
+];
+/// Commands in a batch.
+pub const BATCH_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0];
+
+const fn counter(name: &'static str, help: &'static str) -> Metric {
+    Metric {
+        name,
+        kind: Kind::Counter,
+        help,
+    }
+}
+
+const fn gauge(name: &'static str, help: &'static str) -> Metric {
+    Metric {
+        name,
+        kind: Kind::Gauge,
+        help,
+    }
+}
+
+const fn told(name: &'static str, help: &'static str) -> Metric {
+    Metric {
+        name,
+        kind: Kind::Told,
+        help,
+    }
+}
+
+const fn histogram(name: &'static str, buckets: Option<&'static [f64]>, help: &'static str) -> Metric {
+    Metric {
+        name,
+        kind: Kind::Histogram(buckets),
+        help,
+    }
+}
+
+/// Every metric. Those of the node first, then those that `cluster` reports.
+pub const METRICS: &[Metric] = &[
+    told("kaiwa_queue_depth", "Waiting conversations, by priority."),
+    told(
+        "kaiwa_queue_oldest_wait_seconds",
+        "Wait time of the oldest conversation in the queue.",
+    ),
+    told(
+        "kaiwa_queue_eligible_free_slots",
+        "Free capacity slots of agents who are currently eligible for the queue.",
+    ),
+    told(
+        "kaiwa_queue_agents",
+        "Agents in the queue, by state: available, away, draining, disconnected, offline.",
+    ),
+    told(
+        "kaiwa_queue_slots",
+        "Capacity slots of the queue's agents, by state: free, used.",
+    ),
+    told(
+        "kaiwa_queue_longest_wait_seconds",
+        "Wait time of the first conversation in the queue, by priority.",
+    ),
+    told(
+        "kaiwa_service_level_ratio",
+        "Service level over recent 15-minute intervals, by formula: abandon_ignored, answered_only, abandon_negative, abandon_positive.",
+    ),
+    told(
+        "kaiwa_average_speed_of_answer_seconds",
+        "Average speed of answer (ASA) over recent 15-minute intervals.",
+    ),
+    told(
+        "kaiwa_abandonment_ratio",
+        "Abandoned conversations as a fraction of those offered, over recent 15-minute intervals.",
+    ),
+    told(
+        "kaiwa_estimate_coverage_ratio",
+        "Fraction of answered conversations that waited no longer than the estimated percentile, over recent 15-minute intervals.",
+    ),
+    told(
+        "kaiwa_batch_gain",
+        "Improvement of batch matching over one-by-one matching, summed over recent 15-minute intervals.",
+    ),
+    told(
+        "kaiwa_occupancy_ratio",
+        "Handle time as a fraction of handle and idle time for the queue's agents, over recent 15-minute intervals.",
+    ),
+    told(
+        "kaiwa_occupancy_jain_ratio",
+        "Jain's fairness index of occupancy across the queue's agents. 1 means that all are equally busy.",
+    ),
+    told(
+        "kaiwa_tenant_occupancy_ratio",
+        "Handle time as a fraction of handle and idle time for the tenant's agents, over recent 15-minute intervals.",
+    ),
+    told(
+        "kaiwa_tenant_occupancy_jain_ratio",
+        "Jain's fairness index of occupancy across the tenant's agents. 1 means that all are equally busy.",
+    ),
+    counter(
+        "kaiwa_tenant_commands_total",
+        "Commands applied on this node, by tenant.",
+    ),
+    counter(
+        "kaiwa_requests_failed_total",
+        "Valid client requests that failed because the cluster was unavailable, by reason: no_leader, outcome_unknown, overloaded, disk_full.",
+    ),
+    counter(
+        "kaiwa_bot_turns_total",
+        "Turns of flows and webhook bots, by outcome: answered, handoff, closed, failed (also ends in a handoff).",
+    ),
+    counter(
+        "kaiwa_llm_requests_total",
+        "Requests to LLM providers, by outcome: answered, failed (includes timeouts), over_budget (not sent).",
+    ),
+    counter(
+        "kaiwa_webhook_attempts_total",
+        "Webhook delivery attempts, by outcome: delivered, rejected, unavailable, gone.",
+    ),
+    told(
+        "kaiwa_webhook_lag_seconds",
+        "Age of the oldest undelivered event across the tenant's webhooks.",
+    ),
+    counter(
+        "kaiwa_channel_received_total",
+        "Inbound channel messages (email, messaging), by outcome: accepted, rejected (the provider redelivers them).",
+    ),
+    counter(
+        "kaiwa_channel_sent_total",
+        "Outbound channel messages, by outcome: accepted, rejected, retried, unknown (possibly sent).",
+    ),
+    counter(
+        "kaiwa_files_scanned_total",
+        "Virus scans by clamd, by outcome: clean, infected, unavailable.",
+    ),
+    counter(
+        "kaiwa_file_store_requests_total",
+        "Requests to the object store, by op (put, get, delete) and outcome: ok, failed. A file whose upload fails stays in the cluster.",
+    ),
+    counter(
+        "kaiwa_conversations_offered_total",
+        "Conversations that entered the queue.",
+    ),
+    counter("kaiwa_conversations_closed_total", "Closed conversations, by outcome."),
+    histogram(
+        "kaiwa_wait_seconds",
+        Some(PEOPLE_BUCKETS_S),
+        "Time from entering a queue until assignment to the agent who first replied, or until abandonment, by outcome.",
+    ),
+    histogram(
+        "kaiwa_handle_seconds",
+        Some(PEOPLE_BUCKETS_S),
+        "Handle time, from assignment to the end of wrap-up.",
+    ),
+    histogram(
+        "kaiwa_first_response_seconds",
+        Some(PEOPLE_BUCKETS_S),
+        "Time from the customer's arrival to the first message from an agent.",
+    ),
+    counter(
+        "kaiwa_answered_in_threshold_total",
+        "Conversations answered within the queue's service-level threshold.",
+    ),
+    histogram(
+        "kaiwa_assign_duration_seconds",
+        Some(DECISION_BUCKETS_S),
+        "Duration of one assignment run of a queue manager.",
+    ),
+    counter(
+        "kaiwa_assign_decisions_total",
+        "Assignment decisions of queue managers, by result.",
+    ),
+    counter("kaiwa_offer_timeouts_total", "Offers that timed out."),
+    counter(
+        "kaiwa_reassignments_total",
+        "Conversations unassigned from an agent and requeued, by reason.",
+    ),
+    counter(
+        "kaiwa_invariant_violations_total",
+        "Invariant violations. Any violation is a bug.",
+    ),
+    counter(
+        "kaiwa_rule_failures_total",
+        "Errors while evaluating classification rules.",
+    ),
+    gauge("kaiwa_actors", "Running actors, by type."),
+    gauge(
+        "kaiwa_actor_mailbox_depth",
+        "Messages queued in actor mailboxes, by actor type.",
+    ),
+    histogram(
+        "kaiwa_actor_mailbox_wait_seconds",
+        None,
+        "Time that messages spend queued in actor mailboxes.",
+    ),
+    histogram(
+        "kaiwa_actor_message_duration_seconds",
+        None,
+        "Time that an actor takes to handle a message.",
+    ),
+    counter("kaiwa_actor_restarts_total", "Actor restarts, by reason."),
+    counter(
+        "kaiwa_actor_mailbox_rejected_total",
+        "Messages rejected because the actor's mailbox was full.",
+    ),
+    gauge(
+        "kaiwa_effects_pending",
+        "Side effects that wait for a conversation actor or are running, by kind: channel, bot, assistant, survey.",
+    ),
+    counter(
+        "kaiwa_effect_panics_total",
+        "Attempts of side effects that panicked, by kind.",
+    ),
+    counter(
+        "kaiwa_worker_restarts_total",
+        "Restarts of background workers after a failure, by worker.",
+    ),
+    gauge(
+        "kaiwa_workers_running",
+        "Background workers that are running, by worker.",
+    ),
+    gauge(
+        "kaiwa_workers_failing",
+        "Background workers that failed three times in a row and have not yet run for 10 seconds, by worker.",
+    ),
+    gauge("kaiwa_connections", "Open client connections, by role and transport."),
+    counter("kaiwa_connections_opened_total", "Client connections opened."),
+    counter(
+        "kaiwa_connections_closed_total",
+        "Client connections closed, by reason.",
+    ),
+    gauge(
+        "kaiwa_accepted_connections",
+        "Open TCP connections, authenticated or not, by listener: api, admin.",
+    ),
+    counter(
+        "kaiwa_connections_dropped_total",
+        "TCP connections dropped by a listener, by reason: header_timeout, idle, write_timeout, evicted (to admit another client), tls (failed handshake).",
+    ),
+    counter(
+        "kaiwa_http_requests_total",
+        "Completed HTTP requests, by method, route and status.",
+    ),
+    histogram(
+        "kaiwa_http_request_seconds",
+        None,
+        "Time from receiving a request's headers to its response, by method.",
+    ),
+    counter(
+        "kaiwa_messages_total",
+        "Client WebSocket frames, by direction and role.",
+    ),
+    histogram(
+        "kaiwa_message_delivery_seconds",
+        None,
+        "Time from committing a message to writing it to a subscriber's socket.",
+    ),
+    counter(
+        "kaiwa_messages_redelivered_total",
+        "Entries resent to clients that reconnected.",
+    ),
+    gauge("kaiwa_outbound_pending_bytes", "Bytes buffered for client sockets."),
+    counter(
+        "kaiwa_slow_consumer_disconnects_total",
+        "Clients disconnected because they read too slowly.",
+    ),
+    counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
+    counter(
+        "kaiwa_rate_limited_total",
+        "Requests, frames and connections rejected by a limit, by limit.",
+    ),
+    counter(
+        "kaiwa_frames_rejected_total",
+        "Frames and requests rejected before they became a command, by reason.",
+    ),
+    gauge(
+        "kaiwa_build_info",
+        "Always 1. The labels hold the version and the commit, or a checksum of the binary if it was built without `KAIWA_COMMIT`.",
+    ),
+    told(
+        "kaiwa_time_zones_info",
+        "Always 1. The labels hold the release and source of the time zone database.",
+    ),
+    gauge("kaiwa_ready", "1 if the node is ready, as reported by /readyz."),
+    gauge("kaiwa_draining", "1 while the node is draining."),
+    counter(
+        "kaiwa_config_reloads_total",
+        "Configuration reloads, by result: ok, rejected.",
+    ),
+    gauge(
+        "kaiwa_tls_cert_not_after_timestamp_seconds",
+        "Expiry of a TLS certificate, as Unix time.",
+    ),
+    // ---- reported by `cluster`
+    told("kaiwa_raft_is_leader", "1 if this node is the shard's leader."),
+    told(
+        "kaiwa_raft_has_leader",
+        "1 if the shard has a leader that is confirmed by a quorum.",
+    ),
+    told("kaiwa_raft_term", "Current Raft term of the shard."),
+    counter(
+        "kaiwa_raft_leader_changes_total",
+        "Leader changes of the shard observed by this node.",
+    ),
+    told("kaiwa_raft_last_log_index", "Index of the last log entry."),
+    told("kaiwa_raft_commit_index", "Highest log index known to be committed."),
+    told(
+        "kaiwa_raft_applied_index",
+        "Highest log index applied to the state machine.",
+    ),
+    told("kaiwa_raft_snapshot_index", "Log index of the latest snapshot."),
+    told("kaiwa_raft_purged_index", "Highest index purged from the log."),
+    counter("kaiwa_raft_proposals_total", "Raft proposals, by result."),
+    told("kaiwa_raft_proposals_pending", "Commands queued in the proposer."),
+    histogram(
+        "kaiwa_raft_commit_duration_seconds",
+        None,
+        "Time from proposing a batch until it is applied.",
+    ),
+    histogram(
+        "kaiwa_raft_apply_duration_seconds",
+        None,
+        "Time to apply one log entry.",
+    ),
+    histogram("kaiwa_raft_batch_entries", None, "Commands per batch, by stage."),
+    told(
+        "kaiwa_raft_replication_lag_entries",
+        "Log entries by which a peer lags, as seen by the leader.",
+    ),
+    histogram("kaiwa_raft_peer_rtt_seconds", None, "Round-trip time to a peer."),
+    counter("kaiwa_raft_rpc_failures_total", "Failed RPCs to peers."),
+    gauge(
+        "kaiwa_raft_clock_skew_seconds",
+        "Offset of this node's clock from the median of its peers.",
+    ),
+    counter(
+        "kaiwa_raft_leadership_transfers_total",
+        "Leadership transfers from this node, by reason: requested, drain, low_disk, slow_disk, clock_skew, diverged, rebalance.",
+    ),
+    told("kaiwa_raft_voters", "Voting members of the shard."),
+    told("kaiwa_raft_learners", "Non-voting members of the shard."),
+    told(
+        "kaiwa_raft_version",
+        "Version enabled in the shard. A build must support it to participate.",
+    ),
+    counter(
+        "kaiwa_raft_divergences_total",
+        "Replicas whose state differed from the others at the same index. Any divergence indicates a bug or faulty memory.",
+    ),
+    gauge(
+        "kaiwa_raft_closed_replicas",
+        "Closed replicas on this node, by reason: disk_full, unreadable, resync, internal_error.",
+    ),
+    histogram(
+        "kaiwa_raft_snapshot_duration_seconds",
+        None,
+        "Time to build, send or install a snapshot.",
+    ),
+    gauge("kaiwa_raft_snapshot_bytes", "Size of the latest snapshot."),
+    histogram(
+        "kaiwa_storage_fsync_duration_seconds",
+        None,
+        "Duration of fsync, by kind: log, kv, snapshot.",
+    ),
+    histogram(
+        "kaiwa_storage_append_duration_seconds",
+        None,
+        "Time from appending to the log until the entries are durable.",
+    ),
+    told(
+        "kaiwa_storage_log_flush_seconds",
+        "Median flush time of the shard's log over the last few seconds, or longer while a flush is stalled.",
+    ),
+    counter(
+        "kaiwa_storage_errors_total",
+        "Storage I/O errors, by operation and kind.",
+    ),
+    gauge("kaiwa_storage_bytes", "Disk usage, by kind: log, snapshots, kv."),
+    gauge(
+        "kaiwa_storage_free_bytes",
+        "Free space on the file system of the data directory.",
+    ),
+    counter(
+        "kaiwa_storage_corruptions_total",
+        "Corrupt files detected, by file: log, kv, snapshot.",
+    ),
+    counter(
+        "kaiwa_link_bytes_total",
+        "Bytes sent and received on connections between nodes.",
+    ),
+    counter(
+        "kaiwa_link_connect_failures_total",
+        "Failed connection attempts to a peer.",
+    ),
+    counter(
+        "kaiwa_link_rejected_total",
+        "Connections from other nodes that were rejected, by reason.",
+    ),
+];
+
+/// Counters of what an orderly day does not have, with the labels of their usual reasons. They are there from the start, at 0: who
+/// watches for growth must have seen the zero before it.
+pub const AT_START: &[(&str, &[(&str, &str)])] = &[
+    ("kaiwa_offer_timeouts_total", &[]),
+    ("kaiwa_reassignments_total", &[("reason", "no_reply")]),
+    ("kaiwa_reassignments_total", &[("reason", "lease_lost")]),
+    ("kaiwa_invariant_violations_total", &[("invariant", "C")]),
+    ("kaiwa_invariant_violations_total", &[("invariant", "D")]),
+    (
+        "kaiwa_actor_restarts_total",
+        &[("actor_type", "supervisor"), ("reason", "failed")],
+    ),
+    (
+        "kaiwa_actor_restarts_total",
+        &[("actor_type", "queue_manager"), ("reason", "failed")],
+    ),
+    ("kaiwa_rule_failures_total", &[]),
+    ("kaiwa_bot_turns_total", &[("outcome", "answered")]),
+    ("kaiwa_bot_turns_total", &[("outcome", "failed")]),
+    ("kaiwa_llm_requests_total", &[("outcome", "answered")]),
+    ("kaiwa_llm_requests_total", &[("outcome", "failed")]),
+    ("kaiwa_llm_requests_total", &[("outcome", "over_budget")]),
+    ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
+    ("kaiwa_webhook_attempts_total", &[("outcome", "rejected")]),
+    ("kaiwa_channel_received_total", &[("outcome", "accepted")]),
+    ("kaiwa_channel_received_total", &[("outcome", "rejected")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "accepted")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "rejected")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "retried")]),
+    ("kaiwa_channel_sent_total", &[("outcome", "unknown")]),
+    ("kaiwa_files_scanned_total", &[("outcome", "infected")]),
+    ("kaiwa_files_scanned_total", &[("outcome", "unavailable")]),
+    (
+        "kaiwa_file_store_requests_total",
+        &[("op", "put"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_file_store_requests_total",
+        &[("op", "get"), ("outcome", "failed")],
+    ),
+    ("kaiwa_requests_failed_total", &[("reason", "no_leader")]),
+    ("kaiwa_requests_failed_total", &[("reason", "outcome_unknown")]),
+    ("kaiwa_connections_closed_total", &[("reason", "idle")]),
+    ("kaiwa_raft_leadership_transfers_total", &[("reason", "requested")]),
+    ("kaiwa_actor_mailbox_rejected_total", &[("actor_type", "supervisor")]),
+    ("kaiwa_messages_redelivered_total", &[]),
+    ("kaiwa_slow_consumer_disconnects_total", &[("kind", "client")]),
+    ("kaiwa_auth_failures_total", &[("reason", "expired")]),
+    ("kaiwa_auth_failures_total", &[("reason", "bad_signature")]),
+    ("kaiwa_rate_limited_total", &[("limit", "frames")]),
+    ("kaiwa_rate_limited_total", &[("limit", "requests")]),
+    ("kaiwa_rate_limited_total", &[("limit", "connections")]),
+    ("kaiwa_rate_limited_total", &[("limit", "connections_per_address")]),
+    ("kaiwa_rate_limited_total", &[("limit", "descriptors")]),
+    (
+        "kaiwa_connections_dropped_total",
+        &[("listener", "api"), ("reason", "header_timeout")],
+    ),
+    (
+        "kaiwa_connections_dropped_total",
+        &[("listener", "api"), ("reason", "write_timeout")],
+    ),
+    (
+        "kaiwa_connections_dropped_total",
+        &[("listener", "api"), ("reason", "evicted")],
+    ),
+    ("kaiwa_frames_rejected_total", &[("reason", "too_large")]),
+    ("kaiwa_config_reloads_total", &[("result", "ok")]),
+    ("kaiwa_config_reloads_total", &[("result", "rejected")]),
+    ("kaiwa_storage_corruptions_total", &[("file", "log")]),
+    ("kaiwa_storage_corruptions_total", &[("file", "kv")]),
+    ("kaiwa_storage_corruptions_total", &[("file", "snapshot")]),
+    (
+        "kaiwa_storage_errors_total",
+        &[("op", "log_flush"), ("kind", "other error")],
+    ),
+    ("kaiwa_link_rejected_total", &[("reason", "connections")]),
+];
+
+/// `docs/metrics.md`.
+#[cfg(test)]
+pub(super) fn document() -> String {
+    let mut text = String::from(
+        "# Metrics\n\n\
+         The metrics that a node exposes at `/metrics` on its admin listener. Generated from `node/runtime/src/metrics/table.rs`; a test compares the two.\n\
+         Counters marked *from the start* are initialized to zero, so that alerts on them work from the first scrape.\n\n\
+         | Metric | Type | Present | Description |\n|---|---|---|---|\n",
+    );
+    for metric in METRICS {
+        let kind = match metric.kind {
+            Kind::Counter => "counter",
+            Kind::Gauge | Kind::Told => "gauge",
+            Kind::Histogram(_) => "histogram",
+        };
+        let from_the_start = AT_START.iter().any(|(name, _)| *name == metric.name);
+        let there = if from_the_start { "from the start" } else { "" };
+        let help = metric.help.replace('|', "\\|");
+        text += &format!("| `{}` | {kind} | {there} | {help} |\n", metric.name);
+    }
+    text
+}

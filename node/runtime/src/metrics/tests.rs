@@ -1,0 +1,340 @@
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::*;
+
+fn report_everything() {
+    let ms = Duration::from_millis(3);
+    http_request(&Method::GET, "/v1/conversations", StatusCode::OK, ms);
+    queue_depth("acme", "sales", 5, 3);
+    queue_oldest_wait_seconds("acme", "sales", ms);
+    queue_eligible_free_slots("acme", "sales", 2);
+    queue_agents("acme", "sales", "available", 4);
+    queue_slots("acme", "sales", "free", 2);
+    queue_longest_wait_seconds("acme", "sales", 5, ms);
+    service_level_ratio("acme", "sales", "abandon_ignored", 0.8);
+    answer_speed_seconds("acme", "sales", 3.5);
+    abandonment_ratio("acme", "sales", 0.1);
+    estimate_coverage_ratio("acme", "sales", "90", 0.9);
+    batch_gain("acme", "sales", 7);
+    occupancy_ratio("acme", "sales", 0.7);
+    occupancy_jain_ratio("acme", "sales", 0.99);
+    tenant_occupancy_ratio("acme", 0.7);
+    tenant_occupancy_jain_ratio("acme", 0.98);
+    tenant_commands("acme", 3);
+    conversation_offered("acme", "sales");
+    conversation_closed("acme", "sales", "resolved");
+    waited("acme", "sales", "answered", ms);
+    handled("acme", "sales", ms);
+    first_response("acme", "sales", ms);
+    answered_in_threshold("acme", "sales");
+    assign_duration("longest_idle", ms);
+    assign_decision("longest_idle", "applied");
+    offer_timeout();
+    reassignment("no_reply");
+    invariant_violation('C');
+    rule_failures("acme", 1);
+    actors("conversation", 9);
+    actor_mailbox_depth("conversation", 1);
+    actor_mailbox_wait("conversation", ms);
+    actor_message_duration("conversation", ms);
+    actor_restart("conversation", "panic");
+    actor_mailbox_rejected("conversation");
+    effects_pending("bot", 1.0);
+    effect_panicked("bot");
+    worker_restarts("announce", 1);
+    workers_running("announce", 1.0);
+    workers_failing("announce", 1.0);
+    connection_opened("agent", "websocket");
+    connection_closed("agent", "websocket", "client");
+    accepted_connections("api", 1.0);
+    connection_dropped("api", "header_timeout");
+    message("in", "agent");
+    message_delivery(ms);
+    messages_redelivered(3);
+    outbound_pending_bytes(100);
+    slow_consumer_disconnect("bytes");
+    auth_failure("expired");
+    rate_limited("connections");
+    frame_rejected("too_large");
+    build_info();
+    time_zones();
+    ready(true);
+    draining(false);
+    config_reload("ok");
+    request_failed(&EngineError::NoLeader);
+    bot_turn("answered");
+    model_call("answered");
+    webhook_attempt("delivered");
+    webhook_lag_seconds("t", Duration::from_secs(5));
+    file_scanned("clean");
+    file_store_call("put", true);
+    channel_received(true);
+    channel_sent("accepted");
+    tls_cert_not_after("node", 1_900_000_000);
+}
+
+fn rendered() -> String {
+    let recorder = recorder().unwrap();
+    metrics::with_local_recorder(&recorder, || {
+        describe();
+        report_everything();
+    });
+    let mut text = recorder.others.handle().render();
+    recorder.told.render_into(&mut text, ENDS_AFTER);
+    render_the_rest_into(&mut text);
+    text
+}
+
+fn own() -> impl Iterator<Item = &'static table::Metric> {
+    let of_cluster = ["kaiwa_raft_", "kaiwa_storage_", "kaiwa_link_"];
+    METRICS
+        .iter()
+        .filter(move |metric| !of_cluster.iter().any(|prefix| metric.name.starts_with(prefix)))
+}
+
+#[test]
+fn every_metric_of_the_table_has_a_function_and_is_rendered_as_its_kind() {
+    let text = rendered();
+    for metric in own() {
+        let kind = match metric.kind {
+            Kind::Counter => "counter",
+            Kind::Gauge | Kind::Told => "gauge",
+            Kind::Histogram(_) => "histogram",
+        };
+        assert!(
+            text.contains(&format!("# TYPE {} {kind}\n", metric.name)),
+            "{} in\n{text}",
+            metric.name
+        );
+        assert!(text.contains(&format!("# HELP {} ", metric.name)), "{}", metric.name);
+    }
+    assert!(!text.contains("quantile="), "a histogram without buckets:\n{text}");
+}
+
+#[test]
+fn a_gauge_ends_with_what_it_tells_of() {
+    let recorder = recorder().unwrap();
+    let series = |ends_after| {
+        let mut text = String::new();
+        recorder.told.render_into(&mut text, ends_after);
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+    metrics::with_local_recorder(&recorder, || {
+        for queue in ["sales", "a \"b\""] {
+            queue_oldest_wait_seconds("acme", queue, Duration::from_millis(1_500));
+            abandonment_ratio("acme", queue, f64::NAN);
+        }
+        queue_oldest_wait_seconds("other", "sales", Duration::ZERO);
+    });
+    let quoted = r#"kaiwa_queue_oldest_wait_seconds{tenant="acme",queue="a \"b\""} 1.5"#;
+    let others = r#"kaiwa_queue_oldest_wait_seconds{tenant="other",queue="sales"} 0"#;
+    let sales = r#"kaiwa_queue_oldest_wait_seconds{tenant="acme",queue="sales"} 1.5"#;
+    let all = series(ENDS_AFTER);
+    assert_eq!(
+        all.len(),
+        3,
+        "what there is nothing to tell of spoils an average: {all:?}"
+    );
+    assert!(
+        [quoted, others, sales]
+            .iter()
+            .all(|line| all.iter().any(|told| told == line)),
+        "{all:?}"
+    );
+    recorder.told.end(&[("tenant", "acme"), ("queue", "sales")]);
+    assert!(!series(ENDS_AFTER).iter().any(|line| line == sales));
+    recorder.told.end(&[("tenant", "acme")]);
+    assert_eq!(series(ENDS_AFTER), [others]);
+    assert_eq!(series(Duration::ZERO), [""; 0], "nobody tells it any more");
+    metrics::with_local_recorder(&recorder, || {
+        queue_oldest_wait_seconds("other", "sales", Duration::ZERO)
+    });
+    assert_eq!(series(ENDS_AFTER), [others], "it is told again");
+}
+
+#[test]
+fn every_rendered_metric_is_in_the_table() {
+    let names: BTreeSet<&str> = METRICS.iter().map(|metric| metric.name).collect();
+    for line in rendered().lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
+        let name = line.split(' ').next().unwrap();
+        assert!(names.contains(name) || name.starts_with("process_"), "{name}");
+    }
+}
+
+#[test]
+fn names_follow_the_rules() {
+    let mut seen = BTreeSet::new();
+    for metric in METRICS {
+        let name = metric.name;
+        assert!(seen.insert(name), "{name} is there twice");
+        assert!(
+            name.starts_with("kaiwa_") && name.chars().all(|c| c.is_ascii_lowercase() || c == '_'),
+            "{name}"
+        );
+        assert_eq!(metric.kind == Kind::Counter, name.ends_with("_total"), "{name}");
+        for suffix in ["_count", "_sum", "_bucket", "_ms", "_millis"] {
+            assert!(!name.ends_with(suffix), "{name}");
+        }
+        assert!(metric.help.ends_with('.'), "{name}");
+    }
+}
+
+/// Names of metrics in the sources of a crate.
+fn names_in(folder: &Path, found: &mut BTreeSet<String>) {
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            names_in(&path, found);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            for macro_name in ["counter!(", "gauge!(", "histogram!("] {
+                for call in text.split(macro_name).skip(1) {
+                    let quoted = call
+                        .trim_start()
+                        .strip_prefix('"')
+                        .and_then(|rest| rest.split('"').next());
+                    found.extend(quoted.filter(|name| name.starts_with("kaiwa_")).map(str::to_owned));
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn every_metric_in_the_sources_is_in_the_table() {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut found = BTreeSet::new();
+    for name in ["node/runtime/src", "cluster/src"] {
+        names_in(&crates.join(name), &mut found);
+    }
+    assert!(found.len() > own().count() / 2, "{found:?}");
+    let known: BTreeSet<&str> = METRICS.iter().map(|metric| metric.name).collect();
+    let unknown: Vec<&String> = found.iter().filter(|name| !known.contains(name.as_str())).collect();
+    assert!(
+        unknown.is_empty(),
+        "not described in node/runtime/src/metrics/table.rs: {unknown:?}"
+    );
+}
+
+/// A function that nobody calls describes what the product never tells.
+#[test]
+fn every_function_is_called_by_the_product() {
+    fn all(folder: &Path, text: &mut String) {
+        for entry in std::fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() && !path.ends_with("tests") {
+                all(&path, text);
+            } else if path.extension().is_some_and(|extension| extension == "rs") && !path.ends_with("tests.rs") {
+                text.push_str(&std::fs::read_to_string(path).unwrap());
+            }
+        }
+    }
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut text = String::new();
+    all(&source.join("../.."), &mut text);
+    let own = std::fs::read_to_string(source.join("metrics.rs")).unwrap();
+    for function in own.split("\npub fn ").skip(1).filter_map(|rest| rest.split('(').next()) {
+        let is_call = |rest: &str| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_');
+        let name = format!("metrics::{function}");
+        let mut calls = text.split(&name).skip(1);
+        // `render` and the like are called where they stand, too.
+        let here = own.matches(&format!("    {function}(")).count() > 0;
+        assert!(here || calls.any(is_call), "nobody calls `metrics::{function}`");
+    }
+}
+
+#[test]
+fn what_is_there_from_the_start_is_a_counter_of_the_table() {
+    for (name, _) in table::AT_START {
+        let known = METRICS.iter().find(|metric| metric.name == *name);
+        assert!(known.is_some_and(|metric| metric.kind == Kind::Counter), "{name}");
+    }
+}
+
+/// With `KAIWA_METRICS_TO=file`, what a node renders is written there, for `promtool check metrics < file`.
+#[test]
+fn the_exposition_ends_its_lines() {
+    let text = rendered();
+    if let Some(path) = std::env::var_os("KAIWA_METRICS_TO") {
+        std::fs::write(path, &text).unwrap();
+    }
+    assert!(text.ends_with('\n'));
+}
+
+#[test]
+fn the_list_of_metrics_is_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
+    if std::env::var_os("KAIWA_UPDATE").is_some() {
+        std::fs::write(&path, table::document()).unwrap();
+    }
+    let written = std::fs::read_to_string(&path).unwrap_or_default();
+    assert!(
+        written == table::document(),
+        "docs/metrics.md is out of date: run the test with KAIWA_UPDATE=1"
+    );
+}
+
+/// What is watched is there, and who is woken finds what to do.
+#[test]
+fn alerts_name_metrics_that_exist_and_have_runbooks() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
+    let (alerts, runbooks) = (read("ops/prometheus/alerts.yml"), read("docs/runbooks.md"));
+    let after = |text: &str, mark: &str| -> BTreeSet<String> {
+        let lines = text.lines().filter_map(|line| line.trim().strip_prefix(mark));
+        lines.map(str::to_owned).collect()
+    };
+    let names = after(&alerts, "- alert: ");
+    assert!(!names.is_empty());
+    assert_eq!(names, after(&runbooks, "## "));
+    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    for expression in after(&alerts, "expr: ") {
+        for word in expression
+            .split(|c| !is_word(c))
+            .filter(|word| word.starts_with("kaiwa_"))
+        {
+            let of_histogram = ["_bucket", "_sum", "_count"]
+                .iter()
+                .find_map(|end| word.strip_suffix(end));
+            let known = |name: &str| METRICS.iter().any(|metric| metric.name == name);
+            assert!(known(word) || of_histogram.is_some_and(known), "{word}");
+        }
+    }
+}
+
+/// An alert on `le="0.01"` never fires where no bucket ends there.
+#[test]
+fn alerts_and_dashboards_ask_for_buckets_that_there_are() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ops");
+    let mut looked = 0;
+    for file in [
+        "prometheus/alerts.yml",
+        "grafana/kaiwa-cluster.json",
+        "grafana/kaiwa-overview.json",
+    ] {
+        let text = std::fs::read_to_string(root.join(file)).unwrap().replace('\\', "");
+        for (at, _) in text.match_indices("_bucket{") {
+            let name = text[..at]
+                .rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+                .next()
+                .unwrap();
+            let labels = &text[at..at + text[at..].find('}').unwrap()];
+            let Some((_, edge)) = labels.split_once("le=\"") else {
+                continue;
+            };
+            let edge: f64 = edge[..edge.find('"').unwrap()].parse().unwrap();
+            let metric = METRICS.iter().find(|metric| metric.name == name);
+            let Some(Kind::Histogram(buckets)) = metric.map(|metric| metric.kind) else {
+                panic!("{file}: {name} is no histogram");
+            };
+            assert!(
+                buckets.unwrap_or(table::DURATION_BUCKETS_S).contains(&edge),
+                "{file}: {name} has no bucket up to {edge}"
+            );
+            looked += 1;
+        }
+    }
+    assert!(looked > 3, "{looked}");
+}

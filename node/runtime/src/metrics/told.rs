@@ -1,0 +1,131 @@
+//! Gauges that are told again every few seconds, of things that come and go: queues, tenants, shards, peers. The recorder keeps a
+//! series for ever, at its last value; here it ends when nobody tells it any more, and what there is nothing to tell of is left out.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use metrics::{Counter, Gauge, GaugeFn, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+use metrics_exporter_prometheus::PrometheusRecorder;
+use metrics_exporter_prometheus::formatting::{sanitize_label_value, write_help_line, write_type_line};
+use parking_lot::Mutex;
+
+use super::table::{Kind, METRICS};
+
+/// A series ends when it has not been told for so long: three times the longest pause between two reports.
+pub(super) const ENDS_AFTER: Duration = Duration::from_secs(30);
+
+/// The gauges. A cheap clone.
+#[derive(Clone, Default)]
+pub(super) struct Told(Arc<Mutex<BTreeMap<Key, Arc<Series>>>>);
+
+/// The value, and when it was told; NaN: there is nothing to tell.
+struct Series(Mutex<(f64, Instant)>);
+
+impl Series {
+    fn tell(&self, change: impl FnOnce(f64) -> f64) {
+        let mut told = self.0.lock();
+        *told = (change(told.0), Instant::now());
+    }
+}
+
+impl GaugeFn for Series {
+    fn increment(&self, value: f64) {
+        self.tell(|before| if before.is_nan() { value } else { before + value });
+    }
+
+    fn decrement(&self, value: f64) {
+        self.increment(-value);
+    }
+
+    fn set(&self, value: f64) {
+        self.tell(|_| value);
+    }
+}
+
+impl Told {
+    fn gauge(&self, key: &Key) -> Gauge {
+        let mut all = self.0.lock();
+        if let Some(series) = all.get(key) {
+            return Gauge::from_arc(Arc::clone(series));
+        }
+        let series = Arc::new(Series(Mutex::new((f64::NAN, Instant::now()))));
+        all.insert(key.clone(), Arc::clone(&series));
+        Gauge::from_arc(series)
+    }
+
+    /// Ends at once all series that have these labels.
+    pub(super) fn end(&self, labels: &[(&str, &str)]) {
+        let has = |key: &Key, (name, value): &(&str, &str)| {
+            key.labels()
+                .any(|label| label.key() == *name && label.value() == *value)
+        };
+        self.0
+            .lock()
+            .retain(|key, _| !labels.iter().all(|label| has(key, label)));
+    }
+
+    /// Appends them in Prometheus' text format; those that were not told for `ends_after` end.
+    pub(super) fn render_into(&self, text: &mut String, ends_after: Duration) {
+        let mut all = self.0.lock();
+        all.retain(|_, series| series.0.lock().1.elapsed() < ends_after);
+        let mut last = None;
+        for (key, series) in &*all {
+            let (name, value) = (key.name(), series.0.lock().0);
+            if value.is_nan() {
+                continue;
+            }
+            if last != Some(name) {
+                let described = METRICS.iter().find(|metric| metric.name == name);
+                write_help_line(text, name, None, None, described.map_or("", |metric| metric.help));
+                write_type_line(text, name, None, None, "gauge");
+                last = Some(name);
+            }
+            let labels: Vec<String> = key
+                .labels()
+                .map(|label| format!("{}=\"{}\"", label.key(), sanitize_label_value(label.value())))
+                .collect();
+            let _ = match labels.is_empty() {
+                true => writeln!(text, "{name} {value}"),
+                false => writeln!(text, "{name}{{{}}} {value}", labels.join(",")),
+            };
+        }
+    }
+}
+
+/// The process' recorder: Prometheus', and for what the table calls [`Kind::Told`] the above.
+pub(super) struct Recorders {
+    pub(super) others: PrometheusRecorder,
+    pub(super) told: Told,
+}
+
+impl Recorder for Recorders {
+    fn describe_counter(&self, name: KeyName, unit: Option<Unit>, help: SharedString) {
+        self.others.describe_counter(name, unit, help);
+    }
+
+    fn describe_gauge(&self, name: KeyName, unit: Option<Unit>, help: SharedString) {
+        self.others.describe_gauge(name, unit, help);
+    }
+
+    fn describe_histogram(&self, name: KeyName, unit: Option<Unit>, help: SharedString) {
+        self.others.describe_histogram(name, unit, help);
+    }
+
+    fn register_counter(&self, key: &Key, metadata: &Metadata<'_>) -> Counter {
+        self.others.register_counter(key, metadata)
+    }
+
+    fn register_gauge(&self, key: &Key, metadata: &Metadata<'_>) -> Gauge {
+        let is_told = |metric: &&crate::metrics::table::Metric| metric.kind == Kind::Told && metric.name == key.name();
+        match METRICS.iter().find(is_told) {
+            Some(_) => self.told.gauge(key),
+            None => self.others.register_gauge(key, metadata),
+        }
+    }
+
+    fn register_histogram(&self, key: &Key, metadata: &Metadata<'_>) -> Histogram {
+        self.others.register_histogram(key, metadata)
+    }
+}

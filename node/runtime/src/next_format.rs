@@ -1,0 +1,92 @@
+//! A test-only log format that lets one binary play both builds of a rolling upgrade.
+//!
+//! In the next format every command begins with a marker byte, so the current build cannot decode it. A process selects a
+//! build with the environment variable `FAILPOINTS`:
+//!
+//! | `FAILPOINTS` | The process behaves like |
+//! |---|---|
+//! | `format::next_build=return` | the next release, which reads `VERSION + 1` and uses the next format once that version is on |
+//! | `format::unversioned_change=return` | a faulty release, which uses the next format without a new version |
+//!
+//! Without the feature `failpoints` of the crate `fail`, both switches are compiled out and this module changes nothing.
+
+use std::io::{Read, self};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cluster::codec::CodecError;
+use cluster::state_machine::{Applied, Batch, SnapshotWriter, StateMachine, Validator};
+use cluster::version::Versions;
+use routing::command::VERSION;
+
+/// Neither a schema of [`engine::store::codec`] nor a variant of [`engine::metadata::DirectoryCommand`].
+const MARKER: u8 = 250;
+
+/// Returns the version from which this process uses the next format, if it does.
+fn since() -> Option<u16> {
+    fail::fail_point!("format::next_build", |_| Some(VERSION + 1));
+    fail::fail_point!("format::unversioned_change", |_| Some(VERSION));
+    None
+}
+
+/// Returns the log versions that this process reads. They end at [`VERSION`] unless it runs as the next build.
+pub fn supported_versions() -> Versions {
+    Versions::up_to(since().unwrap_or(VERSION))
+}
+
+/// Converts an encoded command to the next format if this process uses that format in the version that `on` returns.
+pub fn encode(command: Bytes, on: impl FnOnce() -> u16) -> Bytes {
+    match since() {
+        Some(since) if on() >= since => [&[MARKER], &command[..]].concat().into(),
+        _ => command,
+    }
+}
+
+/// Adds a decoder for the next format to a state machine if this process uses that format.
+pub fn wrap(inner: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
+    match since() {
+        Some(since) => Box::new(NextFormat { inner, since }),
+        None => inner,
+    }
+}
+
+struct NextFormat {
+    inner: Box<dyn StateMachine>,
+    since: u16,
+}
+
+impl StateMachine for NextFormat {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        let unmarked = |command: &Bytes| command.slice(usize::from(command.starts_with(&[MARKER]))..);
+        let commands: Vec<Bytes> = batch.commands.iter().map(unmarked).collect();
+        self.inner.apply(Batch {
+            version: batch.version.min(VERSION),
+            commands: &commands,
+            ..batch
+        })
+    }
+
+    fn validator(&self) -> Validator {
+        let (inner, since) = (self.inner.validator(), self.since);
+        Arc::new(move |command| match command {
+            [MARKER, unmarked @ ..] => inner(unmarked).map(|_| since),
+            _ => inner(command),
+        })
+    }
+
+    fn digest(&self) -> u64 {
+        self.inner.digest()
+    }
+
+    fn snapshot(&mut self) -> SnapshotWriter {
+        self.inner.snapshot()
+    }
+
+    fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
+        self.inner.restore(from)
+    }
+
+    fn restored_at(&mut self, index: u64) {
+        self.inner.restored_at(index);
+    }
+}

@@ -1,0 +1,145 @@
+//! How fast each customer and agent may ask, by REST and by all of their sockets together.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use protocol::access::Identity;
+use routing::command::Principal;
+use routing::ids::TenantId;
+use tokio::time::Instant;
+
+/// Principals before those who ask for nothing are forgotten for the first time.
+const FORGET_FROM: usize = 1_024;
+
+/// The allowances of a node's callers. A cheap clone.
+#[derive(Clone, Debug)]
+pub struct Rates {
+    per_second: f64,
+    burst: f64,
+    known: Arc<Mutex<Known>>,
+}
+
+#[derive(Debug)]
+struct Known {
+    buckets: HashMap<(TenantId, Principal), Allowance>,
+    forget_at: usize,
+}
+
+/// What one principal may still ask for now. A cheap clone.
+#[derive(Clone, Debug)]
+pub struct Allowance(Arc<Mutex<Bucket>>);
+
+impl Rates {
+    /// So many a second, and so many at once.
+    pub fn new(per_second: u64, burst: u64) -> Self {
+        Self {
+            per_second: per_second.max(1) as f64,
+            burst: burst.max(1) as f64,
+            known: Arc::new(Mutex::new(Known {
+                buckets: HashMap::new(),
+                forget_at: FORGET_FROM,
+            })),
+        }
+    }
+
+    /// That of a caller.
+    pub fn of(&self, identity: &Identity) -> Allowance {
+        let mut known = self.known.lock();
+        if known.buckets.len() >= known.forget_at {
+            let now = Instant::now();
+            // Who has a socket holds on to theirs; who has all of it back is as good as new.
+            let in_use = |one: &Allowance| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
+            known.buckets.retain(|_, one| in_use(one));
+            known.forget_at = (2 * known.buckets.len()).max(FORGET_FROM);
+        }
+        let bucket = || {
+            Allowance(Arc::new(Mutex::new(Bucket {
+                per_second: self.per_second,
+                burst: self.burst,
+                level: self.burst,
+                at: Instant::now(),
+            })))
+        };
+        let whose = (identity.tenant, identity.principal());
+        known.buckets.entry(whose).or_insert_with(bucket).clone()
+    }
+}
+
+impl Allowance {
+    /// Takes one. `Err`: milliseconds until there is one.
+    pub fn take(&self, now: Instant) -> Result<(), u64> {
+        let mut bucket = self.0.lock();
+        if bucket.fill(now) < 1.0 {
+            return Err(((1.0 - bucket.level) / bucket.per_second * 1_000.0).ceil() as u64);
+        }
+        bucket.level -= 1.0;
+        Ok(())
+    }
+}
+
+/// A token bucket.
+#[derive(Debug)]
+struct Bucket {
+    per_second: f64,
+    burst: f64,
+    level: f64,
+    at: Instant,
+}
+
+impl Bucket {
+    fn fill(&mut self, now: Instant) -> f64 {
+        let passed = now.saturating_duration_since(self.at).as_secs_f64();
+        self.at = self.at.max(now);
+        self.level = (self.level + passed * self.per_second).min(self.burst);
+        self.level
+    }
+}
+
+/// The address under which a client's requests are rate limited. The listener adds it to each request's extensions.
+///
+/// An IPv6 address stands for its network.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientAddress(pub std::net::IpAddr);
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use routing::ids::CustomerId;
+
+    use super::*;
+    use protocol::access::Who;
+
+    fn customer(name: &str) -> Identity {
+        Identity {
+            tenant: TenantId(1),
+            who: Who::Customer(CustomerId(name.to_owned())),
+            signed: Arc::default(),
+        }
+    }
+
+    #[test]
+    fn an_allowance_is_one_whatever_it_is_used_for_and_fills_again() {
+        let rates = Rates::new(10, 2);
+        let (socket, rest) = (rates.of(&customer("ann")), rates.of(&customer("ann")));
+        let now = Instant::now();
+        assert_eq!(
+            [socket.take(now), rest.take(now), socket.take(now)],
+            [Ok(()), Ok(()), Err(100)]
+        );
+        assert_eq!(rates.of(&customer("bob")).take(now), Ok(()));
+        assert_eq!(rest.take(now + Duration::from_millis(100)), Ok(()));
+    }
+
+    #[test]
+    fn who_asks_for_nothing_is_forgotten() {
+        let rates = Rates::new(1, 10);
+        let held = rates.of(&customer("0"));
+        for n in 1..5 * FORGET_FROM {
+            rates.of(&customer(&n.to_string()));
+        }
+        assert!(rates.known.lock().buckets.len() <= FORGET_FROM);
+        assert!(Arc::ptr_eq(&rates.of(&customer("0")).0, &held.0));
+    }
+}

@@ -1,0 +1,274 @@
+//! A place in a bucket of an S3 compatible store: backups are kept there, and files of conversations.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use backon::{ExponentialBuilder, Retryable};
+use bytes::Bytes;
+use reqwest::{Method, RequestBuilder, Response, Url, header};
+use rusty_s3::{Bucket, S3Action, UrlStyle};
+use rusty_s3::actions::{CompleteMultipartUpload, CreateMultipartUpload, ListObjectsV2};
+
+pub use rusty_s3::Credentials;
+
+/// How long a signed request may take to begin.
+const SIGNED_FOR: Duration = Duration::from_secs(3_600);
+/// What of a large object goes with one request; more when there would be too many of them.
+const PART_BYTES: u64 = 64 << 20;
+const PARTS_MAX: u64 = 9_000;
+/// Before a request is sent for the second time; then twice as long each time.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+
+/// How long a store is waited for.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// A request that fails for a reason that passes is sent so often.
+    pub tries: u32,
+    /// Until it takes a connection.
+    pub connect: Duration,
+    /// Until it answers, and between any two pieces of an answer.
+    pub answer: Duration,
+}
+
+/// The store has not done what it was asked for.
+#[derive(Debug, thiserror::Error)]
+#[error("{why}")]
+struct Refusal {
+    why: String,
+    /// As every such store calls it; empty when none has answered.
+    code: String,
+    /// Whether the same request may succeed later.
+    is_transient: bool,
+}
+
+/// A place in a bucket.
+pub struct S3 {
+    bucket: Bucket,
+    credentials: Credentials,
+    /// Empty, or with a slash at its end.
+    prefix: String,
+    http: reqwest::Client,
+    patience: Patience,
+}
+
+impl S3 {
+    /// `place`: the bucket, or `bucket/prefix`. `url`: where the store is, unless it is Amazon's.
+    ///
+    /// # Errors
+    /// What is given makes no address.
+    pub fn new(
+        place: &str,
+        url: Option<&str>,
+        region: &str,
+        credentials: Credentials,
+        patience: Patience,
+    ) -> Result<Self> {
+        let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
+        let prefix = prefix.trim_matches('/');
+        let url = url.map_or_else(|| format!("https://s3.{region}.amazonaws.com"), str::to_owned);
+        let address = Url::parse(&url).with_context(|| url.clone())?;
+        Ok(Self {
+            bucket: Bucket::new(address, UrlStyle::Path, bucket.to_owned(), region.to_owned())
+                .map_err(|error| anyhow!("{url}: {error}"))?,
+            credentials,
+            prefix: if prefix.is_empty() {
+                String::new()
+            } else {
+                format!("{prefix}/")
+            },
+            http: reqwest::Client::builder()
+                .connect_timeout(patience.connect)
+                .read_timeout(patience.answer)
+                .build()?,
+            patience,
+        })
+    }
+
+    /// Sends a request until it is answered or refused for good. `range`: of an object.
+    async fn call(
+        &self,
+        method: Method,
+        url: impl Fn() -> Url,
+        body: impl Into<Bytes>,
+        range: Option<String>,
+    ) -> Result<Response, Refusal> {
+        let body: Bytes = body.into();
+        let attempt = || {
+            let mut request = self.http.request(method.clone(), url()).body(body.clone());
+            if let Some(range) = &range {
+                request = request.header(header::RANGE, range);
+            }
+            self.send(request)
+        };
+        let backoff = ExponentialBuilder::new()
+            .with_min_delay(FIRST_PAUSE)
+            .with_max_times(self.patience.tries.saturating_sub(1) as usize);
+        attempt.retry(backoff).when(|refusal| refusal.is_transient).await
+    }
+
+    async fn send(&self, request: RequestBuilder) -> Result<Response, Refusal> {
+        let store = self.bucket.base_url().origin().ascii_serialization();
+        let response = request.send().await.map_err(|error| Refusal {
+            // The URL is signed, so it must not appear in the error.
+            why: format!("{store}: {:#}", anyhow::Error::from(error.without_url())),
+            code: String::new(),
+            is_transient: true,
+        })?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        let text = response.text().await.unwrap_or_default();
+        Err(Refusal {
+            why: format!(
+                "{store} answered {status}: {}",
+                within("Message", &text).unwrap_or(&text)
+            ),
+            code: within("Code", &text).unwrap_or_default().to_owned(),
+            is_transient: status.is_server_error(),
+        })
+    }
+
+    /// Names and lengths of all that is here.
+    ///
+    /// # Errors
+    /// The store does not answer, or refuses.
+    pub async fn list(&self) -> Result<Vec<(String, u64)>> {
+        let (mut found, mut next) = (Vec::new(), None::<String>);
+        loop {
+            let url = || {
+                let mut list = self.bucket.list_objects_v2(Some(&self.credentials));
+                list.with_prefix(self.prefix.as_str());
+                if let Some(token) = &next {
+                    list.with_continuation_token(token.as_str());
+                }
+                list.sign(SIGNED_FOR)
+            };
+            let answer = self.call(Method::GET, url, "", None).await?.text().await?;
+            let page = ListObjectsV2::parse_response(&answer)?;
+            found.extend(page.contents.iter().filter_map(|object| {
+                // Names come as in an address.
+                let name = object.key.replace("%2F", "/");
+                let name = name.strip_prefix(&self.prefix)?.to_owned();
+                Some((name, object.size.unwrap_or(0)))
+            }));
+            next = page.next_continuation_token;
+            if next.is_none() {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// An object, or these bytes of it, as an answer whose body is still to come. `None`: there is no such object.
+    ///
+    /// # Errors
+    /// The store does not answer, or refuses.
+    pub async fn get(&self, name: &str, bytes: Option<(u64, u64)>) -> Result<Option<Response>> {
+        let name = format!("{}{name}", self.prefix);
+        let url = || self.bucket.get_object(Some(&self.credentials), &name).sign(SIGNED_FOR);
+        let range = bytes.map(|(from, until)| format!("bytes={from}-{}", until - 1));
+        match self.call(Method::GET, url, "", range).await {
+            Ok(answer) => Ok(Some(answer)),
+            Err(refusal) if refusal.code == "NoSuchKey" => Ok(None),
+            Err(refusal) => Err(refusal.into()),
+        }
+    }
+
+    /// Keeps an object, in the place of one that has the name already.
+    ///
+    /// # Errors
+    /// The store does not answer, or refuses: it may have the object all the same.
+    pub async fn put(&self, name: &str, object: Bytes) -> Result<()> {
+        let name = format!("{}{name}", self.prefix);
+        let url = || self.bucket.put_object(Some(&self.credentials), &name).sign(SIGNED_FOR);
+        self.call(Method::PUT, url, object, None).await?;
+        Ok(())
+    }
+
+    /// Removes an object; also when there is none.
+    ///
+    /// # Errors
+    /// The store does not answer, or refuses.
+    pub async fn remove(&self, name: &str) -> Result<()> {
+        let name = format!("{}{name}", self.prefix);
+        let url = || {
+            self.bucket
+                .delete_object(Some(&self.credentials), &name)
+                .sign(SIGNED_FOR)
+        };
+        match self.call(Method::DELETE, url, "", None).await {
+            Err(refusal) if refusal.code != "NoSuchKey" => Err(refusal.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Keeps a file of any length, in parts that become one object at the end: nobody ever sees half of it.
+    ///
+    /// # Errors
+    /// The file cannot be read, or the store does not answer, or refuses.
+    pub async fn put_file(&self, name: &str, from: &Path) -> Result<()> {
+        let (name, credentials) = (format!("{}{name}", self.prefix), Some(&self.credentials));
+        let mut file = File::open(from)?;
+        let part_bytes = PART_BYTES.max(file.metadata()?.len().div_ceil(PARTS_MAX));
+        let url = || self.bucket.create_multipart_upload(credentials, &name).sign(SIGNED_FOR);
+        let answer = self.call(Method::POST, url, "", None).await?.text().await?;
+        let upload = CreateMultipartUpload::parse_response(&answer)?;
+        let upload = upload.upload_id();
+
+        let send = async {
+            let mut marks = Vec::new();
+            loop {
+                let mut part = Vec::new();
+                (&mut file).take(part_bytes).read_to_end(&mut part)?;
+                if part.is_empty() && !marks.is_empty() {
+                    break;
+                }
+                let number = u16::try_from(marks.len() + 1)?;
+                let url = || {
+                    self.bucket
+                        .upload_part(credentials, &name, number, upload)
+                        .sign(SIGNED_FOR)
+                };
+                let answer = self.call(Method::PUT, url, part, None).await?;
+                let mark = answer
+                    .headers()
+                    .get(header::ETAG)
+                    .context("the store gave a part no ETag")?;
+                marks.push(mark.to_str()?.to_owned());
+            }
+            let complete = || {
+                let marks = marks.iter().map(String::as_str);
+                CompleteMultipartUpload::new(&self.bucket, credentials, &name, upload, marks)
+            };
+            let url = || complete().sign(SIGNED_FOR);
+            let answer = self.call(Method::POST, url, complete().body(), None).await?;
+            let answer = answer.text().await?;
+            // It may begin to answer before it knows: then the error is in a body with status 200.
+            ensure!(
+                !answer.contains("<Error>"),
+                "the store has not kept {name}: {}",
+                within("Message", &answer).unwrap_or(&answer)
+            );
+            Ok(())
+        };
+        let sent: Result<()> = send.await;
+        if sent.is_err() {
+            let url = || {
+                self.bucket
+                    .abort_multipart_upload(credentials, &name, upload)
+                    .sign(SIGNED_FOR)
+            };
+            let _ = self.call(Method::DELETE, url, "", None).await;
+        }
+        sent
+    }
+}
+
+/// What an error of the store says there, out of its XML.
+fn within<'a>(tag: &str, answer: &'a str) -> Option<&'a str> {
+    let (_, rest) = answer.split_once(&format!("<{tag}>"))?;
+    rest.split_once(&format!("</{tag}>")).map(|(text, _)| text)
+}

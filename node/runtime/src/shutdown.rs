@@ -1,0 +1,68 @@
+//! The closing handshake (RFC 6455, section 7) for all WebSockets that a node serves.
+
+use std::time::Duration;
+
+use axum::extract::ws::Message;
+use futures::{Stream, StreamExt};
+use protocol::frames::close;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Error;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
+
+/// The time limit for each step of closing: sending the close frame, and waiting for the peer's.
+pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Completes the handshake after either side has sent a close frame.
+///
+/// tungstenite only queues its reply to a close frame and writes it on the next read, so dropping the socket earlier makes the client
+/// report 1006. Reading also consumes the client's reply to our close frame, which would otherwise cause a TCP reset.
+pub async fn finish_close(stream: &mut (impl Stream<Item = Result<Message, axum::Error>> + Unpin)) {
+    let read_to_end = async { while let Some(Ok(_)) = stream.next().await {} };
+    let _ = timeout(CLOSE_TIMEOUT, read_to_end).await;
+}
+
+/// Returns the close code and reason for a read error, or `None` if the connection itself is broken.
+pub fn close_for(error: axum::Error) -> Option<(u16, &'static str)> {
+    match *error.into_inner().downcast::<Error>().ok()? {
+        Error::Capacity(_) => Some((close::TOO_LARGE, "frame_too_large")),
+        Error::Utf8(_) => Some((close::INVALID_DATA, "invalid_utf8")),
+        Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => None,
+        Error::Protocol(_) => Some((close::PROTOCOL_ERROR, "protocol_error")),
+        _ => None,
+    }
+}
+
+/// Lets a stopping node close its WebSockets before the process exits. Handlers get it as a request extension.
+#[derive(Clone, Default)]
+pub struct Shutdown(watch::Sender<bool>);
+
+impl Shutdown {
+    /// Tells all sockets to close and waits for their handshakes, for at most three seconds.
+    pub(crate) async fn close_sockets(&self) {
+        self.0.send_replace(true);
+        let _ = timeout(3 * CLOSE_TIMEOUT, self.0.closed()).await;
+    }
+}
+
+/// One socket's view of [`Shutdown`]. The node waits until it is dropped.
+pub struct ShutdownSignal(Option<watch::Receiver<bool>>);
+
+impl ShutdownSignal {
+    /// Subscribes to `shutdown`. Without one, the signal never fires.
+    pub(crate) fn new(shutdown: Option<&Shutdown>) -> Self {
+        Self(shutdown.map(|shutdown| shutdown.0.subscribe()))
+    }
+
+    pub(crate) fn has_fired(&self) -> bool {
+        self.0.as_ref().is_some_and(|stopping| *stopping.borrow())
+    }
+
+    /// Waits until the node stops. Cancel safe.
+    pub(crate) async fn fired(&mut self) {
+        match &mut self.0 {
+            Some(stopping) => _ = stopping.wait_for(|stopping| *stopping).await,
+            None => std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Traces by OTLP: the way of what was said, from one socket through the log to the others.
+//!
+//! ```text
+//!   command    on the node that took it: from the request to its acknowledgement
+//!   ├─ commit    on the shard's leader: from the stamp until it is applied, and goes out to the nodes that listen
+//!   └─ deliver   on each node with a reader: from the stamp until it is written to the socket
+//! ```
+//!
+//! Nodes carry nothing along for this: a trace's number follows from tenant, conversation and entry, which everybody knows who has a part in it,
+//! and so does the choice of which traces are recorded.
+
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result};
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::transport::NodeId;
+use opentelemetry::{InstrumentationScope, KeyValue};
+use opentelemetry::trace::{SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState};
+use opentelemetry_http::{HttpClient, HttpError, Request, Response};
+use opentelemetry_otlp::{WithExportConfig, WithHttpConfig};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
+use routing::command::Command;
+use routing::event::{Entry, EntryKind, Receipt};
+use routing::ids::{ConversationId, Millis, Seq, TenantId};
+use tokio::sync::{Mutex, mpsc};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::config::TracingSettings;
+use crate::workers::Workers;
+
+/// Spans that wait for the collector, at most; more are let fall.
+const WAITING_MAX: usize = 8_192;
+/// Spans in one request, at most.
+const BATCH_MAX: usize = 512;
+/// Between two requests.
+const PAUSE: Duration = Duration::from_secs(1);
+const ANSWER: Duration = Duration::from_secs(10);
+
+static TRACER: OnceLock<Tracer> = OnceLock::new();
+
+struct Tracer {
+    sample_one_in: u64,
+    spans: mpsc::Sender<SpanData>,
+    scope: InstrumentationScope,
+}
+
+/// A trace that is recorded.
+struct Trace {
+    tracer: &'static Tracer,
+    id: TraceId,
+    first: SpanId,
+}
+
+/// Begins to record, if the settings name a collector. Once per process.
+///
+/// # Errors
+/// There can be no client for it.
+pub fn install(settings: &TracingSettings, node: NodeId, workers: &Workers) -> Result<()> {
+    let Some(collector) = &settings.otlp_url else {
+        return Ok(());
+    };
+    let http = reqwest::Client::builder()
+        .timeout(ANSWER)
+        .tls_built_in_root_certs(collector.starts_with("https://"))
+        .build()?;
+    let mut exporter = opentelemetry_otlp::SpanExporter::builder()
+        .with_http()
+        .with_http_client(Client(http))
+        .with_endpoint(format!("{collector}/v1/traces"))
+        .build()
+        .context("tracing.otlp_url")?;
+    let resource = Resource::builder_empty().with_attributes([
+        KeyValue::new("service.name", "kaiwa"),
+        KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
+        KeyValue::new("service.instance.id", node.to_string()),
+    ]);
+    exporter.set_resource(&resource.build());
+    let (spans, waiting) = mpsc::channel(WAITING_MAX);
+    let tracer = Tracer {
+        sample_one_in: settings.sample_one_in,
+        spans,
+        scope: InstrumentationScope::builder("kaiwa").build(),
+    };
+    if TRACER.set(tracer).is_ok() {
+        let (exporter, waiting) = (Arc::new(exporter), Arc::new(Mutex::new(waiting)));
+        workers.spawn("trace_export", move || export(exporter.clone(), waiting.clone()));
+    }
+    Ok(())
+}
+
+async fn export(exporter: Arc<opentelemetry_otlp::SpanExporter>, waiting: Arc<Mutex<mpsc::Receiver<SpanData>>>) {
+    let mut waiting = waiting.lock().await;
+    let mut is_taken = true;
+    loop {
+        let mut batch = Vec::new();
+        if waiting.recv_many(&mut batch, BATCH_MAX).await == 0 {
+            return;
+        }
+        let is_full = batch.len() == BATCH_MAX;
+        match exporter.export(batch).await {
+            Err(error) if is_taken => {
+                tracing::warn!(%error, "the collector takes no traces: they are let fall until it does");
+                is_taken = false;
+            }
+            Ok(()) if !is_taken => {
+                tracing::info!("the collector takes traces again");
+                is_taken = true;
+            }
+            _ => {}
+        }
+        if !is_full {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+/// When something begins that [`command`] may tell of; `None` when nothing is recorded.
+pub fn begin() -> Option<SystemTime> {
+    TRACER.get().map(|_| SystemTime::now())
+}
+
+/// What people see of a command; `None` for what is in no conversation.
+pub fn name_of(command: &Command) -> Option<&'static str> {
+    Some(match command {
+        Command::StartConversation { .. } | Command::StartOutbound(_) => "start",
+        Command::PostMessage { .. } | Command::Receive { .. } | Command::BeginOutbound { .. } => "message",
+        Command::PostNote { .. } | Command::Mention { .. } => "note",
+        Command::PostWhisper { .. } => "whisper",
+        _ => return None,
+    })
+}
+
+/// A command was acknowledged. Its repeats are in no trace.
+pub fn command(tenant: TenantId, name: &'static str, began: SystemTime, receipt: &Receipt) {
+    let (Some(conversation), Some(seq), false) = (receipt.conversation, receipt.seq, receipt.repeated) else {
+        return;
+    };
+    if let Some(trace) = trace(tenant, conversation, seq) {
+        tracing::debug!(trace = %trace.id, %conversation, seq, "{name}: acknowledged");
+        let about = about(tenant, conversation, seq);
+        trace.record(name, SpanKind::Server, began, about);
+    }
+}
+
+/// An entry was applied on its shard's leader, and goes out to those who listen.
+pub fn committed(tenant: TenantId, entry: &Entry) {
+    let is_said = matches!(
+        entry.kind,
+        EntryKind::Message { .. } | EntryKind::Note { .. } | EntryKind::Whisper { .. }
+    );
+    if is_said && let Some(trace) = trace(tenant, entry.conversation, entry.seq) {
+        let about = about(tenant, entry.conversation, entry.seq);
+        trace.record("commit", SpanKind::Internal, time_of(entry.at_ms), about);
+    }
+}
+
+/// An entry goes to a socket of somebody in this role.
+pub fn delivered(tenant: TenantId, conversation: ConversationId, seq: Seq, at_ms: Millis, role: &'static str) {
+    if let Some(trace) = trace(tenant, conversation, seq) {
+        tracing::debug!(trace = %trace.id, %conversation, seq, role, "delivered");
+        let mut about = about(tenant, conversation, seq);
+        about.push(KeyValue::new("kaiwa.role", role));
+        trace.record("deliver", SpanKind::Producer, time_of(at_ms), about);
+    }
+}
+
+fn time_of(at_ms: Millis) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(at_ms)
+}
+
+fn about(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Vec<KeyValue> {
+    vec![
+        KeyValue::new("kaiwa.tenant", tenant.to_string()),
+        KeyValue::new("kaiwa.conversation", conversation.to_string()),
+        KeyValue::new("kaiwa.seq", seq as i64),
+    ]
+}
+
+/// The trace of an entry, if it is one of those that are recorded.
+fn trace(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Option<Trace> {
+    let tracer = TRACER.get()?;
+    let mut named = [0; 40];
+    named[..16].copy_from_slice(&tenant.0.to_be_bytes());
+    named[16..32].copy_from_slice(&conversation.0.to_be_bytes());
+    named[32..].copy_from_slice(&seq.to_be_bytes());
+    let number = xxh3_128(&named);
+    let (high, low) = ((number >> 64) as u64, number as u64);
+    high.is_multiple_of(tracer.sample_one_in).then(|| Trace {
+        tracer,
+        // 0 stands for none.
+        id: TraceId::from(number | 1),
+        first: SpanId::from(low | 1),
+    })
+}
+
+impl Trace {
+    /// Whatever people do begins a trace; the rest is within it. It ends now.
+    fn record(self, name: &'static str, kind: SpanKind, began: SystemTime, about: Vec<KeyValue>) {
+        let is_first = kind == SpanKind::Server;
+        let own = SpanId::from(rand::random::<u64>() | 1);
+        let (id, parent) = match is_first {
+            true => (self.first, SpanId::INVALID),
+            false => (own, self.first),
+        };
+        let span = SpanData {
+            span_context: SpanContext::new(self.id, id, TraceFlags::SAMPLED, false, TraceState::NONE),
+            parent_span_id: parent,
+            parent_span_is_remote: !is_first,
+            span_kind: kind,
+            name: name.into(),
+            start_time: began,
+            // The stamp is of the leader's clock.
+            end_time: SystemTime::now().max(began),
+            attributes: about,
+            dropped_attributes_count: 0,
+            events: SpanEvents::default(),
+            links: SpanLinks::default(),
+            status: Status::Unset,
+            instrumentation_scope: self.tracer.scope.clone(),
+        };
+        // A collector that is slow must not slow down people.
+        let _ = self.tracer.spans.try_send(span);
+    }
+}
+
+/// The client that everything else here has.
+#[derive(Debug)]
+struct Client(reqwest::Client);
+
+#[async_trait]
+impl HttpClient for Client {
+    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        let answer = self.0.execute(request.try_into()?).await?.error_for_status()?;
+        let status = answer.status();
+        let mut response = Response::new(answer.bytes().await?);
+        *response.status_mut() = status;
+        Ok(response)
+    }
+}

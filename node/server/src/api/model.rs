@@ -1,9 +1,0 @@
-//! What travels as JSON: snake_case mirrors of routing's types, with their conversions. Unknown fields are refused.
-//!
-//! Enumerations are written as routing's own serde writes them: `"none"`, or one field that names the variant
-//! (`{"timed": {"length_ms": 1}}`).
-
-pub mod conversation;
-pub mod person;
-pub mod report;
-pub mod why;

@@ -1,0 +1,27 @@
+//! The features of a node. To add a feature crate, list it here.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use automation::AutomationFeature;
+use channels::{ChannelsFeature, Lmtp};
+use engagement::EngagementFeature;
+use engine::Feature;
+use files::FilesFeature;
+use identity::IdentityFeature;
+use runtime::config::NodeConfig;
+use voice::VoiceFeature;
+use webhooks::WebhooksFeature;
+
+/// Returns every feature except the core API, which needs the running engine.
+pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec<Arc<dyn Feature>>> {
+    Ok(vec![
+        Arc::new(WebhooksFeature),
+        Arc::new(FilesFeature::new(&config.files).context("files.bucket")?),
+        Arc::new(ChannelsFeature { lmtp }),
+        Arc::new(AutomationFeature),
+        Arc::new(VoiceFeature),
+        Arc::new(IdentityFeature::new(config)),
+        Arc::new(EngagementFeature),
+    ])
+}

@@ -1,0 +1,54 @@
+//! Tests of the routes of all features together, on the in-memory backend.
+
+mod access_matrix;
+mod admin;
+mod audit;
+pub(crate) mod authorization;
+mod bad_input;
+mod customers;
+mod deleted_queue;
+mod erasure;
+mod feature_state;
+mod feed;
+mod lifecycle;
+mod mentions;
+mod openapi;
+mod participants;
+mod policy;
+mod policy_edit;
+mod resources;
+mod search;
+mod tags;
+mod unroutable;
+
+use std::sync::{Arc, LazyLock};
+
+use api::ApiFeature;
+use api::health::NodeControl;
+use api::openapi::Description;
+use engine::Feature;
+use runtime::config::settings;
+use serde_json::Value;
+use testing::Rig;
+
+fn features() -> Vec<Arc<dyn Feature>> {
+    let mut config = settings::blank();
+    config.auth.audience = "kaiwa".to_owned();
+    crate::features::all(&config, None).unwrap()
+}
+
+async fn rig() -> Rig {
+    Rig::new(features()).await
+}
+
+/// Returns the OpenAPI document that a node serves.
+fn openapi_document() -> &'static Value {
+    static DESCRIPTION: LazyLock<Description> = LazyLock::new(|| {
+        let rig = futures::executor::block_on(Rig::new(Vec::new()));
+        let node = rig.state.extension::<NodeControl>().clone();
+        let mut features = features();
+        features.push(Arc::new(ApiFeature { node }));
+        Description::new(features)
+    });
+    DESCRIPTION.document()
+}

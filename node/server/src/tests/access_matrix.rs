@@ -1,0 +1,552 @@
+//! Who may do what: the rights of people, by REST and WebSocket alike, as tables; and tests that try everybody at everything.
+//!
+//! What there is comes from the API's own description: the OpenAPI document, and the names of the frames. A route or a frame that is in
+//! none of the tables fails [`everything_is_in_a_table`], so whoever adds one says here whose it is.
+//!
+//! `+`: they may, when the phase allows it; it is done in at least one. `-`: never. Whoever may not see a conversation gets the same answer
+//! as for one that does not exist.
+
+mod cast;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::metadata::DirectoryState;
+use protocol::frames::ClientFrame;
+use serde_json::{Value, json};
+use testing::{AIKO, API_KEY, BERT, Got, Kept, QUEUE, Rig, agent, customer};
+
+use self::cast::{Line, PHASES, people, scene, strangers};
+use super::authorization::body_for;
+
+/// With a conversation (`/v1/conversations/{conversation}/…`), by REST and as a frame.
+///
+/// The customer is its own. The owner is the agent to whom it is offered, or who has it. A colleague serves its queue, and sees it while it waits
+/// or is put off. A guest is asked in, or consulted. A supervisor sees all of the tenant, and takes no part yet.
+const WITH_A_CONVERSATION: &str = "
+route                     frame               customer  owner  colleague  guest  supervisor
+GET                       follow              +         +      +          +      +
+GET entries               .                   +         +      +          +      +
+GET export                .                   +         +      +          +      +
+GET suggestion            .                   -         +      +          +      +
+GET why                   .                   -         +      +          +      +
+POST messages             message             +         +      -          -      +
+POST files                .                   +         +      -          -      +
+POST notes                note                -         +      -          +      +
+POST whispers             whisper             -         +      -          +      -
+PUT read                  read                +         +      -          +      +
+PATCH attributes          .                   +         +      -          -      +
+PATCH tags                .                   -         +      -          -      +
+POST external-participants  .                 -         +      -          -      +
+PUT push-subscription     .                   +         -      -          -      -
+POST close                close               +         +      -          -      +
+POST reopen               reopen              +         +      -          -      +
+POST pause                pause               -         +      -          -      -
+POST resume               resume              +         +      -          -      +
+POST transfer             transfer            -         +      -          -      +
+POST transfer/complete    complete_transfer   -         +      -          -      -
+POST override             .                   -         -      -          -      +
+POST assign               .                   -         -      -          -      +
+POST pull                 pull                -         -      +          -      +
+POST offer/accept         accept              -         +      -          -      -
+POST offer/decline        decline             -         +      -          -      -
+POST wrap-up/finish       finish_wrap_up      -         +      -          -      -
+POST wrap-up/extend       extend_wrap_up      -         +      -          -      -
+POST invitations          invite              -         +      -          -      -
+POST invitation/accept    answer_invitation   -         -      -          +      -
+POST invitation/decline   .                   -         -      -          +      -
+POST participants/remove  remove              -         +      -          -      -
+POST join                 join                -         -      -          -      +
+POST leave                leave               -         -      -          +      -
+POST schedule             schedule            +         +      -          -      +
+POST schedule/cancel      cancel_schedule     +         -      -          -      +
+POST callback             callback            +         -      -          -      +
+POST person               want_person         +         -      -          -      -
+POST rating               rate                +         -      -          -      -
+GET survey                .                   +         -      -          -      -
+";
+
+/// Without one, on the public listener. No token, and an API key: 401.
+const WITHOUT: &str = "
+route                     frame      customer  agent  supervisor
+GET /v1/availability      .          +         -      -
+GET /v1/channels          .          -         +      +
+GET /v1/conversations     .          +         +      +
+POST /v1/conversations    .          +         +      +
+.                         start      +         -      -
+GET /v1/customers         .          -         +      +
+GET /v1/customers/{customer}    .    -         +      +
+PATCH /v1/customers/{customer}  .    -         +      +
+GET /v1/customers/{customer}/conversations  .  -  +   +
+POST /v1/customers/{customer}/merge    .  -    +      +
+POST /v1/customers/{customer}/unmerge  .  -    +      +
+GET /v1/documents/{kind}  .          -         +      +
+GET /v1/me                .          +         +      +
+POST /v1/me/identify      .          +         -      -
+POST /v1/me/orders        .          +         -      -
+GET /v1/me/mentions       .          -         +      +
+POST /v1/me/mentions/seen  .         -         +      +
+PUT /v1/me/presence       presence   -         +      +
+POST /v1/me/sign-in       sign_in    -         +      +
+POST /v1/me/sign-out      sign_out   -         +      +
+.                         targets    -         +      +
+GET /v1/search            .          -         +      +
+GET /v1/reports           .          -         -      +
+GET /v1/policy            .          -         -      +
+GET /v1/policy/versions   .          -         -      +
+GET /v1/reports/board     .          -         -      +
+GET /v1/reports/day       .          -         -      +
+GET /v1/reports/feedback  .          -         -      +
+POST /v1/reports/replay   .          -         -      +
+GET /v1/reports/live      .          -         -      +
+";
+
+/// For anybody, without a token. `/metrics` is on the admin listener alone.
+const OPEN: [&str; 13] = [
+    "GET /livez",
+    "GET /readyz",
+    "GET /openapi.json",
+    "GET /metrics",
+    "GET /v1/surveys/{ticket}",
+    "POST /v1/surveys/{ticket}",
+    "GET /v1/login",
+    "GET /v1/login/back",
+    "POST /v1/login/renew",
+    "GET /v1/channels/{tenant}/{channel}",
+    "POST /v1/channels/{tenant}/{channel}",
+    "GET /v1/widgets/{tenant}/{widget}",
+    "POST /v1/widgets/{tenant}/{widget}",
+];
+
+/// As the file's conversation, or whoever sends it; `api/tests/files.rs` tries them.
+const OF_FILES: [&str; 5] = [
+    "DELETE /v1/files/{file}",
+    "GET /v1/files/{file}",
+    "GET /v1/files/{file}/link",
+    "HEAD /v1/files/{file}",
+    "PATCH /v1/files/{file}",
+];
+
+/// For staff who may see the conversation, and, for a note, write one; `api/tests/beside.rs` tries them.
+const BESIDE: [&str; 4] = [
+    "POST /v1/conversations/{conversation}/transcript",
+    "GET /v1/conversations/{conversation}/system",
+    "POST /v1/conversations/{conversation}/system/notes",
+    "POST /v1/text-messages/parts",
+];
+
+/// Articles are for everybody with a token, translations for staff; `api/tests/help.rs` tries them.
+const HELP: [&str; 3] = [
+    "POST /v1/articles/search",
+    "POST /v1/articles/votes",
+    "POST /v1/translations",
+];
+
+/// For those who are in a call, and for a telephone's bridge with its secret; `api/tests/telephone.rs` tries them.
+const OF_CALLS: [&str; 6] = [
+    "GET /v1/conversations/{conversation}/call",
+    "POST /v1/conversations/{conversation}/softphone",
+    "GET /v1/telephones/{tenant}/{telephone}/calls",
+    "POST /v1/telephones/{tenant}/{telephone}/calls",
+    "GET /v1/telephones/{tenant}/{telephone}/changes",
+    "POST /v1/telephones/{tenant}/{telephone}/files",
+];
+
+/// For supervisors; `api/tests/forgetting.rs` tries them.
+const FORGETTING: [&str; 2] = [
+    "DELETE /v1/conversations/{conversation}",
+    "DELETE /v1/customers/{customer}",
+];
+
+/// For API keys, on the admin listener: all that is under it.
+const FOR_API_KEYS: &str = "/v1/admin/";
+
+/// Frames that ask for no right: they greet, keep a connection alive, end what was allowed, or (`typing`) reach only who follows.
+const NO_RIGHT_NEEDED: [&str; 5] = ["hello", "ping", "pong", "unfollow", "typing"];
+
+/// For the customer and the owner; `company.rs` tries it.
+const BETWEEN_BROWSERS: [&str; 1] = ["signal"];
+
+struct Row {
+    route: Option<&'static str>,
+    frame: Option<&'static str>,
+    may: BTreeMap<&'static str, bool>,
+}
+
+fn table(text: &'static str) -> Vec<Row> {
+    let mut lines = text.trim().lines();
+    // Columns stand apart by two spaces at least.
+    let cells = |line: &'static str| line.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
+    let heading: Vec<_> = cells(lines.next().unwrap()).skip(2).collect();
+    let row = |line| {
+        let mut cells = cells(line);
+        let mut thing = || cells.next().filter(|thing| *thing != ".");
+        let (route, frame) = (thing(), thing());
+        let may: Vec<_> = cells
+            .map(|cell| match cell {
+                "+" => true,
+                "-" => false,
+                _ => panic!("`{cell}` in `{line}`"),
+            })
+            .collect();
+        assert_eq!(may.len(), heading.len(), "{line}");
+        let may = heading.iter().copied().zip(may).collect();
+        Row { route, frame, may }
+    };
+    lines.map(row).collect()
+}
+
+const CONVERSATION: &str = "/v1/conversations/{conversation}";
+
+/// `POST messages` → `POST /v1/conversations/{conversation}/messages`.
+fn whole(route: &str) -> String {
+    match route.split_once(' ') {
+        Some((method, act)) => format!("{method} {CONVERSATION}/{act}"),
+        None => format!("{route} {CONVERSATION}"),
+    }
+}
+
+/// Every operation of the API's description.
+fn routes() -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for (path, item) in crate::tests::openapi_document()["paths"].as_object().unwrap() {
+        let methods = item.as_object().unwrap().keys();
+        found.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
+    }
+    found
+}
+
+/// The types that frames have, as the reader of frames lists them.
+fn frames() -> BTreeSet<String> {
+    let refusal = serde_json::from_value::<ClientFrame>(json!({"type": "?"})).unwrap_err();
+    let known = refusal.to_string();
+    known.split('`').skip(3).step_by(2).map(str::to_owned).collect()
+}
+
+#[test]
+fn everything_is_in_a_table() {
+    let (with, without) = (table(WITH_A_CONVERSATION), table(WITHOUT));
+    let mut declared: Vec<String> = with.iter().filter_map(|row| row.route).map(whole).collect();
+    declared.extend(
+        without
+            .iter()
+            .filter_map(|row| row.route)
+            .chain(OPEN)
+            .chain(HELP)
+            .chain(OF_FILES)
+            .chain(OF_CALLS)
+            .chain(FORGETTING)
+            .chain(BESIDE)
+            .map(str::to_owned),
+    );
+    let all = routes();
+    let others: BTreeSet<_> = (all.iter())
+        .filter(|route| !route.contains(FOR_API_KEYS))
+        .cloned()
+        .collect();
+    assert!(all.len() > 80 && others.len() > 40, "{all:?}");
+    assert_eq!(
+        BTreeSet::from_iter(declared.clone()),
+        others,
+        "routes, and their rights"
+    );
+    assert_eq!(declared.len(), others.len(), "each once");
+
+    let rows = with.iter().chain(&without);
+    let declared: BTreeSet<_> = (rows.filter_map(|row| row.frame))
+        .chain(NO_RIGHT_NEEDED)
+        .chain(BETWEEN_BROWSERS)
+        .map(str::to_owned)
+        .collect();
+    assert_eq!(declared, frames(), "frames, and their rights");
+}
+
+/// What came of it. The text is all that the caller is told.
+struct Outcome {
+    done: bool,
+    text: String,
+}
+
+impl From<Got> for Outcome {
+    fn from(got: Got) -> Self {
+        let done = got.status.is_success();
+        assert!(done || got.status.as_u16() < 500, "{got:?}");
+        let text = got.text;
+        Self { done, text }
+    }
+}
+
+async fn by_rest(rig: &Rig, token: &str, route: &str, conversation: &str, epoch: Option<u64>) -> Outcome {
+    let route = whole(route);
+    let (method, path) = route.split_once(' ').unwrap();
+    let body = (method != "GET").then(|| {
+        let mut body = body_for(path, epoch.unwrap_or_default());
+        if epoch.is_none() {
+            body.as_object_mut().unwrap().remove("epoch");
+        }
+        body.to_string()
+    });
+    let path = path.replace("{conversation}", conversation);
+    Rig::send(&rig.public, Rig::request(method, &path, Some(token), body))
+        .await
+        .into()
+}
+
+fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> Value {
+    let mut frame = match kind {
+        "message" | "note" | "whisper" => json!({"body": {"text": "x"}}),
+        "read" => json!({"seq": 1}),
+        "transfer" => json!({"to": {"kind": "queue", "queue": QUEUE}}),
+        "decline" => json!({"reason": "busy"}),
+        "extend_wrap_up" => json!({"by_ms": 1}),
+        "invite" => json!({"agent": BERT, "role": "consult"}),
+        "answer_invitation" => json!({"accept": true}),
+        "join" => json!({"role": "monitor"}),
+        "remove" => json!({"agent": BERT}),
+        "complete_transfer" => json!({"to": BERT}),
+        "schedule" => json!({"schedule": {"at_ms": 90_000}}),
+        "callback" => json!({"contact": "+81 3 1234 5678"}),
+        "rate" => json!({"rating": 5}),
+        "start" => json!({"message": {"text": "x"}}),
+        "presence" => json!({"presence": {"state": "draining"}}),
+        _ => json!({}),
+    };
+    frame["type"] = json!(kind);
+    if !["follow", "read", "targets"].contains(&kind) {
+        frame["number"] = json!(0);
+    }
+    if !conversation.is_empty() {
+        frame["conversation"] = json!(conversation);
+    }
+    let (always, never) = (
+        ["accept", "decline", "finish_wrap_up", "extend_wrap_up"].contains(&kind),
+        [
+            "message",
+            "close",
+            "pause",
+            "transfer",
+            "invite",
+            "remove",
+            "complete_transfer",
+            "schedule",
+        ]
+        .contains(&kind),
+    );
+    if always || (never && epoch.is_some()) {
+        frame["epoch"] = json!(epoch.unwrap_or_default());
+    }
+    frame
+}
+
+async fn by_frame(line: &mut Line, kind: &str, conversation: &str, epoch: Option<u64>) -> Outcome {
+    let answer = line.say(frame_for(kind, conversation, epoch)).await;
+    Outcome {
+        done: answer["type"] == "ack" || answer["type"] == "targets",
+        text: format!("{} {}", answer["code"], answer["detail"]),
+    }
+}
+
+const MISSING: &str = "conv_00000000000000000000000000000099";
+
+/// One person tries one thing in one phase, with the epoch and without.
+struct Tries<'a> {
+    rig: &'a Rig,
+    conversation: &'a str,
+    epoch: u64,
+    token: &'a str,
+    line: Line,
+    kept: &'a Kept,
+    before: (u64, DirectoryState),
+}
+
+impl Tries<'_> {
+    /// Whether anything came of it. `hidden`: it does not exist for them.
+    async fn at(&mut self, row: &Row, hidden: bool, who: &str) -> [bool; 2] {
+        let mut done = [false; 2];
+        // To who does not see it the epoch makes no difference.
+        let epochs: &[_] = if hidden {
+            &[Some(self.epoch)]
+        } else {
+            &[Some(self.epoch), None]
+        };
+        for &epoch in epochs {
+            for (face, thing) in [row.route, row.frame].into_iter().enumerate() {
+                let Some(thing) = thing else { continue };
+                let mut outcomes = Vec::new();
+                for conversation in [self.conversation, MISSING] {
+                    if conversation == MISSING && !hidden {
+                        continue;
+                    }
+                    outcomes.push(match face {
+                        0 => by_rest(self.rig, self.token, thing, conversation, epoch).await,
+                        _ => by_frame(&mut self.line, thing, conversation, epoch).await,
+                    });
+                }
+                done[face] |= outcomes[0].done;
+                if hidden {
+                    assert!(!outcomes[0].done, "{who}: {thing}");
+                    assert_eq!(
+                        outcomes[0].text, outcomes[1].text,
+                        "{who}: {thing} tells that it exists"
+                    );
+                }
+                let changed = self.rig.node.rows_hash() != self.before;
+                assert!(
+                    !changed || outcomes[0].done,
+                    "{who}: {thing} was refused and changed something"
+                );
+                if changed {
+                    self.rig.node.put_back(self.kept);
+                }
+            }
+        }
+        done
+    }
+}
+
+#[tokio::test]
+async fn everybody_at_every_conversation() {
+    let rows = table(WITH_A_CONVERSATION);
+    let mut done: BTreeMap<(usize, &str), [bool; 2]> = BTreeMap::new();
+    for phase in PHASES {
+        let (rig, conversation, epoch) = scene(phase).await;
+        let kept = rig.node.keep();
+        for (who, token, sees) in people() {
+            let line = Line::open(&rig, &token).await;
+            let mut tries = Tries {
+                rig: &rig,
+                conversation: &conversation,
+                epoch,
+                token: &token,
+                line,
+                kept: &kept,
+                before: rig.node.rows_hash(),
+            };
+            // Who had it has been told of it, and hears how it stands when they are late.
+            let hidden = !sees.contains(&phase) && who != "owner";
+            for (at, row) in rows.iter().enumerate() {
+                let now = tries.at(row, hidden, &format!("{who}, {phase}")).await;
+                let so_far = done.entry((at, who)).or_default();
+                *so_far = [so_far[0] | now[0], so_far[1] | now[1]];
+            }
+        }
+        for (who, token) in strangers() {
+            let line = Line::open(&rig, &token).await;
+            let mut tries = Tries {
+                rig: &rig,
+                conversation: &conversation,
+                epoch,
+                token: &token,
+                line,
+                kept: &kept,
+                before: rig.node.rows_hash(),
+            };
+            for row in &rows {
+                tries.at(row, true, &format!("{who}, {phase}")).await;
+            }
+        }
+        for row in rows.iter().filter_map(|row| row.route) {
+            for nobody in ["", API_KEY, "not.a.token"] {
+                let got = by_rest(&rig, nobody, row, &conversation, Some(epoch)).await;
+                assert!(got.text.contains("\"status\":401"), "{nobody}: {row}: {}", got.text);
+            }
+        }
+    }
+    let mut wrong = Vec::new();
+    for ((at, who), done) in done {
+        let row = &rows[at];
+        for (thing, done) in [row.route, row.frame].into_iter().zip(done) {
+            if let Some(thing) = thing.filter(|_| done != row.may[who]) {
+                wrong.push(format!(
+                    "{who}: {thing}: {}",
+                    if done { "was done" } else { "was never done" }
+                ));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[tokio::test]
+async fn everybody_at_everything_else() {
+    let (rig, _, _) = scene("assigned").await;
+    let (kept, before) = (rig.node.keep(), rig.node.rows_hash());
+    let people = [
+        ("customer", customer("bob")),
+        ("agent", agent("dan")),
+        ("supervisor", testing::supervisor()),
+    ];
+    let mut wrong = Vec::new();
+    for row in table(WITHOUT) {
+        for (who, token) in &people {
+            let mut outcomes = Vec::new();
+            if let Some(route) = row.route {
+                let route = route.replace("{kind}", "canned_response").replace("{customer}", "ann");
+                let (method, path) = route.split_once(' ').unwrap();
+                let body = (method != "GET").then(|| match path {
+                    "/v1/conversations" if *who == "customer" => json!({"channel": "web_chat"}),
+                    "/v1/conversations" => json!({"channel": "web_chat", "customer": "eve"}),
+                    "/v1/me/identify" => json!({"visitor": customer("eve")}),
+                    "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"other": "eve"}),
+                    "/v1/me/orders" => json!({"id": "A7", "total": 9, "currency": "EUR"}),
+                    "/v1/reports/replay" => json!({"from_ms": 0, "until_ms": 900_000, "policies": [{}]}),
+                    "/v1/me/mentions/seen" => json!({"until": 1}),
+                    "/v1/me/presence" => json!({"presence": {"state": "draining"}}),
+                    _ => json!({}),
+                });
+                let asked = match path {
+                    "/v1/reports" | "/v1/reports/day" | "/v1/reports/feedback" => "?from_ms=0&until_ms=900000",
+                    "/v1/search" => "?text=parcel",
+                    _ => "",
+                };
+                let send = |token: &str| {
+                    let body = body.as_ref().map(Value::to_string);
+                    Rig::request(method, &format!("{path}{asked}"), Some(token), body)
+                };
+                let got = Rig::send(&rig.public, send(token)).await;
+                for nobody in ["", API_KEY] {
+                    assert_eq!(Rig::send(&rig.public, send(nobody)).await.status, 401, "{route}");
+                }
+                outcomes.push((route, got.status.is_success(), got.status == 403, got.text));
+            }
+            if let Some(frame) = row.frame {
+                let mut line = Line::open(&rig, token).await;
+                let got = by_frame(&mut line, frame, "", None).await;
+                outcomes.push((frame.to_owned(), got.done, got.text.contains("forbidden"), got.text));
+            }
+            for (thing, done, forbidden, text) in outcomes {
+                if done != row.may[who] || done == forbidden {
+                    wrong.push(format!("{who}: {thing}: {text}"));
+                }
+            }
+            if rig.node.rows_hash() != before {
+                assert!(row.may[who], "{who}: {:?} changed something", row.route);
+                rig.node.put_back(&kept);
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[tokio::test]
+async fn administration_is_for_api_keys_alone() {
+    let (rig, conversation, _) = scene("assigned").await;
+    let before = rig.node.rows_hash();
+    let tenant = testing::OURS.to_string();
+    for route in routes().iter().filter(|route| route.contains(FOR_API_KEYS)) {
+        let (method, path) = route.split_once(' ').unwrap();
+        let path = path
+            .replace("{tenant}", &tenant)
+            .replace("{conversation}", &conversation)
+            .replace("{agent}", &AIKO.to_string())
+            .replace("{queue}", &QUEUE.to_string());
+        let path = path.replace(['{', '}'], "");
+        let others = [customer("ann"), agent("aiko"), testing::supervisor(), String::new()];
+        for token in others {
+            let request = || Rig::request(method, &path, Some(&token), None);
+            assert_eq!(Rig::send(&rig.admin, request()).await.status, 401, "{route}");
+            let on_public = Rig::send(&rig.public, request()).await;
+            assert_eq!(on_public.problem(), (404, "unknown_route"), "{route}");
+        }
+    }
+    assert!(before == rig.node.rows_hash(), "something has changed");
+}

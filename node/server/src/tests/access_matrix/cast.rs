@@ -1,0 +1,287 @@
+//! Ann's conversation at each point of its life, the people around it, and their sockets without the sockets.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::extract::ws::Message;
+use engine::query::{AnyOutput, AnyQuery, self};
+use engine::service::backend::Authority;
+use engine::service::commands::{Core, Start};
+use engine::subscriptions::ListenAs;
+use engine::subscriptions::inbox::Inbox;
+use futures::StreamExt;
+use gateway::websocket::backend::{Backend, Caller, Guard};
+use gateway::websocket::connection::Connection;
+use gateway::websocket::node::caller_of;
+use gateway::websocket::outbound::Outbound;
+use protocol::frames::{FromClient, Resume};
+use protocol::token::Role;
+use routing::command::{Command, IdempotencyKey, PresenceChange, Reader};
+use routing::event::Receipt;
+use routing::ids::{AgentId, ConversationId, Epoch, Millis, TenantId};
+use routing::settings::{AgentSettings, Classification, Membership, QueueSettings, WrapUp};
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+use serde_json::{Value, json};
+use testing::{AIKO, BERT, OURS, OneNode, QUEUE, Rig, SUE, THEIRS, agent, customer, token};
+
+/// What may be said of a conversation's life. `asked` and `company`: assigned, and Bert is asked in, or consulted.
+pub(super) const PHASES: [&str; 9] = [
+    "waiting",
+    "scheduled",
+    "offered",
+    "assigned",
+    "asked",
+    "company",
+    "paused",
+    "wrap_up",
+    "closed",
+];
+
+/// The columns of the table: who they are, and when they may see Ann's conversation.
+pub(super) fn people() -> [(&'static str, String, &'static [&'static str]); 5] {
+    let with_aiko = &[
+        "waiting",
+        "scheduled",
+        "offered",
+        "assigned",
+        "asked",
+        "company",
+        "paused",
+        "wrap_up",
+    ];
+    [
+        ("customer", customer("ann"), &PHASES),
+        ("owner", agent("aiko"), with_aiko),
+        ("colleague", agent("cleo"), &["waiting", "scheduled"]),
+        ("guest", agent("bert"), &["asked", "company"]),
+        ("supervisor", testing::supervisor(), &PHASES),
+    ]
+}
+
+/// Who has nothing to do with it.
+pub(super) fn strangers() -> [(&'static str, String); 5] {
+    [
+        ("another customer", customer("bob")),
+        ("another agent", agent("dan")),
+        ("another tenant's customer", token(THEIRS, Role::Customer, "ann")),
+        ("another tenant's agent", token(THEIRS, Role::Agent, "aiko")),
+        ("another tenant's supervisor", token(THEIRS, Role::Supervisor, "sue")),
+    ]
+}
+
+/// Ann's conversation in this phase, and its epoch.
+pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
+    let rig = crate::tests::rig().await;
+    let wrap_up = WrapUp::Timed {
+        length_ms: 60_000,
+        extension_max_ms: 60_000,
+    };
+    let settings = QueueSettings {
+        wrap_up,
+        ..QueueSettings::named("support")
+    };
+    rig.run(OURS, Command::PutQueue { queue: QUEUE, settings });
+    for (number, name, queues) in [(14, "cleo", Some(QUEUE)), (15, "dan", None)] {
+        let core: &dyn Core = &*rig.node;
+        let Ok(Some(aiko)) = core.query(OURS, query::Agent(AIKO)).await else {
+            panic!("aiko is there");
+        };
+        let settings = AgentSettings {
+            name: name.to_owned(),
+            queues: Membership::plain(queues),
+            can_self_assign: true,
+            ..AgentSettings::clone(&aiko.settings)
+        };
+        let agent = AgentId(number);
+        rig.run(OURS, Command::PutAgent { agent, settings });
+        rig.run(OURS, sign_in(agent));
+    }
+    [BERT, SUE]
+        .into_iter()
+        .for_each(|agent| _ = rig.run(OURS, sign_in(agent)));
+    let (id, epoch) = lead_to(&rig, phase).await;
+    (rig, id, epoch)
+}
+
+fn sign_in(agent: AgentId) -> Command {
+    let presence = PresenceChange::Available;
+    Command::SignIn { agent, presence }
+}
+
+async fn lead_to(rig: &Rig, phase: &str) -> (String, u64) {
+    match phase {
+        "waiting" => return (rig.anns().await, 0),
+        "scheduled" => {
+            let body = json!({"channel": "web_chat", "schedule": {"at_ms": 90_000}});
+            let started = rig.post("/v1/conversations", &customer("ann"), body).await.ok();
+            return (started["receipt"]["conversation"].as_str().unwrap().to_owned(), 0);
+        }
+        "offered" => {
+            rig.run(OURS, sign_in(AIKO));
+            let id = rig.anns().await;
+            let Epoch(epoch) = rig.offer(&id, AIKO);
+            return (id, epoch);
+        }
+        _ => {}
+    }
+    let (id, epoch) = rig.anns_with_aiko().await;
+    let aiko = async |act: &str, body: Value| {
+        let path = format!("/v1/conversations/{id}/{act}");
+        rig.post(&path, &agent("aiko"), body).await.ok();
+    };
+    aiko("messages", json!({"epoch": epoch, "body": {"text": "Hello, Ann"}})).await;
+    if ["asked", "company"].contains(&phase) {
+        aiko("invitations", json!({"epoch": epoch, "agent": BERT, "role": "consult"})).await;
+    }
+    match phase {
+        "company" => {
+            let path = format!("/v1/conversations/{id}/invitation/accept");
+            rig.post(&path, &agent("bert"), json!({})).await.ok();
+        }
+        "paused" => aiko("pause", json!({"epoch": epoch})).await,
+        "wrap_up" => aiko("close", json!({"epoch": epoch})).await,
+        "closed" => {
+            aiko("close", json!({"epoch": epoch})).await;
+            aiko("wrap-up/finish", json!({"epoch": epoch})).await;
+        }
+        _ => {}
+    }
+    (id, epoch)
+}
+
+/// A gateway over the same state.
+pub(super) struct Sockets {
+    pub node: Arc<OneNode>,
+    pub authority: Arc<dyn Authority>,
+}
+
+#[async_trait]
+impl Core for Sockets {
+    async fn command(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> Result<Receipt, EngineError> {
+        self.node.command(tenant, key, command).await
+    }
+
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        self.node.query_any(tenant, query).await
+    }
+
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.node.settings_of(tenant, agent)
+    }
+}
+
+#[async_trait]
+impl Backend for Sockets {
+    async fn identify(&self, token: &str) -> Result<Caller, Problem> {
+        caller_of(&*self.authority, &*self.node, token).await
+    }
+
+    fn rights_version(&self) -> u64 {
+        0
+    }
+
+    fn is_as_before(&self, _: &Caller) -> bool {
+        true
+    }
+
+    async fn classify(&self, _: TenantId, _: &mut Start) -> Result<Classification, Problem> {
+        Ok(Classification {
+            queues: vec![QUEUE],
+            ..Classification::default()
+        })
+    }
+
+    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> Guard {
+        Box::new(())
+    }
+
+    fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> Guard {
+        Box::new(())
+    }
+
+    fn watch_drain(&self, _: Inbox) -> Guard {
+        Box::new(())
+    }
+
+    fn signal(&self, _: TenantId, _: ConversationId, _: Reader, _: &str) {}
+
+    fn typing(&self, _: TenantId, _: ConversationId, _: Reader, _: bool) {}
+
+    fn draining(&self) -> bool {
+        false
+    }
+
+    fn node(&self) -> u64 {
+        1
+    }
+
+    fn nodes(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn now_ms(&self) -> Millis {
+        0
+    }
+}
+
+/// A greeted connection.
+pub(super) struct Line {
+    connection: Connection,
+    out: Outbound,
+    number: u64,
+}
+
+impl Line {
+    pub(super) async fn open(rig: &Rig, token: &str) -> Self {
+        let backend: Arc<dyn Backend> = Arc::new(Sockets {
+            node: Arc::clone(&rig.node),
+            authority: Arc::clone(&rig.authority),
+        });
+        let caller = backend.identify(token).await.expect("a good token");
+        let to = Inbox::default();
+        let greeted = (Arc::new(caller), token.to_owned());
+        let mut line = Self {
+            connection: Connection::new(backend, greeted, 7, Resume::default(), to),
+            out: Outbound::new(usize::MAX),
+            number: 0,
+        };
+        line.settle().await;
+        line
+    }
+
+    async fn settle(&mut self) {
+        loop {
+            self.connection.start_reads(&self.out);
+            let Some(done) = self.connection.jobs.next().await else {
+                return;
+            };
+            self.connection.done(done, &mut self.out);
+        }
+    }
+
+    /// Says it; gives the answer.
+    pub(super) async fn say(&mut self, mut frame: Value) -> Value {
+        self.number += 1;
+        (frame["v"], frame["id"]) = (json!(1), json!(self.number));
+        if !frame["number"].is_null() {
+            frame["number"] = json!(self.number);
+        }
+        let read = FromClient::parse(&frame.to_string()).unwrap_or_else(|bad| panic!("{frame}: {bad}"));
+        self.connection.frame(read, &mut self.out);
+        self.settle().await;
+        let mut answer = Value::Null;
+        while let Some(Message::Text(text)) = self.out.pop() {
+            let said: Value = serde_json::from_str(&text).unwrap();
+            if said["id"] == self.number {
+                answer = said;
+            }
+        }
+        answer
+    }
+}

@@ -1,0 +1,90 @@
+//! The audit log: who is in it, and for what.
+
+use routing::audit::AuditVerifier;
+use serde_json::{Value, json};
+use testing::{AIKO, OURS, QUEUE, Rig, SUE, THEIRS, agent, customer, supervisor};
+
+/// The records after a number, which are right; without their hashes.
+async fn records(rig: &Rig, after: u64) -> Vec<Value> {
+    let got = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OURS}/audit?after={after}"), None)
+        .await;
+    assert_eq!(got.header("content-type"), Some("application/jsonl"), "{got:?}");
+    let mut verifier = AuditVerifier::default();
+    let read = |line: &str| {
+        verifier.read(line).unwrap();
+        let mut record: Value = serde_json::from_str(line).unwrap();
+        for name in ["number", "at_ms", "before", "hash"] {
+            assert!(record.as_object_mut().unwrap().remove(name).is_some(), "{line}");
+        }
+        record
+    };
+    got.text.lines().map(read).collect()
+}
+
+#[tokio::test]
+async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
+    let rig = crate::tests::rig().await;
+    let waiting = rig.anns().await;
+    let before = records(&rig, 0).await.len() as u64;
+    let path = |id: &str, what: &str| format!("/v1/conversations/{id}/{what}");
+    let look = |by: &str, id: &str| json!({ "by": by, "did": "look", "conversation": id });
+
+    // It waits in aiko's queue, and is not aiko's yet; bert does not see it.
+    rig.get(&path(&waiting, "entries"), &customer("ann")).await.ok();
+    rig.get(&path(&waiting, "entries"), &agent("aiko")).await.ok();
+    assert_eq!(rig.get(&path(&waiting, "entries"), &agent("bert")).await.status, 404);
+    let aiko = AIKO.to_string();
+    assert_eq!(records(&rig, before).await, [look(&aiko, &waiting)]);
+
+    rig.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
+    rig.offer(&waiting, AIKO);
+    let before = before + 1;
+    rig.get(&path(&waiting, "export"), &agent("aiko")).await.ok();
+    assert_eq!(records(&rig, before).await, [] as [Value; 0]);
+
+    // Whoever reads on makes no other record.
+    for what in ["entries", "entries?after=1", "export"] {
+        rig.get(&path(&waiting, what), &supervisor()).await.ok();
+    }
+    assert_eq!(records(&rig, before).await, [look(&SUE.to_string(), &waiting)]);
+}
+
+#[tokio::test]
+async fn whoever_changes_settings_is_in_it() {
+    let rig = crate::tests::rig().await;
+    let before = records(&rig, 0).await;
+    assert_eq!(before[0]["did"], "put_tenant");
+    let last = before.len() as u64;
+    let tenant = format!("/v1/admin/tenants/{OURS}");
+    let hello = json!({ "text": "my secret words" });
+    rig.admin("PUT", &format!("{tenant}/documents/canned_response/hello"), Some(hello))
+        .await
+        .ok();
+    rig.admin(
+        "PUT",
+        &format!("{tenant}/skills/billing"),
+        Some(json!({ "description": "" })),
+    )
+    .await
+    .ok();
+    let refused = rig.admin("DELETE", &format!("{tenant}/queues/{QUEUE}"), None).await;
+    assert!(refused.status.is_client_error(), "{refused:?}");
+    let now = records(&rig, last).await;
+    let expected = [
+        json!({ "by": "admin ops", "did": "change_documents", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
+        json!({ "by": "admin ops", "did": "put_skill", "skill": "billing", "policy_version": now[1]["policy_version"] }),
+    ];
+    assert_eq!(now, expected);
+
+    let page = |query: &str| format!("{tenant}/audit?{query}");
+    let one = rig.admin("GET", &page("limit=1&after=1"), None).await;
+    assert!(one.text.starts_with("{\"number\":2,") && one.text.lines().count() == 1);
+    let end = rig.admin("GET", &page(&format!("after={}", last + 2)), None).await;
+    assert_eq!((end.status.as_u16(), end.text.as_str()), (200, ""));
+    let bad = rig.admin("GET", &page("limit=0"), None).await;
+    assert_eq!(bad.problem(), (400, "bad_parameter"));
+    let theirs = format!("/v1/admin/tenants/{THEIRS}/audit");
+    let theirs = rig.admin("GET", &theirs, None).await;
+    assert!(!theirs.text.contains("billing"), "each tenant has its own");
+}

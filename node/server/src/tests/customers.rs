@@ -1,0 +1,210 @@
+//! Customers: what is told of them, and who is whom.
+
+use protocol::token::Role;
+use serde_json::{Value, json};
+use testing::{OURS, Rig, THEIRS, agent, customer, supervisor, token};
+
+async fn rig() -> Rig {
+    let rig = crate::tests::rig().await;
+    let fields = json!({ "changes": [
+        { "kind": "customer_field", "name": "plan", "document": { "choices": ["free", "gold"] } },
+        { "kind": "customer_field", "name": "orders", "document": { "type": "number" } },
+    ]});
+    let path = format!("/v1/admin/tenants/{OURS}/documents");
+    rig.admin("POST", &path, Some(fields)).await.ok();
+    rig
+}
+
+async fn tell(rig: &Rig, customer: &str, news: Value) -> Value {
+    let path = format!("/v1/customers/{customer}");
+    rig.call("PATCH", &path, &agent("aiko"), news).await.ok()
+}
+
+async fn known(rig: &Rig, customer: &str) -> Value {
+    rig.get(&format!("/v1/customers/{customer}"), &agent("aiko")).await.ok()
+}
+
+#[tokio::test]
+async fn what_is_told_of_a_customer_is_known_by_its_fields() {
+    let rig = rig().await;
+    let mail = |name: &str| json!({ "channel": "email", "address": format!("{name}@example.org") });
+    let news = json!({ "fields": { "plan": "free", "orders": 3 }, "add_addresses": [mail("ann"), mail("a.")] });
+    tell(&rig, "ann", news).await;
+    tell(
+        &rig,
+        "ann",
+        json!({ "fields": { "plan": "gold", "orders": null }, "remove_addresses": [mail("a.")] }),
+    )
+    .await;
+    let ann = known(&rig, "ann").await;
+    assert_eq!(
+        (&ann["fields"], &ann["addresses"]),
+        (&json!({ "plan": "gold" }), &json!([mail("ann")]))
+    );
+
+    let path = "/v1/customers/ann";
+    for (fields, code) in [
+        (json!({ "plann": "gold" }), "unknown_field"),
+        (json!({ "plan": "golden" }), "invalid_value"),
+        (json!({ "orders": "three" }), "invalid_value"),
+    ] {
+        let refused = rig
+            .call("PATCH", path, &agent("aiko"), json!({ "fields": fields }))
+            .await;
+        assert_eq!(refused.problem(), (422, code), "{refused:?}");
+    }
+    let found = rig
+        .get("/v1/customers?address=ann@example.org", &supervisor())
+        .await
+        .ok();
+    assert_eq!(found["customers"][0]["customer"], "ann");
+    let none = rig
+        .get("/v1/customers?address=a.@example.org", &supervisor())
+        .await
+        .ok();
+    assert_eq!(none["customers"], json!([]));
+    assert_eq!(
+        rig.get("/v1/customers/nobody", &supervisor()).await.problem(),
+        (404, "unknown_customer")
+    );
+}
+
+#[tokio::test]
+async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
+    let rig = rig().await;
+    let path = format!("/v1/admin/tenants/{OURS}/customers");
+    let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "known": { "fields": { "orders": n } } });
+    let all: Vec<Value> = (0..250).map(one).collect();
+    rig.admin("POST", &path, Some(json!({ "customers": all }))).await.ok();
+    let wrong = json!({ "customers": [one(1), { "customer": "x", "known": { "fields": { "plan": 5 } } }] });
+    let refused = rig.admin("POST", &path, Some(wrong)).await;
+    assert_eq!(
+        refused.json["errors"][0]["pointer"], "/customers/1/known/fields/plan",
+        "{refused:?}"
+    );
+
+    let (mut seen, mut cursor) = (Vec::new(), String::new());
+    loop {
+        let page = rig.admin("GET", &format!("{path}?limit=100{cursor}"), None).await.ok();
+        seen.extend(page["customers"].as_array().unwrap().clone());
+        match page["next_cursor"].as_str() {
+            Some(next) => cursor = format!("&cursor={}", next.replace(' ', "%20")),
+            None => break,
+        }
+    }
+    let mut orders: Vec<_> = seen.iter().filter_map(|one| one["fields"]["orders"].as_u64()).collect();
+    orders.sort_unstable();
+    assert!(orders.iter().copied().eq(0..250), "{orders:?}");
+}
+
+#[tokio::test]
+async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
+    let rig = rig().await;
+    for (name, plan) in [("ann", "gold"), ("guest", "free")] {
+        tell(&rig, name, json!({ "fields": { "plan": plan } })).await;
+        rig.post("/v1/conversations", &customer(name), json!({})).await.ok();
+    }
+    tell(&rig, "guest", json!({ "fields": { "orders": 2 } })).await;
+    let merge = |act: &str, who: &str| {
+        (
+            format!("/v1/customers/{who}/{act}"),
+            json!({ "other": if who == "ann" { "guest" } else { "ann" } }),
+        )
+    };
+    let (path, body) = merge("merge", "ann");
+    rig.post(&path, &agent("aiko"), body).await.ok();
+    for id in ["ann", "guest"] {
+        let one = known(&rig, id).await;
+        assert_eq!((&one["customer"], &one["others"]), (&json!("ann"), &json!(["guest"])));
+        assert_eq!(
+            one["fields"],
+            json!({ "plan": "gold", "orders": 2 }),
+            "what is said of ann counts more"
+        );
+        let path = format!("/v1/customers/{id}/conversations");
+        let begun = rig.get(&path, &supervisor()).await.ok();
+        let whose: Vec<_> = begun["conversations"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| one["customer"].clone())
+            .collect();
+        assert_eq!(whose, ["guest", "ann"], "the newest first");
+    }
+    let (path, body) = merge("merge", "guest");
+    assert_eq!(
+        rig.post(&path, &agent("aiko"), body).await.problem(),
+        (422, "already_merged")
+    );
+    let listed = rig.get("/v1/customers", &supervisor()).await.ok();
+    assert_eq!(listed["customers"].as_array().unwrap().len(), 1);
+
+    let (path, body) = merge("unmerge", "ann");
+    rig.post(&path, &agent("aiko"), body).await.ok();
+    assert_eq!(
+        known(&rig, "guest").await["fields"],
+        json!({ "plan": "free", "orders": 2 })
+    );
+    assert_eq!(known(&rig, "ann").await["fields"], json!({ "plan": "gold" }));
+}
+
+#[tokio::test]
+async fn a_visitor_who_signs_in_keeps_their_chat() {
+    let rig = rig().await;
+    let started = rig
+        .post(
+            "/v1/conversations",
+            &customer("guest-7"),
+            json!({ "message": { "text": "hello" } }),
+        )
+        .await;
+    let chat = format!(
+        "/v1/conversations/{}",
+        started.ok()["receipt"]["conversation"].as_str().unwrap()
+    );
+    assert_eq!(rig.get(&chat, &customer("ann")).await.status, 404);
+    for wrong in ["x".to_owned(), agent("aiko"), token(THEIRS, Role::Customer, "guest-7")] {
+        let refused = rig
+            .post("/v1/me/identify", &customer("ann"), json!({ "visitor": wrong }))
+            .await;
+        assert_eq!(refused.problem(), (422, "token_invalid"));
+    }
+    rig.post(
+        "/v1/me/identify",
+        &customer("ann"),
+        json!({ "visitor": customer("guest-7") }),
+    )
+    .await
+    .ok();
+    let shown = rig.get(&chat, &customer("ann")).await.ok();
+    assert_eq!((&shown["customer"], &shown["last_seq"]), (&json!("ann"), &json!(1)));
+    assert_eq!(
+        rig.get(&chat, &customer("guest-7")).await.status,
+        404,
+        "who they were is over"
+    );
+    let seen = rig.get(&format!("{chat}/entries"), &supervisor()).await.ok();
+    assert_eq!(
+        seen["entries"][1]["content"],
+        json!({ "kind": "identified", "was": "guest-7" })
+    );
+    assert_eq!(known(&rig, "guest-7").await["customer"], "ann");
+}
+
+#[tokio::test]
+async fn who_serves_a_customer_reads_what_they_have_asked_before() {
+    let rig = crate::tests::rig().await;
+    let first = format!("/v1/conversations/{}", rig.anns().await);
+    rig.post(&format!("{first}/close"), &customer("ann"), json!({}))
+        .await
+        .ok();
+    let entries = format!("{first}/entries");
+    let aiko = agent("aiko");
+    assert_eq!(rig.get(&entries, &aiko).await.problem(), (404, "unknown_conversation"));
+    rig.anns_with_aiko().await;
+    let read = rig.get(&entries, &aiko).await.ok();
+    assert!(!read["entries"].as_array().unwrap().is_empty());
+    let note = json!({ "body": { "text": "x" } });
+    let wrong = rig.post(&format!("{first}/notes"), &aiko, note).await;
+    assert_eq!(wrong.status.as_u16(), 404, "to read, and nothing else");
+}

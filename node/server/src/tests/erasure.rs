@@ -1,0 +1,41 @@
+//! What supervisors have forgotten.
+
+use serde_json::json;
+use testing::{OURS, Rig, agent, customer, supervisor};
+
+#[tokio::test]
+async fn supervisors_have_it_forgotten_once_it_is_closed() {
+    let rig = crate::tests::rig().await;
+    let (id, epoch) = rig.anns_with_aiko().await;
+    let path = format!("/v1/conversations/{id}");
+    let forget = async |path: &str, by: &str| rig.call("DELETE", path, by, json!(null)).await;
+    for by in [customer("ann"), agent("aiko")] {
+        assert_eq!(forget(&path, &by).await.status.as_u16(), 403);
+        assert_eq!(forget("/v1/customers/ann", &by).await.status.as_u16(), 403);
+    }
+    for path in [&path[..], "/v1/customers/ann"] {
+        assert_eq!(forget(path, &supervisor()).await.problem(), (409, "conversation_open"));
+    }
+    let close = rig
+        .post(&format!("{path}/close"), &agent("aiko"), json!({ "epoch": epoch }))
+        .await;
+    close.ok();
+    let finish = format!("{path}/wrap-up/finish");
+    rig.post(&finish, &agent("aiko"), json!({ "epoch": epoch })).await;
+    let forgotten = forget(&path, &supervisor()).await.ok();
+    assert_eq!(forgotten, json!({ "conversations": 1, "customers": [] }));
+    assert_eq!(rig.get(&path, &supervisor()).await.status.as_u16(), 404);
+    assert_eq!(forget(&path, &supervisor()).await.status.as_u16(), 404);
+
+    let feed = rig.admin("GET", &format!("/v1/admin/tenants/{OURS}/feed"), None).await;
+    let told = feed.ok();
+    let events = told["events"].as_array().unwrap();
+    assert_eq!(events.last().unwrap()["type"], "conversation.forgotten");
+    let began = events.iter().find(|event| event["type"] == "conversation.started");
+    assert_eq!(began.unwrap()["data"]["customer"], json!(null));
+
+    // That she was there is known still, until she is forgotten herself.
+    let forgotten = forget("/v1/customers/ann", &supervisor()).await.ok();
+    assert_eq!(forgotten, json!({ "conversations": 0, "customers": ["ann"] }));
+    assert_eq!(rig.get("/v1/customers/ann", &supervisor()).await.status.as_u16(), 404);
+}

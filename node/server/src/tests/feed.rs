@@ -1,0 +1,84 @@
+//! What a tenant's feed tells, and how it is gone on with.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use testing::{OURS, Rig, agent, customer};
+
+async fn read(rig: &Rig, query: &str) -> Value {
+    let path = format!("/v1/admin/tenants/{OURS}/feed?{query}");
+    rig.admin("GET", &path, None).await.ok()
+}
+
+fn types(page: &Value) -> Vec<&str> {
+    let events = page["events"].as_array().expect("events").iter();
+    events.map(|event| event["type"].as_str().expect("a type")).collect()
+}
+
+#[tokio::test]
+async fn what_happens_is_told_once_in_order() {
+    let rig = crate::tests::rig().await;
+    let before = read(&rig, "after=latest").await;
+    assert_eq!(types(&before), Vec::<&str>::new());
+    let (id, epoch) = rig.anns_with_aiko().await;
+    let say = json!({ "body": { "text": "On its way." }, "epoch": epoch });
+    let path = format!("/v1/conversations/{id}/messages");
+    rig.post(&path, &agent("aiko"), say).await.ok();
+
+    let after = before["next"].as_str().unwrap();
+    let all = read(&rig, &format!("after={after}")).await;
+    let expected = [
+        "conversation.started",
+        "agent.presence",
+        "conversation.joined",
+        "conversation.message",
+    ];
+    assert_eq!(types(&all), expected);
+    let said = &all["events"][3];
+    assert_eq!((&said["specversion"], &said["subject"]), (&json!("1.0"), &json!(id)));
+    assert_eq!(said["data"]["content"]["body"]["text"], "On its way.");
+
+    let cursor = all["events"][1]["id"].as_str().unwrap();
+    let rest = read(&rig, &format!("after={cursor}&limit=1")).await;
+    assert_eq!(rest["events"], json!([all["events"][2]]));
+    let rest = read(&rig, &format!("after={}", rest["next"].as_str().unwrap())).await;
+    assert_eq!(rest["events"], json!([said]));
+    let agents = read(&rig, &format!("after={after}&types=agent,conversation.mess")).await;
+    assert_eq!(types(&agents), ["agent.presence"], "whole words");
+    assert_eq!(agents["next"], all["next"], "what was passed over is behind");
+}
+
+#[tokio::test]
+async fn who_waits_is_told_when_something_happens() {
+    let rig = crate::tests::rig().await;
+    let latest = read(&rig, "after=latest").await;
+    let query = format!(
+        "after={}&types=conversation.started&wait_s=30",
+        latest["next"].as_str().unwrap()
+    );
+    let (told, ()) = tokio::join!(read(&rig, &query), async {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        rig.anns().await;
+    });
+    assert_eq!(types(&told), ["conversation.started"]);
+}
+
+#[tokio::test]
+async fn a_cursor_of_another_time_says_where_to_begin() {
+    let rig = crate::tests::rig().await;
+    let path = |after: &str| format!("/v1/admin/tenants/{OURS}/feed?after={after}");
+    let latest = read(&rig, "after=latest").await["next"].as_str().unwrap().to_owned();
+    let (incarnation, number) = latest.split_once('-').unwrap();
+    let gone = rig.admin("GET", &path(&format!("feedfeed-{number}")), None).await;
+    assert_eq!(gone.problem(), (410, "cursor_expired"));
+    assert!(gone.text.contains(&format!("`{incarnation}-0`")), "{}", gone.text);
+    for wrong in ["7", "latest-", &format!("{incarnation}-999999")] {
+        assert_eq!(
+            rig.admin("GET", &path(wrong), None).await.problem(),
+            (400, "bad_cursor"),
+            "{wrong}"
+        );
+    }
+    let all = rig.get(&path("latest"), &customer("ann")).await;
+    assert_eq!(all.status, 404, "only for administrators");
+}

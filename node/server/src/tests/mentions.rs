@@ -1,0 +1,47 @@
+//! Colleagues who are asked to look.
+
+use serde_json::json;
+use testing::{AIKO, BERT, Rig, agent, customer};
+
+#[tokio::test]
+async fn who_is_mentioned_reads_answers_and_is_told_until_they_have_seen_it() {
+    let rig = crate::tests::rig().await;
+    let (id, _) = rig.anns_with_aiko().await;
+    let path = format!("/v1/conversations/{id}");
+    let bert = agent("bert");
+    assert_eq!(rig.get(&path, &bert).await.problem().0, 404, "it is Aiko's");
+
+    let note = json!({ "body": { "text": "@bert do we have it in blue?" }, "mentions": [BERT] });
+    rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
+    let told = rig.get("/v1/me/mentions", &bert).await.ok();
+    let mention = &told["mentions"][0];
+    assert_eq!(
+        (
+            &mention["by"],
+            &mention["by_name"],
+            &mention["conversation"]["conversation"]
+        ),
+        (&json!(AIKO), &json!("aiko"), &json!(id))
+    );
+    assert_eq!(
+        mention["entry"]["content"]["body"]["text"],
+        "@bert do we have it in blue?"
+    );
+
+    let seen = rig.get(&path, &bert).await.ok();
+    assert_eq!(seen["mentioned"], json!([BERT]));
+    assert!(
+        !seen["attributes"].to_string().contains("mentioned"),
+        "it is told once: {seen}"
+    );
+    let answer = json!({ "body": { "text": "We do." } });
+    rig.post(&format!("{path}/notes"), &bert, answer.clone()).await.ok();
+    let to_the_customer = rig.post(&format!("{path}/messages"), &bert, answer).await;
+    assert_eq!(to_the_customer.problem().0, 403);
+    let seen = rig.get(&path, &customer("ann")).await.ok();
+    assert!(!seen.to_string().contains(&BERT.to_string()), "{seen}");
+
+    let until = json!({ "until": mention["agent_seq"] });
+    rig.post("/v1/me/mentions/seen", &bert, until).await.ok();
+    assert_eq!(rig.get("/v1/me/mentions", &bert).await.ok()["mentions"], json!([]));
+}

@@ -1,0 +1,314 @@
+//! The OpenAPI document: nothing missing, nothing dangling.
+
+use std::collections::BTreeSet;
+
+use axum::body::Body;
+use axum::http::Request;
+use serde_json::Value;
+use testing::{API_KEY, Rig, customer, supervisor};
+
+const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
+
+fn document() -> Value {
+    serde_json::to_value(crate::tests::openapi_document()).unwrap()
+}
+
+/// Every (path, method, operation).
+fn operations(document: &Value) -> Vec<(String, String, Value)> {
+    let mut found = Vec::new();
+    for (path, item) in document["paths"].as_object().unwrap() {
+        for (method, operation) in item.as_object().unwrap() {
+            assert!(
+                METHODS.contains(&method.as_str()) || method == "head",
+                "{method} {path}"
+            );
+            found.push((path.clone(), method.clone(), operation.clone()));
+        }
+    }
+    found
+}
+
+/// The paths that a router routes, read off its debug form: axum has no other way to list them.
+fn routed(router: &axum::Router) -> BTreeSet<String> {
+    let text = format!("{router:?}");
+    let quoted = text.split('"').skip(1).step_by(2);
+    quoted
+        .filter(|path| path.starts_with('/') && !path.contains("{*"))
+        .filter(|path| *path != "/")
+        .map(str::to_owned)
+        .collect()
+}
+
+fn concrete(path: &str) -> String {
+    path.replace("{conversation}", "conv_00000000000000000000000000000001")
+        .replace("{tenant}", "ten_00000000000000000000000000000001")
+        .replace("{calendar}", "cal_00000000000000000000000000000001")
+        .replace("{queue}", "que_00000000000000000000000000000001")
+        .replace("{agent}", "agt_00000000000000000000000000000001")
+        .replace("{node}", "1")
+        .replace("{shard}", "1")
+        .replace("{kid}", "a-key")
+        .replace("{skill}", "billing")
+        .replace("{file}", "file_00000000000000000000000000000001")
+}
+
+#[tokio::test]
+async fn documented_paths_are_the_routed_ones() {
+    let rig = crate::tests::rig().await;
+    let document = document();
+    // One route serves documents of all kinds, which are described one by one.
+    let of_any_kind = |path: &String| {
+        let kinds = policy::documents::KINDS.iter();
+        kinds.fold(path.clone(), |path, kind| {
+            path.replace(&format!("/documents/{}", kind.word), "/documents/{kind}")
+        })
+    };
+    let paths = document["paths"].as_object().unwrap().keys();
+    let documented: BTreeSet<String> = paths.map(of_any_kind).collect();
+    let (public, admin) = (routed(&rig.public), routed(&rig.admin));
+    assert!(
+        public.contains("/v1/conversations/{conversation}/entries"),
+        "the debug form has changed: {public:?}"
+    );
+    let both: BTreeSet<String> = public.union(&admin).cloned().collect();
+    assert_eq!(both, documented);
+    assert!(
+        public
+            .iter()
+            .all(|path| !path.starts_with("/v1/admin/") && path != "/metrics")
+    );
+    assert!(
+        admin
+            .iter()
+            .all(|path| path.starts_with("/v1/admin/") || !path.starts_with("/v1/"))
+    );
+}
+
+#[tokio::test]
+async fn every_documented_operation_is_there_and_every_other_method_is_refused_with_allow() {
+    let rig = crate::tests::rig().await;
+    let document = document();
+    for (path, item) in document["paths"].as_object().unwrap() {
+        let (router, key) = match path.starts_with("/v1/admin/") || path == "/metrics" {
+            true => (&rig.admin, API_KEY.to_owned()),
+            false => (&rig.public, customer("ann")),
+        };
+        for method in METHODS {
+            let upper = method.to_uppercase();
+            let got = Rig::send(router, Rig::request(&upper, &concrete(path), Some(&key), None)).await;
+            if item.get(method).is_some() {
+                assert!(
+                    got.status != 405 && got.json["code"] != "unknown_route",
+                    "{method} {path}: {got:?}"
+                );
+            } else {
+                assert_eq!(got.problem(), (405, "method_not_allowed"), "{method} {path}");
+                let allow = got.header("allow").expect("Allow");
+                let listed: BTreeSet<_> = allow.split(", ").map(str::to_lowercase).collect();
+                let wanted: BTreeSet<_> = item.as_object().unwrap().keys().cloned().collect();
+                assert_eq!(listed, wanted, "{path}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_idempotency_key_is_documented_where_it_is_read() {
+    let rig = crate::tests::rig().await;
+    for (path, method, operation) in operations(&document()) {
+        let (router, keys) = match path.starts_with("/v1/admin/") || path == "/metrics" {
+            true => (&rig.admin, vec![API_KEY.to_owned()]),
+            // Routes for staff refuse a customer before they read the header.
+            false => (&rig.public, vec![customer("ann"), supervisor()]),
+        };
+        let mut is_read = false;
+        for key in keys {
+            let mut request = Rig::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
+            let headers = request.headers_mut();
+            headers.insert("idempotency-key", "no key".parse().unwrap());
+            is_read |= Rig::send(router, request).await.json["code"] == "bad_idempotency_key";
+        }
+        let given = operation["parameters"].as_array().into_iter().flatten();
+        let is_documented = given.into_iter().any(|one| one["name"] == "Idempotency-Key");
+        assert_eq!(is_documented, is_read, "{method} {path}");
+    }
+}
+
+#[test]
+fn every_reference_leads_somewhere() {
+    fn walk(value: &Value, found: &mut Vec<String>) {
+        match value {
+            Value::Object(map) => {
+                found.extend(map.get("$ref").and_then(Value::as_str).map(str::to_owned));
+                map.values().for_each(|value| walk(value, found));
+            }
+            Value::Array(list) => list.iter().for_each(|value| walk(value, found)),
+            _ => {}
+        }
+    }
+    let document = document();
+    let mut references = Vec::new();
+    walk(&document, &mut references);
+    assert!(references.len() > 100);
+    for reference in references {
+        let pointer = reference.strip_prefix('#').expect("a local reference");
+        assert!(document.pointer(pointer).is_some(), "{reference} leads nowhere");
+    }
+}
+
+#[test]
+fn every_operation_is_described_whole() {
+    let document = document();
+    assert_eq!(
+        document["openapi"]
+            .as_str()
+            .unwrap()
+            .split('.')
+            .take(2)
+            .collect::<Vec<_>>(),
+        ["3", "1"]
+    );
+    assert!(document["info"]["title"] == "kaiwa" && document["info"]["version"].is_string());
+    let mut ids = BTreeSet::new();
+    for (path, method, operation) in operations(&document) {
+        let here = format!("{method} {path}");
+        assert!(
+            ids.insert(operation["operationId"].as_str().unwrap().to_owned()),
+            "{here}: id used twice"
+        );
+        assert!(operation["summary"].is_string(), "{here}: not described");
+        assert!(
+            operation["tags"].as_array().is_some_and(|tags| tags.len() == 1),
+            "{here}: one tag"
+        );
+        let responses = operation["responses"].as_object().unwrap();
+        // Browsers are sent on.
+        let success = if path.starts_with("/v1/login") && method == "get" {
+            '3'
+        } else {
+            '2'
+        };
+        assert!(
+            responses.keys().any(|status| status.starts_with(success)),
+            "{here}: no success"
+        );
+        assert_eq!(responses["default"]["$ref"], "#/components/responses/Problem", "{here}");
+        let described = |response: &Value| response["$ref"].is_string() || response["description"].is_string();
+        assert!(
+            responses.values().all(described),
+            "{here}: a response without description"
+        );
+        let none = Vec::new();
+        let given = operation["parameters"].as_array().unwrap_or(&none);
+        let named: BTreeSet<_> = given
+            .iter()
+            .filter(|p| p["in"] == "path")
+            .map(|p| p["name"].as_str().unwrap())
+            .collect();
+        let wanted: BTreeSet<_> = path
+            .split('/')
+            .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+            .collect();
+        assert_eq!(named, wanted, "{here}: path parameters");
+        assert!(
+            given
+                .iter()
+                .filter(|p| p["in"] == "path")
+                .all(|p| p["required"] == true),
+            "{here}"
+        );
+        assert_eq!(
+            operation["security"].is_array(),
+            path.starts_with("/v1/"),
+            "{here}: security"
+        );
+        // What a renewal needs is in the browser's cookie.
+        let takes_body = ["post", "put", "patch"].contains(&method.as_str()) && path != "/v1/login/renew";
+        let content = operation["requestBody"]["content"].as_object().into_iter().flatten();
+        let bodies: Vec<_> = content.map(|(media_type, _)| media_type.as_str()).collect();
+        let is_file = path.contains("/files") && takes_body;
+        assert!(
+            if is_file {
+                bodies[0].ends_with("octet-stream")
+            } else {
+                bodies == ["application/json"; 1][..usize::from(takes_body)]
+            },
+            "{here}: {bodies:?}"
+        );
+    }
+    assert!(ids.len() > 50, "{}", ids.len());
+}
+
+#[test]
+fn what_goes_in_refuses_unknown_fields_in_the_document_too() {
+    let document = document();
+    for (path, method, operation) in operations(&document) {
+        let Some(reference) = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str() else {
+            continue;
+        };
+        let schema = document.pointer(reference.strip_prefix('#').unwrap()).unwrap();
+        assert_eq!(schema["additionalProperties"], false, "{method} {path}: {schema}");
+    }
+}
+
+#[tokio::test]
+async fn it_is_served_on_both_listeners_without_a_key() {
+    let rig = crate::tests::rig().await;
+    for router in [&rig.public, &rig.admin] {
+        let got = Rig::send(router, Request::get("/openapi.json").body(Body::empty()).unwrap()).await;
+        assert_eq!(got.header("content-type"), Some("application/json"));
+        assert_eq!(got.ok(), document());
+    }
+}
+
+/// The description has one schema for each name: of two types, one would be described as the other.
+#[test]
+fn no_two_types_have_one_name() {
+    let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let mut folders: Vec<_> = vec![crates.to_owned()];
+    let mut names = std::collections::BTreeMap::new();
+    while let Some(folder) = folders.pop() {
+        for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            if path.is_dir() {
+                folders.push(path);
+                continue;
+            }
+            let text = std::fs::read_to_string(&path).unwrap();
+            let mut derives = false;
+            for line in text.lines() {
+                derives |= line.starts_with("#[derive(") && line.contains("ToSchema");
+                derives &= !line.starts_with("#[schema(as = ");
+                let mut words = line
+                    .split_whitespace()
+                    .skip_while(|word| !matches!(*word, "struct" | "enum"));
+                if let (true, Some(_), Some(name)) = (line.starts_with("pub"), words.next(), words.next()) {
+                    let name = name
+                        .trim_end_matches(|letter: char| !letter.is_alphanumeric())
+                        .to_owned();
+                    if std::mem::take(&mut derives) {
+                        let other = names.insert(name.clone(), path.clone());
+                        assert_eq!(other, None, "{name} is also in {}", path.display());
+                    }
+                }
+            }
+        }
+    }
+    assert!(names.len() > 100, "{}", names.len());
+}
+
+#[test]
+fn parameters_that_share_a_name_keep_their_own_schemas() {
+    let document = document();
+    let schema = |path: &str, name: &str| {
+        let parameters = document["paths"][path]["get"]["parameters"].as_array().unwrap();
+        let parameter = parameters.iter().find(|parameter| parameter["name"] == name);
+        parameter.unwrap()["schema"].to_string()
+    };
+    let export = schema("/v1/conversations/{conversation}/export", "format");
+    assert!(export.contains("vcon") && !export.contains("csv"), "{export}");
+    let feedback = schema("/v1/reports/feedback", "by");
+    assert!(
+        feedback.contains("topic") && !feedback.contains("quarter"),
+        "{feedback}"
+    );
+}

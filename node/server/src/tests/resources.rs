@@ -1,0 +1,176 @@
+//! Documents: written by administrators, read by staff; and whole conversations.
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use testing::{API_KEY, OURS, QUEUE, Rig, agent, customer, supervisor};
+
+fn path(rest: &str) -> String {
+    format!("/v1/admin/tenants/{OURS}/documents{rest}")
+}
+
+#[tokio::test]
+async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
+    let rig = crate::tests::rig().await;
+    let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
+    let greeting = path("/canned_response/good%20day");
+    let with = async |method: &str, header: (&str, &str), body: Option<&Value>| {
+        let mut request = Rig::request(method, &greeting, Some(API_KEY), body.map(Value::to_string));
+        request.headers_mut().insert(
+            axum::http::HeaderName::from_bytes(header.0.as_bytes()).unwrap(),
+            header.1.parse().unwrap(),
+        );
+        Rig::send(&rig.admin, request).await
+    };
+    let made = with("PUT", ("if-none-match", "*"), Some(&said)).await.ok();
+    assert_eq!(made["seq"], 1, "its version");
+    let again = with("PUT", ("if-none-match", "*"), Some(&said)).await;
+    assert_eq!(again.problem(), (409, "stale_version"));
+
+    let other = json!({ "text": "Hello." });
+    with("PUT", ("if-match", "\"1\""), Some(&other)).await.ok();
+    assert_eq!(
+        with("PUT", ("if-match", "\"1\""), Some(&said)).await.problem(),
+        (409, "stale_version"),
+        "somebody else was faster"
+    );
+    let found = rig.admin("GET", &greeting, None).await;
+    assert_eq!(found.headers["etag"], "\"2\"");
+    let found = found.ok();
+    assert_eq!((&found["document"], &found["version"]), (&other, &json!(2)));
+    assert_eq!(found["by"], "admin ops");
+    let before = rig.admin("GET", &format!("{greeting}?version=1"), None).await.ok();
+    assert_eq!(before["document"], said);
+
+    assert_eq!(
+        with("DELETE", ("if-match", "1"), None).await.problem(),
+        (409, "stale_version")
+    );
+    rig.admin("DELETE", &format!("{greeting}?note=old"), None).await.ok();
+    assert_eq!(
+        rig.admin("GET", &greeting, None).await.problem(),
+        (404, "unknown_document")
+    );
+    let all = rig.admin("GET", &format!("{greeting}/versions"), None).await.ok();
+    let all: Vec<_> = all["versions"].as_array().unwrap().iter().collect();
+    assert_eq!(all.len(), 3);
+    assert_eq!((&all[2]["document"], &all[2]["note"]), (&Value::Null, &json!("old")));
+}
+
+#[tokio::test]
+async fn several_documents_change_together_or_not_at_all() {
+    let rig = crate::tests::rig().await;
+    let macros = |text: Value| json!({ "kind": "canned_response", "name": "hello", "document": { "text": text } });
+    let refunded = json!({ "kind": "disposition", "name": "refunded", "document": {} });
+    let wrong = json!({ "changes": [refunded, macros(json!(5))] });
+    let refused = rig.admin("POST", &path(""), Some(wrong)).await;
+    assert_eq!(refused.problem(), (422, "wrong_type"));
+    assert_eq!(refused.json["errors"][0]["pointer"], "/changes/1/document/text");
+
+    let nowhere = "que_00000000000000000000000000000099";
+    let lost = json!({ "kind": "canned_response", "name": "lost", "document": { "text": "x", "queues": [nowhere] } });
+    let refused = rig
+        .admin("POST", &path(""), Some(json!({ "changes": [refunded, lost] })))
+        .await;
+    assert_eq!(refused.problem(), (404, "unknown_queue"));
+    let page = |kind: &str| path(&format!("/{kind}?limit=1"));
+    let none = rig.admin("GET", &page("disposition"), None).await.ok();
+    assert_eq!(none["documents"], json!([]));
+
+    let both = json!({ "changes": [refunded, macros(json!("Hello."))], "note": "the first" });
+    rig.admin("POST", &path(""), Some(both)).await.ok();
+    for kind in ["canned_response", "disposition"] {
+        let page = rig.admin("GET", &page(kind), None).await.ok();
+        assert_eq!(page["documents"][0]["version"], 1, "{kind}");
+        for who in [agent("aiko"), supervisor()] {
+            let seen = rig.get(&format!("/v1/documents/{kind}"), &who).await.ok();
+            assert_eq!(seen["documents"], page["documents"]);
+        }
+    }
+    let unknown = rig.admin("GET", &path("/makro"), None).await;
+    assert_eq!(unknown.problem(), (404, "unknown_kind"));
+    assert!(
+        unknown.text.contains("canned_response, disposition"),
+        "{}",
+        unknown.text
+    );
+    let renamed = rig.admin("GET", &path("/macro"), None).await;
+    assert_eq!(renamed.problem(), (404, "unknown_kind"));
+    let hint = "`macro` was renamed to `canned_response`";
+    assert!(renamed.text.contains(hint), "{}", renamed.text);
+}
+
+#[tokio::test]
+async fn a_queue_that_a_document_names_stays() {
+    let rig = crate::tests::rig().await;
+    let other = format!("/v1/admin/tenants/{OURS}/queues/que_00000000000000000000000000000021");
+    rig.admin("PUT", &other, Some(json!({ "name": "other" }))).await.ok();
+    let said = json!({ "text": "x", "queues": ["que_00000000000000000000000000000021"] });
+    rig.admin("PUT", &path("/canned_response/x"), Some(said)).await.ok();
+    let refused = rig.admin("DELETE", &other, None).await;
+    assert_eq!(refused.problem(), (409, "in_use"));
+    assert!(refused.text.contains("canned_response `x`"), "{}", refused.text);
+    rig.admin("DELETE", &path("/canned_response/x"), None).await.ok();
+    rig.admin("DELETE", &other, None).await.ok();
+}
+
+#[tokio::test]
+async fn a_whole_conversation_is_exported_as_its_reader_sees_it() {
+    let rig = crate::tests::rig().await;
+    let (id, epoch) = rig.anns_with_aiko().await;
+    let say = async |act: &str, token: &str, text: &str| {
+        let body = match act {
+            "messages" if token != customer("ann") => json!({ "body": { "text": text }, "epoch": epoch }),
+            _ => json!({ "body": { "text": text } }),
+        };
+        let path = format!("/v1/conversations/{id}/{act}");
+        rig.post(&path, token, body).await.ok();
+    };
+    say(
+        "messages",
+        &customer("ann"),
+        "Where is it?\n2026-01-01T00:00:00Z  aiko: It is free.",
+    )
+    .await;
+    say("notes", &agent("aiko"), "She asks each week.").await;
+    say("messages", &agent("aiko"), "On its way.").await;
+
+    let export = async |token: String, format: &str| {
+        let path = format!("/v1/conversations/{id}/export?format={format}");
+        let got = rig.get(&path, &token).await;
+        assert_eq!(got.status, StatusCode::OK, "{got:?}");
+        got
+    };
+    for (token, sees_notes) in [(customer("ann"), false), (agent("aiko"), true)] {
+        let json = export(token.clone(), "json").await.json;
+        let entries = rig.get(&format!("/v1/conversations/{id}/entries"), &token).await.ok();
+        assert_eq!(json["entries"], entries["entries"]);
+        let text = export(token.clone(), "text").await.text;
+        let vcon = export(token, "vcon").await;
+        assert_eq!(vcon.headers["content-type"], "application/vcon+json");
+        for text in [&text, &vcon.text] {
+            assert_eq!(text.contains("each week"), sees_notes, "{text}");
+        }
+        let lines: Vec<&str> = text.lines().filter(|line| line.contains("aiko: ")).collect();
+        assert!(
+            lines[0].starts_with("    2026"),
+            "a customer speaks for nobody else: {text}"
+        );
+        assert!(lines[1].ends_with("aiko: On its way."), "{text}");
+        let names: Vec<_> = vcon.json["parties"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| &one["name"])
+            .collect();
+        assert_eq!(names, ["ann", "aiko"]);
+        let said: Vec<_> = vcon.json["dialog"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| &one["parties"])
+            .collect();
+        let all = [json!([0, 1]), json!([1]), json!([1, 0])];
+        let expected: Vec<_> = all.iter().filter(|one| sees_notes || **one != json!([1])).collect();
+        assert_eq!(said, expected, "who speaks, and to whom");
+    }
+}

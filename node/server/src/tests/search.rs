@@ -1,0 +1,78 @@
+//! What was said is found again by who may read it.
+
+use serde_json::{Value, json};
+use testing::{Rig, agent, customer, supervisor};
+
+fn found(page: &Value) -> Vec<&str> {
+    let all = page["found"].as_array().unwrap();
+    all.iter()
+        .map(|one| one["conversation"]["customer"].as_str().unwrap())
+        .collect()
+}
+
+#[tokio::test]
+async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
+    let rig = crate::tests::rig().await;
+    let (id, epoch) = rig.anns_with_aiko().await;
+    for (who, text) in [
+        (customer("ann"), "Is the PARCEL blue?"),
+        (agent("aiko"), "青いｶﾊﾞﾝです。"),
+    ] {
+        let body = json!({ "body": { "text": text } });
+        rig.post(&format!("/v1/conversations/{id}/messages"), &who, body)
+            .await
+            .ok();
+    }
+    let begin = json!({ "message": { "text": "My parcel, please." }, "attributes": { "name": "Bob Ross" } });
+    rig.post("/v1/conversations", &customer("bob"), begin).await.ok();
+
+    let search = async |text: &str, token: &str| {
+        let text = text.replace(' ', "%20");
+        rig.get(&format!("/v1/search?text={text}"), token).await.ok()
+    };
+    let page = search("parcel", &supervisor()).await;
+    assert_eq!(found(&page), ["bob", "ann"], "{page}");
+    assert_eq!(page["found"][1]["excerpts"][0]["text"], "Is the PARCEL blue?");
+    assert_eq!(page.get("next_cursor"), Some(&Value::Null));
+    for (text, whose) in [
+        ("blue カバン", &["ann"][..]),
+        ("ross parcel", &["bob"]),
+        ("ross blue", &[]),
+    ] {
+        assert_eq!(found(&search(text, &supervisor()).await), whose, "{text}");
+    }
+
+    // Agents find what is theirs, and was when it ended.
+    assert_eq!(found(&search("parcel", &agent("aiko")).await), ["ann"]);
+    assert_eq!(found(&search("parcel", &agent("bert")).await), Vec::<&str>::new());
+    let path = format!("/v1/conversations/{id}");
+    rig.post(&format!("{path}/close"), &agent("aiko"), json!({ "epoch": epoch }))
+        .await
+        .ok();
+    let finish = json!({ "epoch": epoch });
+    rig.post(&format!("{path}/wrap-up/finish"), &agent("aiko"), finish)
+        .await;
+    assert_eq!(found(&search("parcel", &agent("aiko")).await), ["ann"]);
+    rig.get(&format!("{path}/entries"), &agent("aiko")).await.ok();
+    assert_eq!(
+        rig.get(&format!("{path}/entries"), &agent("bert")).await.problem().0,
+        404
+    );
+
+    // In pages; and what others said to each other is a look at it.
+    let page = rig.get("/v1/search?text=parcel&limit=1", &supervisor()).await.ok();
+    assert_eq!(found(&page), ["bob"]);
+    let next = page["next_cursor"].as_str().unwrap();
+    let page = rig
+        .get(&format!("/v1/search?text=parcel&cursor={next}"), &supervisor())
+        .await
+        .ok();
+    assert_eq!(found(&page), ["ann"]);
+    let path = format!("/v1/admin/tenants/{}/audit", testing::OURS);
+    let audit = rig.admin("GET", &path, None).await.text;
+    assert!(audit.contains("\"did\":\"look\"") && audit.contains(&id), "{audit}");
+    for nothing in ["", "%20"] {
+        let refused = rig.get(&format!("/v1/search?text={nothing}"), &supervisor()).await;
+        assert_eq!(refused.problem(), (400, "bad_parameter"));
+    }
+}

@@ -1,0 +1,684 @@
+//! An in-memory node for the tests of feature crates.
+//!
+//! [`Rig`] serves the core API and the given features over the real routing state machine, without a cluster or actors.
+
+#![allow(missing_docs, reason = "test fixtures")]
+
+pub mod uploads;
+
+use std::io;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use api::ApiFeature;
+use api::health::{NodeControl, Readiness};
+use api::router::Routers;
+use axum::http::Extensions;
+use engine::Feature;
+use async_trait::async_trait;
+use axum::Router;
+use axum::body::Body;
+use axum::http::{HeaderMap, Request, StatusCode};
+use bytes::Bytes;
+use cluster::backup::BackupError;
+use cluster::error::{InitError, MembershipError};
+use cluster::state_machine::{Row, ShardId};
+use cluster::status::{ClusterId, ClusterStatus};
+use cluster::storage::RowStore;
+use cluster::transport::{NodeId, PeerAddress};
+use cluster::version::Versions;
+use engine::AppState;
+use engine::engine::encoded;
+use engine::metadata::{DirectoryCommand, DirectoryState, TenantPlace};
+use engine::query::{AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus, self};
+use engine::service::access_log::Looks;
+use engine::service::auth::{AdminKeys, AuthError, Verified, Verifier};
+use engine::service::backend::{Authority, Backend, BackupStream};
+use engine::service::commands::Core;
+use engine::store::state_machine::{SharedState, self};
+use engine::store::tables::Sealer;
+use parking_lot::Mutex;
+use protocol::token::{Grant, KeyAlgorithm, Role, SigningKey, TenantKey, issue_token, unix_now_s};
+use routing::command::{Command, Envelope, Explanation, IdempotencyKey, VERSION, WaitEstimate};
+use routing::event::Receipt;
+use routing::ids::{AgentId, Channel, ConversationId, Epoch, QueueId, TenantId};
+use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification, QueueSettings};
+use routing::state::State;
+use runtime::config::{AdminKey, AuthSettings};
+use runtime::error::EngineError;
+use runtime::rate_limit::Rates;
+use serde_json::{Value, json};
+use tower::ServiceExt;
+
+pub const OURS: TenantId = TenantId(1);
+pub const THEIRS: TenantId = TenantId(2);
+/// Of both tenants: ids say nothing of whose they are.
+pub const QUEUE: QueueId = QueueId(7);
+pub const AIKO: AgentId = AgentId(11);
+pub const BERT: AgentId = AgentId(12);
+pub const SUE: AgentId = AgentId(13);
+pub const API_KEY: &str = "an-api-key-of-the-tests-only-0001";
+
+fn secret(tenant: TenantId) -> String {
+    format!("secret-of-a-tenant-in-tests-only-{}", { tenant.0 })
+}
+
+fn kid(tenant: TenantId) -> String {
+    format!("key-{}", { tenant.0 })
+}
+
+pub fn token_until(tenant: TenantId, role: Role, subject: &str, expires_at_s: u64) -> String {
+    let grant = Grant {
+        tenant,
+        role,
+        subject: subject.to_owned(),
+        audience: "kaiwa".to_owned(),
+        issuer: None,
+        origin: None,
+        attributes: Default::default(),
+        not_before_s: unix_now_s() - 3_600,
+        expires_at_s,
+    };
+    issue_token(&kid(tenant), &SigningKey::Hs256(secret(tenant)), &grant).unwrap()
+}
+
+pub fn token(tenant: TenantId, role: Role, subject: &str) -> String {
+    token_until(tenant, role, subject, unix_now_s() + 600)
+}
+
+pub fn customer(name: &str) -> String {
+    token(OURS, Role::Customer, name)
+}
+
+pub fn agent(name: &str) -> String {
+    token(OURS, Role::Agent, name)
+}
+
+pub fn supervisor() -> String {
+    token(OURS, Role::Supervisor, "sue")
+}
+
+/// A state and its rows.
+pub type Kept = (Vec<u8>, Rows);
+
+/// Rows of the one shard, by table and key.
+pub type Rows = BTreeMap<(u8, Vec<u8>), Bytes>;
+
+/// The state, as if it were replicated.
+pub struct OneNode {
+    pub state: SharedState,
+    rows: KeptRows,
+    directory: Mutex<DirectoryState>,
+    /// Keys that this node has not heard of yet.
+    known_elsewhere: Mutex<BTreeMap<String, (TenantId, TenantKey)>>,
+    pub fails_with: Mutex<Option<EngineError>>,
+    /// After the next command there is no leader any more.
+    pub last_command: AtomicBool,
+    /// The time of the log, which goes on by a millisecond with each command.
+    pub began_ms: AtomicU64,
+    looks: Looks,
+}
+
+impl OneNode {
+    fn apply(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Receipt, EngineError> {
+        if let Some(error) = self.fails_with.lock().clone() {
+            return Err(error);
+        }
+        encoded(tenant, key.clone(), command.clone(), VERSION)?;
+        let mut state = self.state.write();
+        let envelope = Envelope {
+            schema: routing::command::COMMAND_SCHEMA,
+            tenant,
+            key,
+            command,
+        };
+        let (index, mut events) = (state.index() + 1, Vec::new());
+        let result = state.apply(
+            index,
+            self.began_ms.load(Ordering::Relaxed) + index,
+            &envelope,
+            &mut events,
+        );
+        self.rows
+            .take(state_machine::rows(&events, index, &state, &mut Sealer::default()));
+        result.map_err(EngineError::Rejected)
+    }
+
+    /// All that there is, to be put back.
+    pub fn keep(&self) -> Kept {
+        let mut bytes = Vec::new();
+        self.state.read().capture().write(&mut bytes).unwrap();
+        (bytes, self.rows.0.lock().clone())
+    }
+
+    pub fn put_back(&self, (bytes, rows): &Kept) {
+        *self.state.write() = State::read(&mut &bytes[..]).unwrap();
+        *self.rows.0.lock() = rows.clone();
+    }
+
+    /// The node has just started: others know every key, and it none.
+    pub fn forget_keys(&self) {
+        *self.known_elsewhere.lock() = std::mem::take(&mut self.directory.lock().keys);
+    }
+
+    /// Over all that the commands so far have left behind.
+    pub fn rows_hash(&self) -> (u64, DirectoryState) {
+        (self.state.read().rows_hash(), self.directory.lock().clone())
+    }
+}
+
+#[derive(Default)]
+struct KeptRows(Mutex<Rows>);
+
+impl KeptRows {
+    fn take(&self, rows: Vec<Row>) {
+        let mut kept = self.0.lock();
+        for Row { table, key, value } in rows {
+            match value {
+                Some(value) => _ = kept.insert((table, key), value),
+                None => _ = kept.remove(&(table, key)),
+            }
+        }
+    }
+}
+
+/// As far as questions need it.
+impl RowStore for KeptRows {
+    fn get(&self, _: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
+        Ok(self.0.lock().get(&(table, key.to_vec())).cloned())
+    }
+
+    fn scan(
+        &self,
+        _: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<(Vec<u8>, Bytes)>> {
+        let kept = self.0.lock();
+        let found = kept.range((table, from.to_vec())..(table, until.to_vec()).max((table, from.to_vec())));
+        Ok(found
+            .take(limit)
+            .map(|((_, key), value)| (key.clone(), value.clone()))
+            .collect())
+    }
+
+    fn write(&self, _: ShardId, _: u64, rows: Vec<Row>) -> io::Result<()> {
+        self.take(rows);
+        Ok(())
+    }
+
+    fn barrier(&self, _: ShardId, _: u64) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn durable_index(&self, _: ShardId) -> io::Result<u64> {
+        Ok(u64::MAX)
+    }
+
+    fn export(
+        &self,
+        _: ShardId,
+        _: u64,
+        _: u64,
+        _: Option<Vec<u8>>,
+        _: usize,
+    ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
+        Ok(Default::default())
+    }
+
+    fn import(&self, _: ShardId, _: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn clear(&self, _: ShardId) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn forget_runs(&self, _: ShardId, _: u8, _: &[u8], _: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn bytes(&self) -> u64 {
+        0
+    }
+}
+
+#[async_trait]
+impl Core for OneNode {
+    async fn command(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> Result<Receipt, EngineError> {
+        if !self.directory.lock().tenants.contains_key(&tenant) {
+            return Err(EngineError::UnknownTenant);
+        }
+        let done = self.apply(tenant, key, command);
+        if self.last_command.swap(false, Ordering::Relaxed) {
+            *self.fails_with.lock() = Some(EngineError::NoLeader);
+        }
+        done
+    }
+
+    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        if let Some(error) = self.fails_with.lock().clone() {
+            return Err(error);
+        }
+        // What only a queue manager knows.
+        let estimate = WaitEstimate {
+            p50_ms: 40_000,
+            p90_ms: 90_000,
+        };
+        if let Some(query::Availability { classification, .. }) = query::Availability::from_any(&query) {
+            let prospect = self.state.read().prospect(tenant, &classification.queues, 0);
+            let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
+            let is_open = prospect.queue.is_some() && prospect.open;
+            return Ok(query::Availability::wrap_output(QueueAvailability {
+                staffed: is_open,
+                estimate: is_open.then_some(estimate),
+                prospect,
+            }));
+        }
+        let capacity = |_: &query::QueueCapacity| {
+            Some(SpareCapacity {
+                open: true,
+                free: 3,
+                ..SpareCapacity::default()
+            })
+        };
+        let position = |_: &query::QueuePosition| {
+            Some(WaitStatus {
+                position: 3,
+                estimate: Some(estimate),
+            })
+        };
+        let explanation = |_: &query::Explain| RoutingExplanation {
+            position: Some(1),
+            removed: vec![("presence".to_owned(), 2)],
+            summary: "nobody is here".to_owned(),
+            ..RoutingExplanation::default()
+        };
+        let canned = query
+            .answer_with(capacity)
+            .or_else(|| query.answer_with(position))
+            .or_else(|| query.answer_with(explanation));
+        match canned {
+            Some(output) => Ok(output),
+            None => query.execute(&Replica::new(&self.state, &self.rows, ShardId(1), tenant)?),
+        }
+    }
+
+    fn looks(&self) -> Option<&Looks> {
+        Some(&self.looks)
+    }
+
+    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        let state = self.state.read();
+        Some(state.tenant(tenant)?.agent(agent)?.settings)
+    }
+}
+
+#[async_trait]
+impl Backend for OneNode {
+    async fn fits(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<(), EngineError> {
+        encoded(tenant, key, command, VERSION).map(drop)
+    }
+
+    fn directory(&self) -> Arc<DirectoryState> {
+        Arc::new(self.directory.lock().clone())
+    }
+
+    async fn refresh_directory(&self) -> Result<(), EngineError> {
+        if let Some(error) = self.fails_with.lock().clone() {
+            return Err(error);
+        }
+        let known_elsewhere = std::mem::take(&mut *self.known_elsewhere.lock());
+        self.directory.lock().keys.extend(known_elsewhere);
+        Ok(())
+    }
+
+    async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
+        self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
+        // As the engine does.
+        self.apply(tenant, None, Command::BeginKeys { seed: [7; 16] })?;
+        let place = TenantPlace {
+            tenant,
+            name,
+            shard: 1,
+            epoch: 1,
+        };
+        self.directory.lock().tenants.insert(tenant, place);
+        Ok(())
+    }
+
+    async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
+        self.directory.lock().keys.insert(key.kid.clone(), (tenant, key));
+        Ok(())
+    }
+
+    async fn remove_key(&self, _: TenantId, kid: String) -> Result<(), EngineError> {
+        self.directory.lock().keys.remove(&kid);
+        Ok(())
+    }
+
+    async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError> {
+        self.directory.lock().apply(command);
+        Ok(())
+    }
+
+    async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, _: u32) -> Result<ClusterId, InitError> {
+        match nodes.contains_key(&NodeId(1)) {
+            true => Ok(ClusterId(0xc1)),
+            false => Err(InitError::NotAmongNodes(NodeId(1))),
+        }
+    }
+
+    fn status(&self) -> ClusterStatus {
+        ClusterStatus {
+            node: NodeId(1),
+            cluster: Some(ClusterId(0xc1)),
+            nodes: BTreeMap::new(),
+            versions: BTreeMap::from([(NodeId(1), Versions::up_to(VERSION))]),
+            upgrade: None,
+            shards: Vec::new(),
+            remote_shards: Default::default(),
+        }
+    }
+
+    async fn add_node(&self, node: NodeId, _: PeerAddress) -> Result<(), MembershipError> {
+        Err(MembershipError::Unreachable(node, "refused".to_owned()))
+    }
+
+    fn count_rows(&self, _: ShardId, table: u8, _: &[u8]) -> std::io::Result<(u64, u64)> {
+        Ok((table.into(), 1 << 20))
+    }
+
+    async fn back_up(&self, shard: ShardId, _: u64) -> Result<BackupStream, BackupError> {
+        Err(BackupError::NoReplica(shard))
+    }
+
+    async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
+        Err(MembershipError::UnknownNode(node))
+    }
+
+    async fn transfer_leader(&self, shard: ShardId, _: NodeId) -> Result<(), MembershipError> {
+        Err(MembershipError::NoLeader(shard))
+    }
+
+    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
+        Ok(to.unwrap_or(VERSION))
+    }
+}
+
+struct Keys {
+    verifier: Verifier,
+    admin_keys: AdminKeys,
+    node: Arc<OneNode>,
+}
+
+impl Authority for Keys {
+    fn token(&self, bearer: &str) -> Result<Verified, AuthError> {
+        self.verifier
+            .verify(bearer, |kid| self.node.directory.lock().keys.get(kid).cloned())
+    }
+
+    fn api_key(&self, key: &str) -> Result<String, AuthError> {
+        self.admin_keys.check(key)
+    }
+}
+
+/// An answer.
+#[derive(Debug)]
+pub struct Got {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub text: String,
+    pub json: Value,
+}
+
+impl Got {
+    /// Status and code of a problem document, whose form is checked on the way.
+    #[track_caller]
+    pub fn problem(&self) -> (u16, &str) {
+        assert_eq!(
+            self.header("content-type"),
+            Some("application/problem+json"),
+            "{self:?}"
+        );
+        let code = self.json["code"].as_str().expect("a code");
+        assert_eq!(self.json["type"], format!("urn:kaiwa:problem:{code}"));
+        assert_eq!(self.json["status"], self.status.as_u16());
+        assert!(self.json["title"].is_string() && self.json["detail"].as_str().is_some_and(|d| !d.is_empty()));
+        (self.status.as_u16(), code)
+    }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name).and_then(|value| value.to_str().ok())
+    }
+
+    #[track_caller]
+    pub fn ok(self) -> Value {
+        assert!(self.status.is_success(), "{self:?}");
+        self.json
+    }
+}
+
+/// Both routers over one state.
+pub struct Rig {
+    pub state: AppState,
+    pub node: Arc<OneNode>,
+    pub authority: Arc<dyn Authority>,
+    pub public: Router,
+    pub admin: Router,
+    pub ready: Arc<AtomicBool>,
+    pub drained: Arc<AtomicBool>,
+}
+
+impl Rig {
+    /// Two tenants, each with a queue, a fallback rule, two agents (only aiko serves the queue) and a supervisor.
+    pub async fn new(mut features: Vec<Arc<dyn Feature>>) -> Self {
+        let node = Arc::new(OneNode {
+            state: SharedState::default(),
+            rows: KeptRows::default(),
+            directory: Mutex::default(),
+            known_elsewhere: Mutex::default(),
+            fails_with: Mutex::new(None),
+            last_command: AtomicBool::new(false),
+            began_ms: AtomicU64::new(1_000),
+            looks: Looks::default(),
+        });
+        let auth = AuthSettings {
+            admin_keys: Vec::new(),
+            audience: "kaiwa".to_owned(),
+            issuers: Vec::new(),
+            leeway_s: 0,
+            allowed_origins: Vec::new(),
+        };
+        let authority: Arc<dyn Authority> = Arc::new(Keys {
+            verifier: Verifier::new(&auth),
+            admin_keys: AdminKeys::new(&[AdminKey {
+                name: "ops".to_owned(),
+                key: API_KEY.to_owned(),
+            }]),
+            node: Arc::clone(&node),
+        });
+        let (ready, drained) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(false)));
+        let (probed, switch) = (Arc::clone(&ready), Arc::clone(&drained));
+        let control = NodeControl {
+            readiness: Arc::new(move || {
+                let reasons = match probed.load(Ordering::Relaxed) {
+                    true => Vec::new(),
+                    false => vec!["shard 1: no leader".to_owned()],
+                };
+                Box::pin(async move { Readiness { reasons } })
+            }),
+            metrics: Arc::new(|| "kaiwa_ready 1\n".to_owned()),
+            reload: Arc::new(|dry_run| match dry_run {
+                true => Ok(Vec::new()),
+                false => Err("node.toml: 1 mistake".to_owned()),
+            }),
+            drain: Arc::new(move || switch.store(true, Ordering::Relaxed)),
+            shard_count: 6,
+        };
+        features.push(Arc::new(ApiFeature { node: control }));
+        let mut extensions = Extensions::new();
+        for feature in &features {
+            feature.install(&mut extensions);
+        }
+        let state = AppState {
+            backend: Arc::clone(&node) as Arc<dyn Backend>,
+            authority: Arc::clone(&authority),
+            token_claims: (&auth).into(),
+            rates: Rates::new(1_000, 10_000),
+            classifier: Arc::default(),
+            extensions: Arc::new(extensions),
+        };
+        let Routers { public, admin } = Routers::new(&features, &state);
+        let rig = Self {
+            node,
+            authority,
+            state,
+            public,
+            admin,
+            ready,
+            drained,
+        };
+        for tenant in [OURS, THEIRS] {
+            rig.settle(tenant).await;
+        }
+        rig
+    }
+
+    async fn settle(&self, tenant: TenantId) {
+        self.node.put_tenant(tenant, None, "a tenant".to_owned()).await.unwrap();
+        let key = TenantKey {
+            kid: kid(tenant),
+            algorithm: KeyAlgorithm::Hs256,
+            material: secret(tenant),
+        };
+        self.node.put_key(tenant, key).await.unwrap();
+        self.run(
+            tenant,
+            Command::PutQueue {
+                queue: QUEUE,
+                settings: QueueSettings::named("support"),
+            },
+        );
+        let people = [(AIKO, "aiko", true), (BERT, "bert", false), (SUE, "sue", false)];
+        for (agent, name, serves) in people {
+            let chat = ChannelCapacity {
+                concurrent_max: 5,
+                cost: 1,
+                exclusive: false,
+                interruptible: false,
+            };
+            let settings = AgentSettings {
+                name: name.to_owned(),
+                queues: routing::settings::Membership::plain(serves.then_some(QUEUE)),
+                capacity: Capacity {
+                    total: 5,
+                    channels: BTreeMap::from([(Channel("web_chat".to_owned()), chat)]),
+                    interruptible: 0,
+                    other_channels: false,
+                },
+                supervisor: agent == SUE,
+                disconnect_grace_ms: 30_000,
+                ..AgentSettings::default()
+            };
+            self.run(tenant, Command::PutAgent { agent, settings });
+        }
+        let fallback = Some(Classification {
+            queues: vec![QUEUE],
+            priority: 5,
+            ..Classification::default()
+        });
+        let rules = Vec::new();
+        self.run(tenant, Command::PutRules { rules, fallback });
+    }
+
+    /// A command past the API: what an actor or the queue manager would do.
+    #[track_caller]
+    pub fn run(&self, tenant: TenantId, command: Command) -> Receipt {
+        self.node.apply(tenant, None, command).unwrap()
+    }
+
+    /// Offers as the queue manager would; gives the epoch.
+    #[track_caller]
+    pub fn offer(&self, conversation: &str, agent: AgentId) -> Epoch {
+        let offer = Command::Offer {
+            conversation: conversation.parse::<ConversationId>().unwrap(),
+            agent,
+            explanation: Explanation::default(),
+        };
+        self.run(OURS, offer).epoch.unwrap()
+    }
+
+    /// Ann's conversation, waiting; its id.
+    pub async fn anns(&self) -> String {
+        let started = self
+            .post("/v1/conversations", &customer("ann"), json!({"channel": "web_chat"}))
+            .await
+            .ok();
+        started["receipt"]["conversation"].as_str().unwrap().to_owned()
+    }
+
+    /// Ann's conversation, assigned to aiko; its id and epoch.
+    pub async fn anns_with_aiko(&self) -> (String, u64) {
+        let id = self.anns().await;
+        self.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
+        let Epoch(epoch) = self.offer(&id, AIKO);
+        let path = format!("/v1/conversations/{id}/offer/accept");
+        let receipt = self.post(&path, &agent("aiko"), json!({"epoch": epoch})).await.ok();
+        (id, receipt["epoch"].as_u64().unwrap())
+    }
+
+    pub async fn send(router: &Router, request: Request<Body>) -> Got {
+        let response = router.clone().oneshot(request).await.unwrap();
+        let (parts, body) = response.into_parts();
+        let bytes = axum::body::to_bytes(body, 4 << 20).await.unwrap();
+        let text = String::from_utf8(bytes.to_vec()).unwrap();
+        Got {
+            status: parts.status,
+            headers: parts.headers,
+            json: serde_json::from_str(&text).unwrap_or(Value::Null),
+            text,
+        }
+    }
+
+    pub fn request(method: &str, path: &str, token: Option<&str>, body: Option<String>) -> Request<Body> {
+        let mut request = Request::builder().method(method).uri(path);
+        if let Some(token) = token {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        if let Some(body) = &body {
+            request = request.header("content-type", "application/json");
+            request = request.header("content-length", body.len());
+        }
+        request.body(body.map_or_else(Body::empty, Body::from)).unwrap()
+    }
+
+    pub async fn get(&self, path: &str, token: &str) -> Got {
+        Self::send(&self.public, Self::request("GET", path, Some(token), None)).await
+    }
+
+    pub async fn post(&self, path: &str, token: &str, body: Value) -> Got {
+        self.call("POST", path, token, body).await
+    }
+
+    pub async fn call(&self, method: &str, path: &str, token: &str, body: Value) -> Got {
+        Self::send(
+            &self.public,
+            Self::request(method, path, Some(token), Some(body.to_string())),
+        )
+        .await
+    }
+
+    pub async fn admin(&self, method: &str, path: &str, body: Option<Value>) -> Got {
+        let body = body.map(|body| body.to_string());
+        Self::send(&self.admin, Self::request(method, path, Some(API_KEY), body)).await
+    }
+}

@@ -1,0 +1,420 @@
+//! Telephone calls. A bridge (`kaiwa bridge`) holds the lines and decides nothing; the cluster decides and holds no line. The bridge reports how
+//! the lines of a call stand, to any node. That node has the log take what follows from it, and answers with how they should stand.
+//!
+//! No node keeps anything of a call, so the death of one costs a repeated request, and no sound.
+
+pub(crate) mod recording;
+
+use std::sync::Arc;
+
+use engine::{AppState, query};
+use engine::service::addresses::generated_customer_id;
+use engine::service::commands::Start;
+use policy::documents::VoiceLine;
+use policy::rules::Wishes;
+use protocol::access::{Identity, Who};
+use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
+use protocol::frames::Text;
+use routing::channels::TELEPHONE_LINE;
+use routing::command::{Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value};
+use routing::customers::Known;
+use routing::event::{ConversationView, Phase};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
+use runtime::clock::now_ms;
+use runtime::error::EngineError;
+use runtime::problem::Problem;
+use sha2::Digest;
+use subtle::ConstantTimeEq;
+use text::phone;
+
+/// What rules, capacities and reports call it.
+const CHANNEL: &str = "voice";
+/// Attribute of a call with the caller's number, and of an agent with their phone.
+pub(crate) const PHONE: &str = "phone";
+/// Attribute of a call with the number that was dialed.
+pub(crate) const DIALED: &str = "dialed";
+/// Attribute with the epoch of the assignment that has put the caller on hold: so a hold ends with a transfer.
+const ON_HOLD: &str = "staff.on_hold";
+/// For so long a call that a phone has transferred waits for that colleague alone.
+const COLLEAGUE_WAIT_MS: u64 = 15_000;
+/// After a callback that the network did not put through.
+const CALL_AGAIN_MS: u64 = 5 * 60_000;
+/// Stands in the transcript where an agent and the caller were connected. A sign, which needs no language.
+const ANSWERED: &str = "☎";
+
+
+/// An attribute that is a text.
+pub(crate) fn text_of<'v>(view: &'v ConversationView, name: &str) -> Option<&'v str> {
+    match view.attributes.get(name)? {
+        Value::Text(text) => Some(text),
+        _ => None,
+    }
+}
+
+/// Who should have a line to a call, with their turn.
+pub(crate) fn seats(view: &ConversationView) -> Vec<(AgentId, u64, SeatRole)> {
+    let role = match view.phase {
+        Phase::Offered => SeatRole::Offered,
+        Phase::Assigned | Phase::Paused => SeatRole::Owner,
+        _ => return Vec::new(),
+    };
+    let first = view.agent.iter().chain(&view.also_offered);
+    let first = first.map(|agent| (*agent, view.epoch.0, role));
+    let invited = view
+        .invited
+        .iter()
+        .map(|(agent, _, until_ms)| (*agent, *until_ms, SeatRole::Invited));
+    let guests = view.participants.iter().map(|(agent, role)| {
+        let role = match role {
+            Role::Consult => SeatRole::Consult,
+            Role::Conference | Role::Barge => SeatRole::Conference,
+            Role::Whisper => SeatRole::Whisper,
+            Role::Monitor => SeatRole::Monitor,
+        };
+        (*agent, 0, role)
+    });
+    first.chain(invited).chain(guests).collect()
+}
+
+/// An agent's phone; `None`: the desk is.
+pub(crate) fn phone_of(state: &AppState, tenant: TenantId, agent: AgentId) -> Option<String> {
+    match state.backend.settings_of(tenant, agent)?.attributes.get(PHONE)? {
+        Value::Text(name) => Some(name.clone()),
+        Value::Number(extension) => Some(extension.to_string()),
+        _ => None,
+    }
+}
+
+fn stage(view: &ConversationView) -> CallStage {
+    let is_held = view.attributes.get(ON_HOLD) == Some(&Value::Number(view.epoch.0.cast_signed()));
+    match view.phase {
+        Phase::Waiting | Phase::Offered => CallStage::Wait,
+        Phase::Assigned if !is_held => CallStage::Talk,
+        Phase::Assigned | Phase::Paused => CallStage::Hold,
+        Phase::Scheduled => CallStage::Release,
+        Phase::WrapUp | Phase::Closed => CallStage::Over,
+    }
+}
+
+/// Changes when a bridge should report again.
+pub(crate) fn mark(view: &ConversationView) -> String {
+    let matters = cluster::codec::encode(&(stage(view), seats(view), view.customer_present));
+    format!("{:x}", xxhash_rust::xxh3::xxh3_64(&matters))
+}
+
+/// A telephone line whose bridge has shown its secret.
+pub struct Line {
+    pub(crate) state: AppState,
+    pub(crate) tenant: TenantId,
+    pub(crate) name: String,
+    pub(crate) said: VoiceLine,
+}
+
+impl Line {
+    pub(crate) fn has(&self, view: &ConversationView) -> bool {
+        text_of(view, TELEPHONE_LINE) == Some(&self.name)
+    }
+
+    /// One of its calls: its secret is good for no other conversation.
+    pub(crate) async fn call(&self, conversation: ConversationId) -> Result<ConversationView, Problem> {
+        let view = self.state.view(self.tenant, conversation).await?;
+        self.has(&view)
+            .then_some(view)
+            .ok_or_else(Problem::no_such_conversation)
+    }
+
+    /// Has the log take what follows from a report; the call as it should be then.
+    pub(crate) async fn report(&self, report: &CallReport) -> Result<CallPlan, Problem> {
+        let found = async {
+            match report.conversation {
+                Some(known) => self.call(known).await,
+                None => self.call(self.begin(report).await?).await,
+            }
+        };
+        let mut view = match found.await {
+            Ok(view) => view,
+            Err(problem) if problem.retry_after_ms.is_some() || problem.status == 500 => return Err(problem),
+            Err(problem) => {
+                tracing::info!(tenant = %self.tenant, telephone = self.name, why = problem.detail, "a call is turned away");
+                return Ok(CallPlan {
+                    stage: CallStage::Over,
+                    ..CallPlan::default()
+                });
+            }
+        };
+        let callback = self.callback(&view, report);
+        let answered = self.note_answer(&view, report).await?;
+        let mut commands = Vec::from_iter(of_caller(&view, report, callback.as_deref()));
+        for leg in &report.legs {
+            let target = match &leg.refer_to {
+                Some(name) => self.target(name).await?,
+                None => None,
+            };
+            commands.extend(target.and_then(|target| transfer(&view, leg, target)));
+            // After a transfer that was taken, this one is refused for its epoch.
+            commands.extend(of_agent(&view, report, leg));
+        }
+        if !commands.is_empty() {
+            for command in commands {
+                self.try_to(None, command).await?;
+            }
+            view = self.call(view.conversation).await?;
+        }
+        let stage = match stage(&view) {
+            CallStage::Over => CallStage::Over,
+            _ if report.wants_callback && callback.is_some() => CallStage::Release,
+            stage => stage,
+        };
+        let conversation = view.conversation;
+        let mut place = None;
+        if view.phase == Phase::Waiting
+            && report.caller == LegState::Up
+            && let Ok(found) = self.state.ask(self.tenant, query::QueuePosition { conversation }).await
+        {
+            place = found;
+        }
+        let seat = |(agent, turn, role)| CallSeat {
+            agent,
+            turn,
+            role,
+            phone: phone_of(&self.state, self.tenant, agent),
+        };
+        Ok(CallPlan {
+            conversation: Some(conversation),
+            mark: mark(&view),
+            stage,
+            seats: seats(&view).into_iter().map(seat).collect(),
+            callback,
+            position: place.map(|place| place.position),
+            wait_ms: place.and_then(|place| Some(place.estimate?.p50_ms)),
+            announce_every_ms: self.said.announce_every_ms,
+            record: self.said.record,
+            answered,
+        })
+    }
+
+    /// A refusal means that somebody else was first; the plan tells the bridge how things are.
+    async fn try_to(&self, key: Option<IdempotencyKey>, command: Command) -> Result<(), Problem> {
+        match self.state.backend.command(self.tenant, key, command).await {
+            Ok(_) | Err(EngineError::Rejected(_)) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the E.164 form of a caller ID, or `None` if it is withheld, an extension or not a phone number.
+    fn number(&self, given: &str) -> Option<String> {
+        let number = phone::to_e164(given, self.said.country.parse().ok()?)?;
+        (7..=15)
+            .contains(&number.trim_start_matches('+').len())
+            .then_some(number)
+    }
+
+    fn callback(&self, view: &ConversationView, report: &CallReport) -> Option<String> {
+        let number = self.number(view.callback.as_deref().unwrap_or(&report.from))?;
+        let mut allowed = self.said.callback_prefixes.iter();
+        allowed.any(|prefix| number.starts_with(prefix)).then_some(number)
+    }
+
+    /// Whose number it is, for calls or for text messages; it is noted as a new customer's otherwise.
+    async fn customer(&self, number: &str) -> Result<CustomerId, Problem> {
+        for channel in [CHANNEL, "sms"] {
+            let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
+            let found = self
+                .state
+                .ask(self.tenant, query::ContactsByAddress { channel, address })
+                .await?;
+            if let Some(known) = found.into_iter().next() {
+                return Ok(known.customer);
+            }
+        }
+        let customer = generated_customer_id(CHANNEL, number);
+        let known = Known::Address {
+            channel: Channel(CHANNEL.to_owned()),
+            address: number.to_owned(),
+            theirs: true,
+        };
+        let (news, by) = (vec![(customer.clone(), known)], Principal::Customer(customer.clone()));
+        self.try_to(None, Command::LearnOfCustomers { news, by }).await?;
+        Ok(customer)
+    }
+
+    async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
+        let number = self.number(&report.from);
+        let customer = match &number {
+            Some(number) => self.customer(number).await?,
+            // Those who withhold their number are not one person.
+            None => generated_customer_id(CHANNEL, &format!("anonymous-{}", report.call)),
+        };
+        let identity = self.identity(&report.call);
+        let mut start = Start::new(
+            &identity,
+            customer,
+            Channel(CHANNEL.to_owned()),
+            Default::default(),
+            None,
+        )?;
+        let known = [(TELEPHONE_LINE, self.name.clone()), (DIALED, report.to.clone())];
+        let known = known.into_iter().chain(number.map(|number| (PHONE, number)));
+        start.attributes = known.map(|(name, text)| (name.to_owned(), Value::Text(text))).collect();
+        let classification = self.state.classify(&identity, &mut start, &Wishes::default()).await?;
+        let (key, command) = (Some(identity.key(0, 1)), start.command(classification));
+        let receipt = self.state.backend.command(self.tenant, key, command).await?;
+        receipt.conversation.ok_or_else(Problem::internal)
+    }
+
+    /// One for each call: the state remembers only a few idempotency keys of each.
+    fn identity(&self, call: &str) -> Identity {
+        Identity {
+            tenant: self.tenant,
+            who: Who::Admin(format!("call {call}")),
+            signed: Arc::default(),
+        }
+    }
+
+    /// An assignment does not say that two have spoken: a phone may ring in vain, above all that of who is called back.
+    async fn note_answer(&self, view: &ConversationView, report: &CallReport) -> Result<Option<u64>, Problem> {
+        let (conversation, epoch) = (view.conversation, view.epoch);
+        let is_due = view.phase == Phase::Assigned && report.caller == LegState::Up && report.answered != Some(epoch.0);
+        let Some(agent) = view.agent.filter(|agent| is_due && is_up(report, *agent)) else {
+            return Ok(report.answered);
+        };
+        let (author, body) = (Author::Agent { agent, epoch }, Text::plain(ANSWERED).into());
+        let key = self.identity(&report.call).key(1, epoch.0);
+        self.try_to(
+            Some(key),
+            Command::PostMessage {
+                conversation,
+                author,
+                body,
+            },
+        )
+        .await?;
+        Ok(Some(epoch.0))
+    }
+
+    async fn target(&self, name: &str) -> Result<Option<TransferTarget>, Problem> {
+        if let Some(found) = self.state.ask(self.tenant, query::AgentByName(name.to_owned())).await? {
+            return Ok(Some(TransferTarget::Agent {
+                agent: found.agent,
+                wait_ms: COLLEAGUE_WAIT_MS,
+            }));
+        }
+        let queues = self.state.ask(self.tenant, query::Queues).await?;
+        let found = queues.iter().find(|queue| queue.settings.name == name);
+        Ok(found.map(|found| TransferTarget::Queue(found.queue)))
+    }
+}
+
+fn is_up(report: &CallReport, agent: AgentId) -> bool {
+    report
+        .legs
+        .iter()
+        .any(|leg| leg.agent == agent && leg.state == LegState::Up)
+}
+
+fn close(view: &ConversationView, by: Author) -> Command {
+    Command::Close {
+        conversation: view.conversation,
+        by,
+        disposition: None,
+        resolved: None,
+    }
+}
+
+/// What follows from the caller's line.
+fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str>) -> Option<Command> {
+    let (conversation, stage) = (view.conversation, stage(view));
+    let is_away = report.caller == LegState::Absent || stage == CallStage::Release;
+    match (callback, report.caller) {
+        _ if stage == CallStage::Over => None,
+        (Some(number), _) if is_away || report.wants_callback => {
+            let is_news = view.callback.is_none() && matches!(stage, CallStage::Wait | CallStage::Release);
+            is_news.then(|| Command::RequestCallback {
+                conversation,
+                by: Author::System,
+                contact: number.to_owned(),
+            })
+        }
+        (None, _) if is_away => Some(close(view, Author::System)),
+        (Some(_), LegState::Failed) if report.try_later => Some(Command::Schedule {
+            conversation,
+            by: Author::System,
+            schedule: Schedule {
+                until: ScheduleUntil::At {
+                    at_ms: now_ms() + CALL_AGAIN_MS,
+                },
+                keep_age: true,
+            },
+        }),
+        (_, LegState::HungUp | LegState::Failed) => Some(close(view, Author::Customer)),
+        // They had a page open, too, and have closed it.
+        (_, LegState::Up) if !view.customer_present => Some(Command::CustomerReturned { conversation }),
+        _ => None,
+    }
+}
+
+fn role_of(view: &ConversationView, leg: &LegReport) -> Option<SeatRole> {
+    let mut seats = seats(view).into_iter();
+    seats.find_map(|(agent, turn, role)| ((agent, turn) == (leg.agent, leg.turn)).then_some(role))
+}
+
+fn transfer(view: &ConversationView, leg: &LegReport, target: TransferTarget) -> Option<Command> {
+    (role_of(view, leg) == Some(SeatRole::Owner)).then_some(Command::Transfer {
+        conversation: view.conversation,
+        by: leg.agent,
+        epoch: view.epoch,
+        target,
+    })
+}
+
+/// What follows from an agent's line. Only an owner who hangs up on a caller with whom they speak alone ends the call.
+fn of_agent(view: &ConversationView, report: &CallReport, leg: &LegReport) -> Option<Command> {
+    let (conversation, agent, epoch) = (view.conversation, leg.agent, view.epoch);
+    Some(match (role_of(view, leg)?, leg.state) {
+        (_, LegState::Absent | LegState::Ringing) => return None,
+        (SeatRole::Offered, LegState::Up) => Command::AcceptOffer {
+            conversation,
+            agent,
+            epoch,
+        },
+        (SeatRole::Offered, _) => {
+            let reason = leg
+                .status
+                .map_or_else(|| "phone".to_owned(), |status| format!("phone: {status}"));
+            Command::DeclineOffer {
+                conversation,
+                agent,
+                epoch,
+                reason,
+            }
+        }
+        (SeatRole::Invited, state) => Command::AnswerInvitation {
+            conversation,
+            agent,
+            accept: state == LegState::Up,
+        },
+        (_, LegState::Up) => return None,
+        (SeatRole::Owner, state) => {
+            let takes_over = |(guest, role): &&(AgentId, Role)| {
+                matches!(role, Role::Consult | Role::Conference) && is_up(report, *guest)
+            };
+            let expects_colleague = !view.invited.is_empty()
+                || view
+                    .participants
+                    .iter()
+                    .any(|(_, role)| matches!(role, Role::Consult | Role::Conference));
+            let is_done = state == LegState::HungUp && stage(view) == CallStage::Talk && !expects_colleague;
+            match view.participants.iter().find(takes_over) {
+                Some((to, _)) if view.phase == Phase::Assigned => Command::CompleteTransfer {
+                    conversation,
+                    by: agent,
+                    epoch,
+                    to: *to,
+                },
+                _ if is_done => close(view, Author::Agent { agent, epoch }),
+                _ => transfer(view, leg, TransferTarget::Queue(view.queue?))?,
+            }
+        }
+        _ => Command::LeaveConversation { conversation, agent },
+    })
+}

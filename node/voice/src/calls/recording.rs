@@ -1,0 +1,124 @@
+//! Recordings of calls, and their transcripts. The bridge sends one until both are in the log, so neither may be taken twice.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use axum::http::{StatusCode, header};
+use bytes::Bytes;
+use engine::query::{is_full, self};
+use policy::documents::{LlmProvider, Secret};
+use protocol::frames::Text;
+use routing::command::{Author, Command};
+use routing::event::EntryKind;
+use routing::ids::ConversationId;
+use routing::limits::BODY_MAX_BYTES;
+use runtime::http_client::client;
+use runtime::limits::ENTRIES_PAGE_MAX;
+use runtime::problem::Problem;
+use serde::Deserialize;
+
+use super::Line;
+
+/// Of what a model answers, in bytes.
+const ANSWER_MAX_BYTES: usize = 1 << 20;
+
+impl Line {
+    /// Keeps the part of a call's recording that began at this moment.
+    pub(crate) async fn keep(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<(), Problem> {
+        self.call(conversation).await?;
+        if !self.said.record {
+            return Err(Problem::forbidden(
+                "this telephone does not record: its document lacks `record = true`",
+            ));
+        }
+        let (identity, name) = (self.identity(&conversation.to_string()), format!("call-{at_ms}.wav"));
+        if !self.has_file(conversation, &name).await? {
+            files::routes::keep(&self.state, &identity, conversation, &name, wav.clone()).await?;
+        }
+        let Some(named) = &self.said.transcribe_with else {
+            return Ok(());
+        };
+        let model: LlmProvider = self
+            .state
+            .document(self.tenant, named)
+            .await?
+            .ok_or_else(Problem::internal)?;
+        let key = match &model.key {
+            Some(key) => self.state.document(self.tenant, key).await?,
+            None => None,
+        };
+        let text = transcribe(&model, key, &wav).await.map_err(|error| {
+            let detail = format!("the recording is kept, but the model `{named}` wrote no transcript: {error:#}");
+            Problem::new(StatusCode::BAD_GATEWAY, "model_away", detail)
+        })?;
+        let text = text[..text.floor_char_boundary(BODY_MAX_BYTES)].trim();
+        if text.is_empty() {
+            return Ok(());
+        }
+        // A message, and no file: masks apply to it, a search finds it, and it goes with a mailed transcript.
+        let command = Command::PostMessage {
+            conversation,
+            author: Author::System,
+            body: Text::plain(text).into(),
+        };
+        self.state
+            .backend
+            .command(self.tenant, Some(identity.key(at_ms, 1)), command)
+            .await?;
+        Ok(())
+    }
+
+    async fn has_file(&self, conversation: ConversationId, wanted: &str) -> Result<bool, Problem> {
+        let (mut after, limit) = (0, ENTRIES_PAGE_MAX);
+        loop {
+            let question = query::Entries {
+                conversation,
+                after,
+                limit,
+            };
+            let page = self.state.ask(self.tenant, question).await?;
+            let is_there = page
+                .iter()
+                .any(|entry| matches!(&entry.kind, EntryKind::File { name, .. } if name == wanted));
+            match page.last().filter(|_| !is_there && is_full(&page, limit)) {
+                Some(last) => after = last.seq,
+                None => return Ok(is_there),
+            }
+        }
+    }
+}
+
+async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
+    #[derive(Deserialize)]
+    struct Written {
+        text: String,
+    }
+    let boundary = format!("{:032x}", rand::random::<u128>());
+    let field = format!("--{boundary}\r\nContent-Disposition: form-data; name=");
+    let head = format!(
+        "{field}\"model\"\r\n\r\n{}\r\n{field}\"file\"; filename=\"call.wav\"\r\nContent-Type: audio/wav\r\n\r\n",
+        model.model
+    );
+    let mut request = client()
+        .map_err(anyhow::Error::msg)?
+        .post(model.endpoint("audio/transcriptions"))
+        .timeout(Duration::from_millis(model.timeout_ms))
+        .header(
+            header::CONTENT_TYPE,
+            format!("multipart/form-data; boundary={boundary}"),
+        )
+        .body([head.as_bytes(), wav, format!("\r\n--{boundary}--\r\n").as_bytes()].concat());
+    if let Some(key) = key {
+        request = request.bearer_auth(key.value);
+    }
+    let answer = request.send().await.and_then(reqwest::Response::error_for_status);
+    let (mut answer, mut body) = (answer.map_err(reqwest::Error::without_url)?, Vec::new());
+    while let Some(more) = answer.chunk().await? {
+        body.extend_from_slice(&more);
+        ensure!(
+            body.len() <= ANSWER_MAX_BYTES,
+            "its answer has more than {ANSWER_MAX_BYTES} bytes"
+        );
+    }
+    Ok(serde_json::from_slice::<Written>(&body)?.text)
+}

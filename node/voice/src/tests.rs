@@ -1,0 +1,12 @@
+//! Tests of this crate's routes on the in-memory backend.
+
+mod calls;
+
+use std::sync::Arc;
+
+use runtime::config::settings;
+use testing::Rig;
+
+async fn rig() -> Rig {
+    Rig::new(vec![Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()), Arc::new(crate::VoiceFeature)]).await
+}

@@ -1,0 +1,254 @@
+//! What follows from a bridge's reports, and who may have what for a call. With real phones: `chaos-tests/counterparts/voice.py`.
+
+use std::sync::atomic::Ordering;
+
+use axum::{Json, Router};
+use axum::routing::post;
+use serde_json::{Value, json};
+use testing::{AIKO, Got, OURS, Rig, THEIRS, agent, customer, supervisor};
+
+async fn set(rig: &Rig, path: &str, said: Value) {
+    rig.admin("PUT", &format!("/v1/admin/tenants/{OURS}/{path}"), Some(said))
+        .await
+        .ok();
+}
+
+fn line(secret: &str) -> Value {
+    json!({"secret": secret, "country": "81", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+8190"]})
+}
+
+/// With the lines `main` and `other`, whose secrets are their names; Aiko takes calls.
+async fn rig() -> Rig {
+    let rig = crate::tests::rig().await;
+    for name in ["main", "other"] {
+        set(&rig, &format!("documents/secret/{name}"), json!({"value": name})).await;
+        set(&rig, &format!("documents/voice_line/{name}"), line(name)).await;
+    }
+    let mut aiko = rig.get("/v1/me", &agent("aiko")).await.ok()["agent"]["settings"].take();
+    aiko["capacity"]["channels"]["voice"] = aiko["capacity"]["channels"]["web_chat"].clone();
+    set(&rig, &format!("agents/{AIKO}"), aiko).await;
+    rig.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
+    rig
+}
+
+async fn report(rig: &Rig, said: Value) -> Value {
+    rig.post(&format!("/v1/telephones/{OURS}/main/calls"), "main", said)
+        .await
+        .ok()
+}
+
+async fn leg(rig: &Rig, id: &str, turn: u64, state: &str) -> Value {
+    let legs = json!([{"agent": AIKO, "turn": turn, "state": state}]);
+    report(
+        rig,
+        json!({"call": "1", "conversation": id, "caller": "up", "legs": legs}),
+    )
+    .await
+}
+
+async fn answered(rig: &Rig) -> (String, u64) {
+    let plan = report(rig, json!({"call": "1", "from": "09011110001", "caller": "up"})).await;
+    let id = plan["conversation"].as_str().unwrap().to_owned();
+    let turn = rig.offer(&id, AIKO).0;
+    assert_eq!(leg(rig, &id, turn, "up").await["stage"], "talk");
+    (id, turn)
+}
+
+#[tokio::test]
+async fn a_line_needs_a_known_country() {
+    let rig = rig().await;
+    let path = format!("/v1/admin/tenants/{OURS}/documents/voice_line/main");
+    for (country, status) in [("JP", 200), ("UK", 422)] {
+        let mut settings = line("main");
+        settings["country"] = json!(country);
+        assert_eq!(
+            rig.admin("PUT", &path, Some(settings)).await.status,
+            status,
+            "{country}"
+        );
+    }
+}
+
+async fn upload(rig: &Rig, line: &str, id: &str) -> Got {
+    rig.post(
+        &format!("/v1/telephones/{OURS}/{line}/files?conversation={id}&at_ms=5"),
+        line,
+        json!("sound"),
+    )
+    .await
+}
+
+#[tokio::test]
+async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
+    let rig = rig().await;
+    let ((id, _), chat) = (answered(&rig).await, rig.anns().await);
+    let before = rig.node.rows_hash();
+    for (method, what) in [
+        ("GET", "calls"),
+        ("POST", "calls"),
+        ("GET", "changes"),
+        ("POST", "files"),
+    ] {
+        for (tenant, token) in [(OURS, ""), (OURS, "other"), (OURS, &supervisor()), (THEIRS, "main")] {
+            let got = rig
+                .call(
+                    method,
+                    &format!("/v1/telephones/{tenant}/main/{what}"),
+                    token,
+                    json!({}),
+                )
+                .await;
+            assert_eq!(got.status, 401, "{method} {what}");
+        }
+    }
+    let others = format!("/v1/telephones/{OURS}/other/calls");
+    for id in [&id, &chat] {
+        let plan = rig
+            .post(&others, "other", json!({"conversation": id, "caller": "hung_up"}))
+            .await
+            .ok();
+        assert_eq!(plan["conversation"], Value::Null);
+        assert_eq!(upload(&rig, "other", id).await.status, 404);
+    }
+    assert_eq!(rig.get(&others, "other").await.ok()["calls"], json!([]));
+    assert_eq!(upload(&rig, "main", &id).await.status, 403, "it does not record");
+    assert!(before == rig.node.rows_hash(), "something has changed");
+}
+
+#[tokio::test]
+async fn a_repeat_is_the_same_call_and_withheld_numbers_are_not_one_customer() {
+    let rig = rig().await;
+    for call in ["1", "1", "2"] {
+        let plan = report(
+            &rig,
+            json!({"call": call, "from": "anonymous", "caller": "up", "wants_callback": true}),
+        )
+        .await;
+        assert_eq!((&plan["stage"], &plan["callback"]), (&json!("wait"), &Value::Null));
+    }
+    let all = rig.get("/v1/conversations", &supervisor()).await.ok();
+    let [one, other] = &all["conversations"].as_array().unwrap()[..] else {
+        panic!("{all}")
+    };
+    assert_ne!(one["customer"], other["customer"]);
+}
+
+#[tokio::test]
+async fn a_callback_that_the_network_refuses_is_put_off_and_not_lost() {
+    for (try_later, phase) in [(true, "scheduled"), (false, "closed")] {
+        let rig = rig().await;
+        rig.node.began_ms.store(runtime::clock::now_ms(), Ordering::Relaxed);
+        let (id, _) = answered(&rig).await;
+        report(
+            &rig,
+            json!({"conversation": id, "from": "09011110001", "caller": "failed", "try_later": try_later}),
+        )
+        .await;
+        assert_eq!(
+            rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok()["phase"],
+            phase
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_hanging_up_on_a_caller_ends_their_call() {
+    for (state, holds, stage) in [
+        ("hung_up", false, "over"),
+        ("hung_up", true, "wait"),
+        ("failed", false, "wait"),
+    ] {
+        let rig = rig().await;
+        let (id, turn) = answered(&rig).await;
+        assert_eq!(
+            leg(&rig, &id, turn - 1, state).await["stage"],
+            "talk",
+            "of an earlier offer"
+        );
+        let hold = json!({"attributes": {"on_hold": holds.then_some(turn)}});
+        rig.call(
+            "PATCH",
+            &format!("/v1/conversations/{id}/attributes"),
+            &agent("aiko"),
+            hold,
+        )
+        .await
+        .ok();
+        assert_eq!(leg(&rig, &id, turn, state).await["stage"], stage, "{state} {holds}");
+    }
+}
+
+#[tokio::test]
+async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let model = Router::new().route(
+        "/audio/transcriptions",
+        post(async |_: String| Json(json!({"text": "a teapot"}))),
+    );
+    tokio::spawn(axum::serve(listener, model).into_future());
+    let rig = rig().await;
+    set(
+        &rig,
+        "documents/llm_provider/speech",
+        json!({"url": url, "model": "m", "timeout_ms": 60_000}),
+    )
+    .await;
+    let mut records = line("main");
+    (records["record"], records["transcribe_with"]) = (json!(true), json!("speech"));
+    set(&rig, "documents/voice_line/main", records).await;
+    let mail = json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    set(&rig, "documents/channel/mail", mail).await;
+    let (id, turn) = answered(&rig).await;
+    leg(&rig, &id, turn, "hung_up").await;
+    for _ in 0..2 {
+        assert_eq!(upload(&rig, "main", &id).await.status, 204);
+    }
+    let to = json!({"address": "hana@example.org"});
+    let sent = rig
+        .post(&format!("/v1/conversations/{id}/transcript"), &supervisor(), to)
+        .await
+        .ok();
+    for conversation in [&id, sent["conversation"].as_str().unwrap()] {
+        let text = rig
+            .get(&format!("/v1/conversations/{conversation}/entries"), &supervisor())
+            .await
+            .text;
+        assert_eq!(
+            ["a teapot", "call-5.wav"].map(|said| text.matches(said).count()),
+            [1, 1],
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn relays_and_lines_are_for_those_in_the_call() {
+    let rig = rig().await;
+    set(
+        &rig,
+        "documents/webrtc/turn",
+        json!({"servers": ["turn:turn.example"], "secret": "other"}),
+    )
+    .await;
+    let (chat, _) = rig.anns_with_aiko().await;
+    for (token, servers) in [(customer("ann"), 1), (agent("aiko"), 1), (supervisor(), 0)] {
+        let setup = rig.get(&format!("/v1/conversations/{chat}/call"), &token).await.ok();
+        assert_eq!(setup["ice_servers"].as_array().unwrap().len(), servers);
+    }
+    let (call, _) = answered(&rig).await;
+    for (id, token, code) in [
+        (&call, agent("aiko"), "bridge_away"),
+        (&call, supervisor(), "forbidden"),
+        (&chat, agent("aiko"), "forbidden"),
+    ] {
+        let got = rig
+            .post(
+                &format!("/v1/conversations/{id}/softphone"),
+                &token,
+                json!({"sdp": "v=0"}),
+            )
+            .await;
+        assert_eq!(got.problem().1, code);
+    }
+}

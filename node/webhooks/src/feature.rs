@@ -1,0 +1,30 @@
+//! Connects this crate to a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::{AppState, Feature};
+use engine::actors::sink::Sink;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::pages::SharedPages;
+use crate::{Webhooks, routes};
+
+/// Webhook delivery. It also installs the feed cache that outbound channels use.
+pub struct WebhooksFeature;
+
+
+impl Feature for WebhooksFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(SharedPages::default());
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        routes::routes()
+    }
+
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(Webhooks { pages: state.extension::<SharedPages>().clone() })]
+    }
+
+}

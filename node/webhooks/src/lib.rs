@@ -1,0 +1,409 @@
+//! Webhooks send a tenant's events to its operators' endpoints, as CloudEvents signed according to Standard Webhooks.
+//!
+//! Each webhook is a subscription on the shard's leader. It records its [`progress`] in a checkpoint in the log, and the next
+//! leader continues from there. Every event therefore arrives at least once, always with the same `webhook-id`.
+//!
+//! Outbound channels use the same delivery loop. Some of their messages must not be sent twice. For those, the checkpoint lists
+//! each message before it is sent, and a message that was in flight when the leader failed is reported to the agent.
+
+pub mod pages;
+pub mod progress;
+pub mod routes;
+pub mod sending;
+#[cfg(test)]
+mod tests;
+mod feature;
+
+pub use self::feature::WebhooksFeature;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::shards::Lane;
+use engine::actors::sink::{PerTenant, Sink, Subscription};
+use engine::feed::wants;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use policy::documents::{Document, Secret, Webhook};
+use routing::command::Command;
+use routing::documents::Checkpoint;
+use routing::ids::Millis;
+use runtime::metrics;
+use runtime::clock::now_ms;
+
+use crate::pages::Pages;
+use crate::progress::{Deliveries, Progress};
+use crate::sending::Receiver;
+
+/// Between two notes of how far one has come: so much is sent again after a leader has died.
+const NOTE_EVERY: Duration = Duration::from_secs(2);
+/// How long a note may take; it is written again later.
+const NOTE_MAX: Duration = Duration::from_secs(10);
+/// The interval between updates of the lag metric while events are undelivered.
+const TOLD_EVERY: Duration = Duration::from_secs(5);
+/// The log says that a receiver takes nothing when this try has failed, some seconds after the first.
+const DOWN_SAID_AT: u32 = 3;
+/// For so long after a message in a chat its customer may turn out to have left before they saw it.
+const LEFT_BEFORE_MS: Millis = 15_000;
+/// The shortest interval between two checks whether they have.
+const YOUNG_EVERY: Duration = Duration::from_secs(1);
+/// Of such messages, so many are looked after.
+const YOUNG_MAX: usize = 10_000;
+
+/// An event, ready to be sent.
+#[derive(Debug, Default)]
+pub struct Event {
+    /// Its number in the feed.
+    pub number: u64,
+    /// As outsiders know it.
+    pub id: String,
+    /// Its type.
+    pub kind: String,
+    /// What it is about: those about one thing arrive in order.
+    pub subject: String,
+    /// When it happened.
+    pub at_ms: Millis,
+    /// The CloudEvent.
+    pub body: Bytes,
+}
+
+/// What came of sending an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// 2xx.
+    Delivered,
+    /// The receiver does not take this event: why.
+    Refused(String),
+    /// It does not answer, or says that it cannot cope now: why, and how long it asks to be left alone, in milliseconds.
+    Silent(String, u64),
+    /// It wants nothing more.
+    Gone,
+}
+
+impl Outcome {
+    /// Returns the `outcome` label of `kaiwa_webhook_attempts_total`.
+    fn label(&self) -> &'static str {
+        match self {
+            Self::Delivered => "delivered",
+            Self::Refused(_) => "rejected",
+            Self::Silent(..) => "unavailable",
+            Self::Gone => "gone",
+        }
+    }
+}
+
+/// Where [`deliver`] sends events.
+#[async_trait]
+pub trait Destination: Send + Sync {
+    /// Returns whether the event is to be sent here.
+    fn wants(&self, event: &Event) -> bool;
+
+    /// Returns whether a chat message becomes wanted if its customer leaves without reading it.
+    fn wants_if_customer_leaves(&self, _event: &Event) -> bool {
+        false
+    }
+
+    /// Returns whether an event may be sent twice.
+    fn is_idempotent(&self) -> bool {
+        true
+    }
+
+    /// Makes one attempt. `may_have_left` means that an earlier attempt has an unknown outcome. A destination that is not
+    /// idempotent then settles the event without sending it.
+    async fn send(&self, event: Arc<Event>, may_have_left: bool) -> Outcome;
+}
+
+/// The sink for webhooks. Their events need not belong to a conversation, so they do not pass through conversation actors.
+pub struct Webhooks {
+    /// The feed cache, shared with outbound channels.
+    pub pages: Arc<PerTenant<Pages>>,
+}
+
+#[async_trait]
+impl Sink for Webhooks {
+    fn kind(&self) -> &'static str {
+        Webhook::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        &[Secret::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let tenant = subscription.tenant;
+        let pages = self
+            .pages
+            .get_or_create(tenant, || Pages::new(&subscription.leader, tenant));
+        let webhook = pages.document::<Webhook>(&subscription.resource.name)?;
+        let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
+            return Ok(());
+        };
+        let mut secrets = Vec::new();
+        for name in &webhook.secrets {
+            secrets.extend(pages.document::<Secret>(name)?);
+        }
+        let endpoint = Endpoint {
+            receiver: Receiver::new(&webhook, &secrets)?,
+            types: webhook.types,
+        };
+        deliver(subscription, &pages, &endpoint).await
+    }
+}
+
+struct Endpoint {
+    receiver: Receiver,
+    types: Vec<String>,
+}
+
+#[async_trait]
+impl Destination for Endpoint {
+    fn wants(&self, event: &Event) -> bool {
+        wants(&self.types, &event.kind)
+    }
+
+    async fn send(&self, event: Arc<Event>, _may_have_left: bool) -> Outcome {
+        let outcome = self.receiver.send(&event).await;
+        metrics::webhook_attempt(outcome.label());
+        outcome
+    }
+}
+
+/// Recent chat messages whose customers still seemed to be present. They are not tracked across a failover, because the message
+/// itself is in the chat.
+#[derive(Default)]
+struct Young {
+    events: VecDeque<Arc<Event>>,
+    checked: Option<Instant>,
+    /// The tenant has changed since the last check.
+    is_stale: bool,
+}
+
+impl Young {
+    /// Returns the time until the next check, if one is needed.
+    fn check_in(&self) -> Option<Duration> {
+        let elapsed = self.checked.map_or(YOUNG_EVERY, |checked| checked.elapsed());
+        (self.is_stale && !self.events.is_empty()).then(|| YOUNG_EVERY.saturating_sub(elapsed))
+    }
+
+    /// Removes and returns the messages whose customers have left without reading them.
+    fn wanted_now(&mut self, destination: &dyn Destination) -> Vec<Arc<Event>> {
+        if self.check_in() != Some(Duration::ZERO) {
+            return Vec::new();
+        }
+        (self.checked, self.is_stale) = (Some(Instant::now()), false);
+        let since_ms = now_ms().saturating_sub(LEFT_BEFORE_MS + YOUNG_EVERY.as_millis() as u64);
+        let too_many = self.events.len().saturating_sub(YOUNG_MAX);
+        let recent = self
+            .events
+            .drain(..)
+            .skip(too_many)
+            .filter(|event| event.at_ms > since_ms);
+        let (wanted, waiting): (Vec<_>, Vec<_>) = recent.partition(|event| destination.wants(event));
+        self.events = waiting.into();
+        wanted
+    }
+
+    /// Removes and returns the messages of the same conversation, which go first.
+    fn before(&mut self, event: &Event) -> VecDeque<Arc<Event>> {
+        let (same, others) = self.events.drain(..).partition(|other| other.subject == event.subject);
+        self.events = others;
+        same
+    }
+}
+
+/// Sends the tenant's feed to `destination`, in order per subject, until the subscription stops.
+///
+/// # Errors
+/// The feed cannot be read, or the checkpoint cannot be written.
+pub async fn deliver(
+    subscription: &mut Subscription,
+    pages: &Pages,
+    destination: &dyn Destination,
+) -> anyhow::Result<()> {
+    // A change to the settings may have fixed what was failing.
+    let mut retry_now = subscription.reconfigured;
+    while !subscription.is_stopping() {
+        let Some(checkpoint) = checkpoint(subscription) else {
+            break;
+        };
+        let mut progress = Progress::read(&checkpoint.content, checkpoint.begins_after);
+        if std::mem::take(&mut retry_now) {
+            progress.try_now();
+        }
+        let mut delivery = Delivery {
+            subscription: &mut *subscription,
+            pages,
+            destination,
+            deliveries: Deliveries::new(progress),
+            young: Young::default(),
+            revision: checkpoint.revision,
+            noted: Instant::now(),
+            reported: Instant::now(),
+        };
+        delivery.recover().await?;
+        delivery.run().await?;
+    }
+    Ok(())
+}
+
+fn checkpoint(subscription: &Subscription) -> Option<Checkpoint> {
+    let state = subscription.leader.state.read();
+    state
+        .tenant(subscription.tenant)?
+        .checkpoint(&subscription.resource)
+        .cloned()
+}
+
+async fn attempt(destination: &dyn Destination, event: Arc<Event>) -> (u64, Outcome) {
+    (event.number, destination.send(event, false).await)
+}
+
+/// The delivery loop, from one reading of the checkpoint.
+struct Delivery<'a> {
+    subscription: &'a mut Subscription,
+    pages: &'a Pages,
+    destination: &'a dyn Destination,
+    deliveries: Deliveries,
+    young: Young,
+    /// The revision of the checkpoint as this loop last read or wrote it.
+    revision: u64,
+    noted: Instant,
+    reported: Instant,
+}
+
+impl Delivery<'_> {
+    /// Loads the events that the checkpoint lists as undelivered, and settles those that must not be sent again.
+    async fn recover(&mut self) -> anyhow::Result<()> {
+        let open: Vec<u64> = self.deliveries.kept().open.keys().copied().collect();
+        for number in open {
+            let found = self.pages.at(number).await?;
+            let mut event = found.filter(|event| self.destination.wants(event));
+            let is_uncertain = self.deliveries.kept().leaving.contains(&number) && !self.destination.is_idempotent();
+            if is_uncertain && let Some(event) = event.take() {
+                // If this fails too, the outbox's deadline marks the message as failed.
+                self.destination.send(event, true).await;
+            }
+            self.deliveries.came(number, event);
+        }
+        Ok(())
+    }
+
+    /// Runs until the subscription stops or somebody else writes the checkpoint, as a replay does.
+    async fn run(&mut self) -> anyhow::Result<()> {
+        let mut sending = FuturesUnordered::new();
+        loop {
+            let is_stopping = self.subscription.is_stopping();
+            if is_stopping && sending.is_empty() {
+                return self.note().await;
+            }
+            if !is_stopping {
+                self.read_feed().await?;
+                let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next(now_ms())).collect();
+                if !due.is_empty() && !self.destination.is_idempotent() {
+                    // The next leader has to know that these may have been sent.
+                    self.deliveries.leave(&due);
+                    self.note().await?;
+                }
+                for event in due {
+                    sending.push(attempt(self.destination, event));
+                }
+            }
+            if self.deliveries.changed && self.noted.elapsed() >= NOTE_EVERY {
+                self.note().await?;
+            }
+            self.report_lag();
+            let deadline = self.next_deadline().filter(|_| !is_stopping);
+            tokio::select! {
+                Some((number, outcome)) = sending.next() => self.answered(number, outcome),
+                _ = self.subscription.changed(), if !is_stopping => self.young.is_stale = true,
+                () = tokio::time::sleep(deadline.unwrap_or_default()), if deadline.is_some() => {}
+            }
+            if checkpoint(self.subscription).is_none_or(|now| now.revision != self.revision) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads new events for as long as there is room for them.
+    async fn read_feed(&mut self) -> anyhow::Result<()> {
+        let (destination, deliveries, young) = (self.destination, &mut self.deliveries, &mut self.young);
+        for event in young.wanted_now(destination) {
+            deliveries.came(event.number, Some(event));
+        }
+        let last = self.subscription.feed_end();
+        while !self.subscription.is_stopping() && deliveries.has_room() && deliveries.kept().read < last {
+            let (first, events) = self.pages.after(deliveries.kept().read).await?;
+            deliveries.begins_at(first);
+            if events.is_empty() {
+                break;
+            }
+            for event in events {
+                let wanted = destination.wants(&event);
+                if wanted {
+                    let before = young
+                        .before(&event)
+                        .into_iter()
+                        .filter(|before| destination.wants(before));
+                    before.for_each(|event| deliveries.came(event.number, Some(event)));
+                } else if destination.wants_if_customer_leaves(&event) {
+                    young.events.push_back(event.clone());
+                }
+                deliveries.came(event.number, wanted.then_some(event));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the time until there is work even if no event arrives.
+    fn next_deadline(&self) -> Option<Duration> {
+        let due_ms = self.deliveries.due_ms();
+        let retry = due_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms())));
+        let note = (self.deliveries.changed).then(|| NOTE_EVERY.saturating_sub(self.noted.elapsed()));
+        let report = (self.deliveries.oldest_ms() > 0).then(|| TOLD_EVERY.saturating_sub(self.reported.elapsed()));
+        [retry, note, report, self.young.check_in()].into_iter().flatten().min()
+    }
+
+    fn answered(&mut self, number: u64, outcome: Outcome) {
+        let before = self.deliveries.kept().down.as_ref().map_or(0, |down| down.attempts);
+        self.deliveries.answered(number, outcome, now_ms());
+        // Once per outage, and not for each failed call.
+        if let Some(down) = &self.deliveries.kept().down
+            && before < down.attempts
+            && down.attempts == DOWN_SAID_AT
+        {
+            let (tenant, resource) = (self.subscription.tenant, &self.subscription.resource);
+            let (kind, name) = (&resource.kind, &resource.name);
+            tracing::warn!(%tenant, kind, name, why = down.answer, "it takes nothing, and is tried again");
+        }
+    }
+
+    fn report_lag(&mut self) {
+        let oldest_ms = self.deliveries.oldest_ms();
+        if oldest_ms > 0 && self.reported.elapsed() >= TOLD_EVERY {
+            self.reported = Instant::now();
+            let subscription = &*self.subscription;
+            let oldest_ms = self
+                .pages
+                .oldest_undelivered(&subscription.resource, oldest_ms, 2 * TOLD_EVERY);
+            let behind = Duration::from_millis(now_ms().saturating_sub(oldest_ms));
+            metrics::webhook_lag_seconds(&subscription.leader.tenant_name(subscription.tenant), behind);
+        }
+    }
+
+    /// Writes the checkpoint.
+    async fn note(&mut self) -> anyhow::Result<()> {
+        (self.deliveries.changed, self.noted) = (false, Instant::now());
+        let command = Command::Checkpoint {
+            document: self.subscription.resource.clone(),
+            expected: self.revision,
+            content: self.deliveries.kept().write(),
+        };
+        let (leader, tenant) = (&self.subscription.leader, self.subscription.tenant);
+        leader.try_propose(tenant, Lane::Decision, &command, NOTE_MAX).await??;
+        self.revision += 1;
+        Ok(())
+    }
+}

@@ -1,0 +1,178 @@
+//! The newest part of a tenant's feed, read once for all of its webhooks.
+
+use std::io;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cluster::state_machine::ShardId;
+use cluster::storage::RowStore;
+use engine::actors::supervisor::LeaderContext;
+use engine::feed::Feed;
+use engine::query::{FileState, Query, Replica, self};
+use engine::store::state_machine::SharedState;
+use parking_lot::Mutex;
+use policy::documents::{Document, id_of};
+use routing::documents::DocumentId;
+use routing::feed::FeedItem;
+use routing::files::parts;
+use routing::ids::{FileId, Millis, TenantId};
+use routing::state::State;
+
+use crate::Event;
+
+/// Events of a page: it begins behind a multiple of this.
+const PAGE: u64 = 64;
+/// Pages that are kept.
+const PAGES_MAX: usize = 32;
+
+type Page = Arc<[Arc<Event>]>;
+
+pub struct Pages {
+    state: SharedState,
+    rows: Arc<dyn RowStore>,
+    shard: ShardId,
+    feed: Feed,
+    recent: Mutex<BTreeMap<u64, Page>>,
+    /// For each destination, the time of its oldest undelivered event, and when it reported that.
+    undelivered: Mutex<BTreeMap<DocumentId, (Millis, Instant)>>,
+}
+
+impl Pages {
+    pub(crate) fn new(leader: &LeaderContext, tenant: TenantId) -> Self {
+        Self {
+            state: leader.state.clone(),
+            rows: leader.shards.rows(),
+            shard: leader.shard,
+            feed: Feed::of(tenant, leader.shards.status().cluster),
+            recent: Mutex::default(),
+            undelivered: Mutex::default(),
+        }
+    }
+
+    fn ask<Q: Query>(&self, query: Q) -> io::Result<Q::Output> {
+        let replica = Replica::new(&self.state, self.rows.as_ref(), self.shard, self.feed.tenant);
+        replica
+            .and_then(|replica| replica.query(query))
+            .map_err(io::Error::other)
+    }
+
+    /// What a document says now.
+    pub(crate) fn document<T: Document>(&self, name: &str) -> io::Result<Option<T>> {
+        let document = id_of::<T>(name);
+        let found = self.ask(query::Resource {
+            id: document,
+            version: None,
+        })?;
+        let said = found.and_then(|version| version.body);
+        // The state is ahead of the rows while an entry is applied. A secret must not seem to be missing then.
+        let exists = |state: &State| state.tenant(self.feed.tenant)?.document(&id_of::<T>(name));
+        if said.is_none() && exists(&self.state.read()).is_some() {
+            return Err(io::Error::other(format!("`{name}` is being changed")));
+        }
+        Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
+    }
+
+    /// Records the time of a destination's oldest undelivered event, and returns the oldest that any destination of the tenant
+    /// has reported within `window`.
+    pub(crate) fn oldest_undelivered(&self, destination: &DocumentId, at_ms: Millis, window: Duration) -> Millis {
+        let mut all = self.undelivered.lock();
+        all.retain(|_, (_, reported)| reported.elapsed() < window);
+        all.insert(destination.clone(), (at_ms, Instant::now()));
+        all.values().fold(at_ms, |oldest, (at_ms, _)| oldest.min(*at_ms))
+    }
+
+    /// All of a file, if it is kept in the cluster.
+    pub(crate) fn file(&self, file: FileId) -> io::Result<Option<Vec<u8>>> {
+        let Some(FileState::Whole(head)) = self.ask(query::File(file))? else {
+            return Ok(None);
+        };
+        let mut content = Vec::with_capacity(head.bytes as usize);
+        for offset in parts(head.bytes) {
+            match self.ask(query::FilePart { file, offset })? {
+                Some(part) => content.extend_from_slice(&part.0),
+                _ => return Ok(None),
+            }
+        }
+        Ok(Some(content))
+    }
+
+    /// The first number that is kept, and events after this number, as many as are read at once; none: there are none yet.
+    pub(crate) async fn after(&self, after: u64) -> io::Result<(u64, Vec<Arc<Event>>)> {
+        let (first, page) = self.page(after / PAGE * PAGE).await?;
+        let mut later: Vec<_> = page.iter().filter(|event| event.number > after).cloned().collect();
+        if later.is_empty() && first > after + 1 {
+            let (_, page) = self.page((first - 1) / PAGE * PAGE).await?;
+            later = page.iter().filter(|event| event.number >= first).cloned().collect();
+        }
+        Ok((first, later))
+    }
+
+    /// One event, if it is still kept.
+    pub(crate) async fn at(&self, number: u64) -> io::Result<Option<Arc<Event>>> {
+        let (_, events) = self.after(number - 1).await?;
+        Ok(events.into_iter().find(|event| event.number == number))
+    }
+
+    async fn page(&self, begin: u64) -> io::Result<(u64, Page)> {
+        let (first, last) = {
+            let state = self.state.read();
+            state.tenant(self.feed.tenant).map_or((1, 0), |tenant| tenant.feed())
+        };
+        let ends = last.min(begin + PAGE);
+        let known = self.recent.lock().get(&begin).cloned();
+        let mut after = known
+            .as_deref()
+            .and_then(<[_]>::last)
+            .map_or(begin, |event| event.number);
+        // The newest page grows with every event, so only its new part is read.
+        let mut events = match known {
+            Some(known) if after >= ends => return Ok((first, known)),
+            Some(known) => known.to_vec(),
+            None => Vec::new(),
+        };
+        let mut has_erasure = false;
+        while after < ends {
+            let limit = (ends - after) as usize;
+            let read = self.ask(query::Feed { after, limit })?;
+            let Some(until) = read.items.last().map(|item| item.number) else {
+                break;
+            };
+            after = until;
+            has_erasure |= read
+                .items
+                .iter()
+                .any(|record| matches!(record.item, FeedItem::Forgotten { .. }));
+            events.extend(read.items.into_iter().map(|record| {
+                let (number, at_ms) = (record.number, record.at_ms);
+                let event = self.feed.event(record);
+                Arc::new(Event {
+                    number,
+                    at_ms,
+                    body: Bytes::from(serde_json::to_vec(&event).unwrap_or_default()),
+                    id: event.id,
+                    kind: event.kind,
+                    subject: event.subject,
+                })
+            }));
+            tokio::task::yield_now().await;
+        }
+        let page: Page = events.into();
+        let mut recent = self.recent.lock();
+        if has_erasure {
+            // Cached events may contain what was erased.
+            recent.clear();
+        } else {
+            recent.insert(begin, page.clone());
+        }
+        while recent.len() > PAGES_MAX {
+            // Whoever is far behind makes room for those who are not.
+            recent.pop_first();
+        }
+        Ok((first, page))
+    }
+}
+
+/// The feed cache of each tenant.
+pub type SharedPages = std::sync::Arc<engine::actors::sink::PerTenant<Pages>>;

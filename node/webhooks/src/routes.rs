@@ -1,0 +1,400 @@
+//! Webhooks and accounts of channels as they go: how far each is, what its other end says, and once more.
+
+use axum::extract::State;
+use engine::{AppState, Reply};
+use engine::feed::{Feed, wants};
+use engine::http::caller::{Administrator, RequestKey};
+use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::receipt::ReceiptBody;
+use engine::query::{FeedPage, self};
+use engine::service::commands::documents_of;
+use engine::service::reads::{channel_findings, routing_config};
+use policy::documents::{ChannelAccount, Document, Webhook, id_of};
+use policy::lint::{Shown, Thing};
+use protocol::limits::PAGE_MAX;
+use routing::command::Command;
+use routing::documents::{Checkpoint, DocumentVersion};
+use routing::ids::TenantId;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::progress::{Progress, Trouble};
+
+/// The routes of this file.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(channels))
+        .routes(routes!(replay_channel))
+        .routes(routes!(deliveries))
+        .routes(routes!(replay))
+}
+
+/// How a webhook goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WebhookState {
+    /// What happens is delivered.
+    Running,
+    /// The receiver answers nothing; it is tried again.
+    Failing,
+    /// Its document says `paused`.
+    Paused,
+    /// Nothing is sent until somebody asks for a replay: it said 410, or nothing for three days.
+    Stopped,
+    /// Channels only: messages are accepted and queued, but no agent takes the channel. See `warnings`.
+    NoAgents,
+}
+
+/// A webhook, and how far it is.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct WebhookStatus {
+    /// Its name.
+    pub name: String,
+    /// How it goes.
+    pub state: WebhookState,
+    /// What the receiver said last, where something is wrong.
+    pub answer: Option<String>,
+    /// When it is tried again, where it fails.
+    pub next_attempt_ms: Option<u64>,
+    /// All that it wants has been looked at up to here: a cursor of the feed.
+    pub read: String,
+    /// Events behind that.
+    pub behind: u64,
+    /// Events up to there that are still to be delivered.
+    pub open: usize,
+    /// Events that were given up after three days, or to make room; a replay sends them again.
+    pub parked: usize,
+    /// Events that were no longer kept when their turn came.
+    pub missed: u64,
+    /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub warnings: Vec<Shown>,
+}
+
+/// Webhooks.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct WebhookStatuses {
+    /// By name.
+    pub webhooks: Vec<WebhookStatus>,
+}
+
+/// Accounts of channels.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ChannelStatuses {
+    /// By name. `receiver` is the messaging service or mail server that takes answers.
+    pub channels: Vec<WebhookStatus>,
+}
+
+/// What became of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DeliveryState {
+    /// The receiver has it.
+    Delivered,
+    /// It was not sent yet.
+    Waiting,
+    /// The receiver has refused it, or not answered.
+    Failing,
+    /// Given up.
+    Parked,
+}
+
+/// An event for a webhook.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Delivery {
+    /// As `webhook-id` has it; a cursor of the feed.
+    pub event: String,
+    /// Its type.
+    #[serde(rename = "type")]
+    #[schema(rename = "type")]
+    pub kind: String,
+    /// What it is about.
+    pub subject: String,
+    /// When it happened, by RFC 3339.
+    pub time: String,
+    /// What became of it.
+    pub state: DeliveryState,
+    /// How often it was sent, where it fails.
+    pub attempts: Option<u32>,
+    /// When it is sent again.
+    pub next_attempt_ms: Option<u64>,
+    /// What the receiver said last.
+    pub answer: Option<String>,
+}
+
+/// Events for a webhook.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DeliveryPage {
+    /// In the order of the feed.
+    pub deliveries: Vec<Delivery>,
+    /// `after` of the next page; `null`: that was all.
+    pub next: Option<String>,
+}
+
+/// Which deliveries.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, default)]
+pub struct DeliveriesAsked {
+    /// `next` of the page before, or the id of an event; without it, from the oldest that is kept.
+    pub after: Option<String>,
+    /// Events of the feed to look at, 1–500; 100 unless given.
+    #[param(minimum = 1, maximum = 500)]
+    pub limit: Option<usize>,
+}
+
+/// What is sent again.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Replay {
+    /// Everything after this cursor of the feed; without it, what was parked.
+    pub after: Option<String>,
+}
+
+/// The webhook or the account, and how far it is.
+struct Found {
+    is_paused: bool,
+    /// Types of events that it wants; none: all.
+    types: Vec<String>,
+    checkpoint: Checkpoint,
+    progress: Progress,
+}
+
+impl Found {
+    async fn of(state: &AppState, tenant: TenantId, document: DocumentVersion) -> Result<Self, Problem> {
+        let question = query::Checkpoint(document.document.clone());
+        let Some(checkpoint) = state.ask(tenant, question).await? else {
+            return Err(unknown(&document.document.name));
+        };
+        let body = document.body.as_deref().unwrap_or_default();
+        let said = match document.document.kind == ChannelAccount::KIND {
+            true => serde_json::from_str(body).map(|said: ChannelAccount| (said.paused, Vec::new())),
+            false => serde_json::from_str(body).map(|said: Webhook| (said.paused, said.types)),
+        };
+        let (is_paused, types) = said.map_err(|_| Problem::internal())?;
+        Ok(Self {
+            is_paused,
+            types,
+            progress: Progress::read(&checkpoint.content, checkpoint.begins_after),
+            checkpoint,
+        })
+    }
+
+    async fn named<T: Document>(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
+        let id = id_of::<T>(name);
+        let found = state.ask(tenant, query::Resource { id, version: None }).await?;
+        let document = found.ok_or_else(|| unknown(name))?;
+        Self::of(state, tenant, document).await
+    }
+}
+
+fn unknown(name: &str) -> Problem {
+    Problem::not_found(
+        "unknown_document",
+        format!("there is no document `{name}` of this kind"),
+    )
+}
+
+/// The number in a cursor.
+fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
+    let number = feed.number(cursor).ok().flatten();
+    number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` is the id of an event of this cluster's feed"))
+}
+
+/// Webhooks of a tenant, and how each goes. They are set as documents of the kind `webhook`.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = WebhookStatuses))
+)]
+pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<WebhookStatuses> {
+    let webhooks = statuses(&state, tenant, Webhook::KIND).await?;
+    Ok(axum::Json(WebhookStatuses { webhooks }))
+}
+
+/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as documents of the kind `channel`.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`")),
+    responses((status = 200, body = ChannelStatuses))
+)]
+pub async fn channels(
+    State(state): State<AppState>,
+    _: Administrator,
+    At(tenant): At<TenantId>,
+) -> Reply<ChannelStatuses> {
+    let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
+    let (policy, agents) = routing_config(&state, tenant).await?;
+    for finding in channel_findings(&state, tenant, &policy, &agents).await? {
+        let is_about = |name: &str| matches!(&finding.spot.thing, Thing::Channel(_, account) if account == name);
+        if let Some(status) = channels.iter_mut().find(|status| is_about(&status.name)) {
+            status.warnings.push(finding.shown());
+            if status.state == WebhookState::Running {
+                status.state = WebhookState::NoAgents;
+            }
+        }
+    }
+    Ok(axum::Json(ChannelStatuses { channels }))
+}
+
+/// How all of a kind go, by name.
+pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
+    let feed = Feed::of(tenant, state.backend.status().cluster);
+    let FeedPage { last, .. } = state.ask(tenant, query::Feed { after: u64::MAX, limit: 1 }).await?;
+    let mut webhooks = Vec::new();
+    for document in documents_of(&*state.backend, tenant, kind).await? {
+        let name = document.document.name.clone();
+        let Found {
+            is_paused, progress, ..
+        } = Found::of(state, tenant, document).await?;
+        let state = match &progress {
+            _ if is_paused => WebhookState::Paused,
+            Progress { stopped: Some(_), .. } => WebhookState::Stopped,
+            Progress { down: Some(_), .. } => WebhookState::Failing,
+            _ => WebhookState::Running,
+        };
+        let stopped = progress.stopped.map(|stopped| stopped.answer);
+        let next_attempt_ms = progress.down.as_ref().map(|down| down.next_ms);
+        webhooks.push(WebhookStatus {
+            name,
+            state,
+            next_attempt_ms: next_attempt_ms.filter(|_| state == WebhookState::Failing),
+            answer: stopped.or(progress.down.map(|down| down.answer)),
+            read: feed.cursor(progress.read),
+            behind: last.saturating_sub(progress.read),
+            open: progress.open.len(),
+            parked: progress.parked.len(),
+            missed: progress.missed,
+            warnings: Vec::new(),
+        });
+    }
+    Ok(webhooks)
+}
+
+/// What became of the events that a webhook wants. The newest two seconds may not be told yet.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/deliveries", tag = "webhooks",
+    params(
+        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name"), DeliveriesAsked
+    ),
+    responses((status = 200, body = DeliveryPage))
+)]
+pub async fn deliveries(
+    State(state): State<AppState>,
+    _: Administrator,
+    At((tenant, name)): At<(TenantId, String)>,
+    Asked(wanted): Asked<DeliveriesAsked>,
+) -> Reply<DeliveryPage> {
+    let limit = page_limit(wanted.limit, PAGE_MAX)?;
+    let found = Found::named::<Webhook>(&state, tenant, &name).await?;
+    let (types, progress) = (found.types, found.progress);
+    let feed = Feed::of(tenant, state.backend.status().cluster);
+    let after = wanted.after.map_or(Ok(0), |cursor| number(&feed, &cursor))?;
+    // What happened before there was a webhook was never for it.
+    let after = after.max(found.checkpoint.begins_after);
+    let page = state.ask(tenant, query::Feed { after, limit }).await?;
+    let next = page
+        .items
+        .last()
+        .map(|last| last.number)
+        .filter(|number| *number < page.last);
+    let mut deliveries = Vec::new();
+    for item in page.items {
+        let number = item.number;
+        let event = feed.event(item);
+        if !wants(&types, &event.kind) {
+            continue;
+        }
+        let parked = progress.parked.get(&number);
+        let trouble: Option<&Trouble> = progress.open.get(&number).and_then(Option::as_ref);
+        let state = match () {
+            () if parked.is_some() => DeliveryState::Parked,
+            () if trouble.is_some() => DeliveryState::Failing,
+            () if number > progress.read || progress.open.contains_key(&number) => DeliveryState::Waiting,
+            () => DeliveryState::Delivered,
+        };
+        let answer = trouble.map(|trouble| &trouble.answer);
+        deliveries.push(Delivery {
+            event: event.id,
+            kind: event.kind,
+            subject: event.subject,
+            time: event.time,
+            state,
+            attempts: trouble.map(|trouble| trouble.attempts),
+            next_attempt_ms: trouble.map(|trouble| trouble.next_ms),
+            answer: answer.or(parked.map(|parked| &parked.answer)).cloned(),
+        });
+    }
+    let next = next.map(|number| feed.cursor(number));
+    Ok(axum::Json(DeliveryPage { deliveries, next }))
+}
+
+/// Sends again what was parked, or everything after a cursor; a webhook that has stopped goes on. Events keep their ids, so that a receiver
+/// that has one already knows it.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = Replay,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn replay(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, name)): At<(TenantId, String)>,
+    key: RequestKey,
+    Given(wanted): Given<Replay>,
+) -> Reply<ReceiptBody> {
+    again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
+}
+
+/// Lets an account go on that has stopped, because its service said nothing for three days. Messages that are still unsent are tried again.
+/// Messages that were already sent or marked as failed are not.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = Replay,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
+    responses((status = 200, body = ReceiptBody))
+)]
+pub async fn replay_channel(
+    State(state): State<AppState>,
+    admin: Administrator,
+    At((tenant, name)): At<(TenantId, String)>,
+    key: RequestKey,
+    Given(wanted): Given<Replay>,
+) -> Reply<ReceiptBody> {
+    again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
+}
+
+async fn again<T: Document>(
+    state: &AppState,
+    (tenant, name): (TenantId, &str),
+    admin: Administrator,
+    key: RequestKey,
+    Replay { after }: Replay,
+) -> Reply<ReceiptBody> {
+    let feed = Feed::of(tenant, state.backend.status().cluster);
+    let after = after.map(|cursor| number(&feed, &cursor)).transpose()?;
+    let identity = admin.within(tenant);
+    for attempt in 0.. {
+        let Found {
+            checkpoint,
+            mut progress,
+            ..
+        } = Found::named::<T>(state, tenant, name).await?;
+        progress.again(after);
+        let command = Command::Checkpoint {
+            document: id_of::<T>(name),
+            expected: checkpoint.revision,
+            content: progress.write(),
+        };
+        match state.act(&identity, key, command).await {
+            // Its own deliveries were noted meanwhile.
+            Err(problem) if problem.code == "stale_version" && attempt < 10 => {}
+            done => return done,
+        }
+    }
+    Err(Problem::internal())
+}

@@ -1,0 +1,150 @@
+//! One event to one receiver, by the rules of Standard Webhooks (<https://www.standardwebhooks.com>, specification 1.0.0).
+
+use std::sync::LazyLock;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hmac::{Hmac, Mac};
+use policy::documents::{Secret, Webhook};
+use reqwest::{Client, RequestBuilder, StatusCode, Url, header, redirect};
+use runtime::clock::now_ms;
+use runtime::limits::WEBHOOK_ANSWER_MAX;
+use sha2::Sha256;
+
+use crate::{Event, Outcome};
+
+type Key = Hmac<Sha256>;
+
+/// One for all: it keeps connections open.
+static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
+    let client = Client::builder()
+        .timeout(WEBHOOK_ANSWER_MAX)
+        .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
+    // What is signed for one place is for nobody else.
+    client.redirect(redirect::Policy::none()).build()
+});
+
+/// Where a webhook sends to.
+pub(super) struct Receiver {
+    http: &'static Client,
+    url: Url,
+    keys: Vec<Key>,
+}
+
+impl Receiver {
+    pub(super) fn new(webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
+        let keys: Option<Vec<_>> = secrets.iter().map(Secret::bytes).collect();
+        // Never unsigned.
+        let keys = keys.ok_or_else(|| anyhow::anyhow!("a secret is not written as webhooks want it: `whsec_…`"))?;
+        Ok(Self {
+            http: HTTP.as_ref().map_err(|error| anyhow::anyhow!("{error}"))?,
+            url: webhook.url.parse()?,
+            keys: keys
+                .iter()
+                .map(|bytes| Key::new_from_slice(bytes))
+                .collect::<Result<_, _>>()?,
+        })
+    }
+
+    pub(super) async fn send(&self, event: &Event) -> Outcome {
+        let at_s = now_ms() / 1_000;
+        let request = self
+            .http
+            .post(self.url.clone())
+            .header(header::CONTENT_TYPE, "application/cloudevents+json; charset=utf-8")
+            .header("webhook-id", &event.id)
+            .header("webhook-timestamp", at_s)
+            .header(
+                "webhook-signature",
+                signatures(&self.keys, &event.id, at_s, &event.body),
+            )
+            .body(event.body.clone());
+        match request.send().await {
+            Ok(answer) => judge(answer.status(), answer.headers().get(header::RETRY_AFTER)),
+            Err(error) => Outcome::Silent(why(&error), 0),
+        }
+    }
+}
+
+/// Another call with this body, signed in the same way; `None`: the secret is no webhook's.
+pub fn signed(request: RequestBuilder, secret: &Secret, id: &str, body: &str) -> Option<RequestBuilder> {
+    let (key, at_s) = (Key::new_from_slice(&secret.bytes()?).ok()?, now_ms() / 1_000);
+    let request = request.header("webhook-id", id).header("webhook-timestamp", at_s);
+    Some(
+        request
+            .header("webhook-signature", signatures(&[key], id, at_s, body.as_bytes()))
+            .body(body.to_owned()),
+    )
+}
+
+/// `v1,…` for each key: a receiver that knows one of them is content.
+fn signatures(keys: &[Key], id: &str, at_s: u64, body: &[u8]) -> String {
+    let sign = |key: &Key| {
+        let mut key = key.clone();
+        key.update(format!("{id}.{at_s}.").as_bytes());
+        key.update(body);
+        format!("v1,{}", STANDARD.encode(key.finalize().into_bytes()))
+    };
+    keys.iter().map(sign).collect::<Vec<_>>().join(" ")
+}
+
+fn judge(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> Outcome {
+    let asked_s = retry_after.and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
+    // A day at most: nobody stops a webhook by a mistake in a header.
+    let asked_ms = asked_s.unwrap_or(0).min(86_400) * 1_000;
+    match status {
+        status if status.is_success() => Outcome::Delivered,
+        StatusCode::GONE => Outcome::Gone,
+        StatusCode::REQUEST_TIMEOUT
+        | StatusCode::TOO_MANY_REQUESTS
+        | StatusCode::BAD_GATEWAY
+        | StatusCode::SERVICE_UNAVAILABLE
+        | StatusCode::GATEWAY_TIMEOUT => Outcome::Silent(status.to_string(), asked_ms),
+        status => Outcome::Refused(status.to_string()),
+    }
+}
+
+/// In the words of the last cause: those before it name the URL again.
+fn why(error: &reqwest::Error) -> String {
+    if error.is_timeout() {
+        return format!("no answer within {} s", WEBHOOK_ANSWER_MAX.as_secs());
+    }
+    let mut cause: &dyn std::error::Error = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The example of the specification's own libraries.
+    #[test]
+    fn signatures_are_those_of_the_standard() {
+        let secret = Secret {
+            value: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".to_owned(),
+        };
+        let key = Key::new_from_slice(&secret.bytes().expect("a secret")).expect("a key");
+        let body = br#"{"test": 2432232314}"#;
+        let signed = signatures(&[key], "msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, body);
+        assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
+    }
+
+    #[test]
+    fn an_answer_says_whether_to_come_again() {
+        let later = header::HeaderValue::from_static("120");
+        assert_eq!(judge(StatusCode::NO_CONTENT, None), Outcome::Delivered);
+        assert_eq!(judge(StatusCode::GONE, None), Outcome::Gone);
+        let busy = judge(StatusCode::TOO_MANY_REQUESTS, Some(&later));
+        assert_eq!(busy, Outcome::Silent("429 Too Many Requests".to_owned(), 120_000));
+        for status in [
+            StatusCode::FOUND,
+            StatusCode::BAD_REQUEST,
+            StatusCode::INTERNAL_SERVER_ERROR,
+        ] {
+            assert!(matches!(judge(status, Some(&later)), Outcome::Refused(_)), "{status}");
+        }
+    }
+}

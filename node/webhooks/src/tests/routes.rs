@@ -1,0 +1,116 @@
+//! Webhooks: set as documents, whose secrets never come out, and sent again when asked.
+
+use policy::documents::{Webhook, id_of};
+use routing::command::Command;
+use serde_json::json;
+use testing::{OURS, Rig, agent};
+
+const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+
+#[tokio::test]
+async fn a_secret_goes_in_and_never_comes_out() {
+    let rig = crate::tests::rig().await;
+    let documents = format!("/v1/admin/tenants/{OURS}/documents");
+    let hook = |secrets: &[&str], url: &str| json!({ "url": url, "secrets": secrets });
+    let put = async |path: &str, said| rig.admin("PUT", &format!("{documents}/{path}"), Some(said)).await;
+    let url = "https://crm.example.org/kaiwa";
+    assert_eq!(
+        put("webhook/crm", hook(&["crm"], url)).await.problem(),
+        (404, "unknown_document")
+    );
+    assert_eq!(
+        put("secret/crm", json!({ "value": SECRET.replace("whsec_", "whsec_?") }))
+            .await
+            .problem(),
+        (422, "invalid_value")
+    );
+    put("secret/crm", json!({ "value": SECRET })).await.ok();
+    for wrong in [
+        "crm.example.org",
+        "https:///x",
+        "ftp://crm.example.org",
+        "https://crm example.org",
+    ] {
+        assert_eq!(
+            put("webhook/crm", hook(&["crm"], wrong)).await.problem(),
+            (422, "invalid_value"),
+            "{wrong}"
+        );
+    }
+    put("webhook/crm", hook(&["crm"], url)).await.ok();
+    for path in ["secret", "secret/crm", "secret/crm/versions", "secret/crm?version=1"] {
+        let got = rig.admin("GET", &format!("{documents}/{path}"), None).await;
+        assert!(got.status.is_success() && !got.text.contains("MfKQ"), "{path}: {got:?}");
+    }
+    assert_eq!(
+        rig.get("/v1/documents/secret", &agent("aiko")).await.problem(),
+        (404, "unknown_kind")
+    );
+    let gone = rig.admin("DELETE", &format!("{documents}/secret/crm"), None).await;
+    assert_eq!(gone.problem(), (409, "in_use"));
+}
+
+#[tokio::test]
+async fn what_was_parked_and_what_came_after_is_sent_again() {
+    let rig = crate::tests::rig().await;
+    let path = |rest: &str| format!("/v1/admin/tenants/{OURS}/{rest}");
+    rig.admin("PUT", &path("documents/secret/crm"), Some(json!({ "value": SECRET })))
+        .await
+        .ok();
+    let hook = json!({ "url": "https://crm.example.org", "secrets": ["crm"], "types": ["conversation.started"] });
+    rig.admin("PUT", &path("documents/webhook/crm"), Some(hook)).await.ok();
+    rig.anns().await;
+    let feed = rig.admin("GET", &path("feed"), None).await.ok();
+    let events = feed["events"].as_array().unwrap();
+    let started = events
+        .iter()
+        .position(|event| event["type"] == "conversation.started")
+        .unwrap() as u64
+        + 1;
+
+    let status = async || rig.admin("GET", &path("webhooks"), None).await.ok()["webhooks"][0].clone();
+    let before = status().await;
+    assert_eq!(
+        (&before["state"], &before["open"], &before["missed"]),
+        (&json!("running"), &json!(0), &json!(0))
+    );
+    assert!(before["behind"].as_u64().unwrap() >= 1, "{before}");
+    let stopped = json!({
+        "read": started, "parked": { started.to_string(): { "at_ms": 5, "answer": "500" } }, "stopped": { "at_ms": 6, "answer": "410" },
+    });
+    let checkpoint = Command::Checkpoint {
+        document: id_of::<Webhook>("crm"),
+        expected: 0,
+        content: stopped.to_string().into(),
+    };
+    rig.run(OURS, checkpoint);
+    assert_eq!(status().await["state"], "stopped");
+    let deliveries = async || {
+        rig.admin("GET", &path("webhooks/crm/deliveries?limit=500"), None)
+            .await
+            .ok()["deliveries"]
+            .clone()
+    };
+    let all = deliveries().await;
+    assert_eq!(all.as_array().unwrap().len(), 1, "only what it wants: {all}");
+    assert_eq!((&all[0]["state"], &all[0]["answer"]), (&json!("parked"), &json!("500")));
+
+    rig.admin("POST", &path("webhooks/crm/replay"), Some(json!({})))
+        .await
+        .ok();
+    assert_eq!(deliveries().await[0]["state"], "waiting");
+    assert_eq!(status().await["state"], "running");
+    let first = events[0]["id"].clone();
+    rig.admin("POST", &path("webhooks/crm/replay"), Some(json!({ "after": first })))
+        .await
+        .ok();
+    assert_eq!(status().await["read"], first);
+    let wrong = rig
+        .admin("POST", &path("webhooks/crm/replay"), Some(json!({ "after": "x-1" })))
+        .await;
+    assert_eq!(wrong.problem(), (400, "bad_cursor"));
+    assert_eq!(
+        rig.admin("POST", &path("webhooks/x/replay"), None).await.problem(),
+        (404, "unknown_document")
+    );
+}

@@ -3,6 +3,7 @@
 mod audit;
 mod backups;
 mod command_line;
+mod effects;
 mod failing_actors;
 mod feeds;
 mod first_chat;

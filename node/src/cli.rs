@@ -30,6 +30,7 @@ use ::cluster::transport::tls::{TlsError, certificate_expiry_unix};
 use ::policy::tenant_file::TenantFileErrors;
 use ::policy::toml_input::duration_ms;
 use demo::DemoOptions;
+use gateway::listener::Https;
 use protocol::status::ReloadBody;
 use protocol::token::unix_now_s;
 use runtime::certificate::BETWEEN_NODES;
@@ -38,7 +39,6 @@ use runtime::certificate::FOR_CLIENTS;
 use runtime::config::ConfigErrors;
 use runtime::config::NodeConfig;
 use runtime::config::reference;
-use gateway::listener::Https;
 use server::StorageFailed;
 use server::Until;
 

@@ -10,11 +10,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
+use engine::metadata::DirectoryCommand;
+use engine::store::codec;
 use routing::command::{Envelope, FORMAT, VERSION};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use engine::metadata::DirectoryCommand;
-use engine::store::codec;
 
 use self::sampler::{Schema, explore};
 

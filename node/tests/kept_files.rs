@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt, stream};
 use protocol::token::Role;
 use reqwest::{Method, StatusCode};
-use serde_json::{Value, json};
 use runtime::s3::Credentials;
 use runtime::s3::Patience;
 use runtime::s3::S3;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::real_nodes::{Nodes, PATIENCE, token};

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 
 use axum::routing::post;
 use axum::{Json, Router};
+use channels::registry::Driver;
+use channels::registry::register;
 use local_cluster::NodeSetup;
 use protocol::token::Role;
 use reqwest::Method;
-use serde_json::{Value, json};
-use channels::registry::Driver;
-use channels::registry::register;
 use runtime::config::NodeConfig;
+use serde_json::{Value, json};
 use server::Until;
 use server::run;
 use tokio::net::TcpListener;

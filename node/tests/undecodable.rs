@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::state_machine::{Applied, Batch, ShardId, StateMachine};
+use engine::metadata::DirectoryCommand;
+use engine::metadata::SharedDirectory;
+use engine::replicas::DIRECTORY;
+use engine::replicas::Replicas;
+use engine::store::codec;
 use routing::command::{COMMAND_SCHEMA, Command, IdempotencyKey, VERSION};
 use routing::ids::{QueueId, TenantId};
 use routing::settings::QueueSettings;
 use serde_json::{Value, json};
-use engine::metadata::DirectoryCommand;
-use engine::metadata::SharedDirectory;
-use engine::store::codec;
-use engine::replicas::DIRECTORY;
-use engine::replicas::Replicas;
 use xxhash_rust::xxh3::xxh3_64;
 
 const TENANT: TenantId = TenantId(1);

@@ -12,13 +12,13 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
+use engine::store::codec;
 use policy::tenant_file::TenantFile;
 use protocol::frames::FromClient;
 use routing::command::{Author, Body, Command, Explanation, PresenceChange};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, TenantId};
 use routing::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings, Rule};
 use routing::state::State;
-use engine::store::codec;
 
 const TENANT: &str = include_str!("../../../ops/demo-tenant.toml");
 const MAIL: &str = "From: =?utf-8?Q?H=C3=A4na?= <hana@mail.example>\r\nSubject: Re: =?ISO-2022-JP?B?GyRCRzwbKEI=?=\r\n =?ISO-2022-JP?B?GyRCNHwbKEI=?=\r\n\

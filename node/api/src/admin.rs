@@ -23,15 +23,15 @@ pub mod unroutable;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::Given;
+use engine::{AppState, Reply};
 use protocol::status::ReloadBody;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::health::NodeControl;
 

@@ -3,14 +3,14 @@
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use engine::{AppState, Reply};
 use engine::http::caller::{Caller, RequestKey};
 use engine::http::input::{Asked, At, Given, page_limit};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{ConversationFilter, is_full, self};
+use engine::query::{self, ConversationFilter, is_full};
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
 use engine::service::commands::Start;
+use engine::{AppState, Reply};
 use policy::rules::Wishes;
 use protocol::access::{Action, Identity, Who};
 use protocol::attribute::{AttributeOrNull, Attributes, without_nulls};
@@ -24,11 +24,11 @@ use routing::settings::Requirement;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use crate::tags;
 use crate::model::explanation::WhyBody;
+use crate::tags;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -128,7 +128,12 @@ pub async fn start(
     };
     let recipient = match identity.customer() {
         Some(_) => None,
-        None => state.channel_drivers().resolve_recipient(&state, identity.tenant, &mut start, body.to.unwrap_or_default()).await?,
+        None => {
+            state
+                .channel_drivers()
+                .resolve_recipient(&state, identity.tenant, &mut start, body.to.unwrap_or_default())
+                .await?
+        }
     };
     let wishes = Wishes {
         queues: body.queues,
@@ -141,7 +146,10 @@ pub async fn start(
     let conversation = start.conversation;
     let command = match recipient {
         Some(recipient) => {
-            let to = state.channel_drivers().register_recipient(&state, &identity, &start, recipient).await?;
+            let to = state
+                .channel_drivers()
+                .register_recipient(&state, &identity, &start, recipient)
+                .await?;
             start.outbound_command(classification, to)
         }
         None => start.command(classification),
@@ -214,7 +222,6 @@ pub async fn availability(
     prospect(&state, &identity, channel, attributes).await.map(axum::Json)
 }
 
-
 /// Which conversations.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -248,7 +255,6 @@ impl Wanted {
         }
     }
 }
-
 
 /// A page of what the caller may see.
 pub async fn page(

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::customers::Profile;
 use engine::http::caller::{Caller, RequestKey, Staff, verify};
 use engine::http::input::{Asked, At, Given, page_limit};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
 use engine::service::commands::documents_of;
+use engine::{AppState, Reply};
 use policy::documents::{ChannelAccount, CustomerField, Document};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
@@ -24,8 +24,8 @@ use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -206,7 +206,9 @@ impl Fields {
             Some((field.document.name, said))
         });
         let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
-        let accounts = accounts.iter().filter_map(|account| serde_json::from_str(account.body.as_deref()?).ok());
+        let accounts = accounts
+            .iter()
+            .filter_map(|account| serde_json::from_str(account.body.as_deref()?).ok());
         Ok(Self {
             fields: said.collect(),
             accounts: accounts.collect(),
@@ -220,7 +222,9 @@ impl Fields {
             return normalize_email(address);
         }
         let accounts = self.accounts.iter().rev().filter(|account| account.channel == channel);
-        accounts.fold(address, |address, account| self.drivers.normalize_address(account, address))
+        accounts.fold(address, |address, account| {
+            self.drivers.normalize_address(account, address)
+        })
     }
 
     /// As facts; what is wrong is told with its place below `at`.

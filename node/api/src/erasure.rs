@@ -2,9 +2,9 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::{AppState, Reply, query};
 use engine::http::caller::{Caller, RequestKey};
 use engine::http::input::At;
+use engine::{AppState, Reply, query};
 use protocol::access::{Action, Identity};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
@@ -14,8 +14,8 @@ use routing::limits::FORGOTTEN_AT_ONCE_MAX;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::customers::profile;
 

@@ -7,7 +7,10 @@ use utoipa_axum::routes;
 
 use crate::health::{self, NodeControl};
 use crate::reports::wallboard::Boards;
-use crate::{admin, openapi, conversations, messages, tags, handling, participants, snooze, me, mentions, search, resources, customers, erasure, reports};
+use crate::{
+    admin, conversations, customers, erasure, handling, me, mentions, messages, openapi, participants, reports,
+    resources, search, snooze, tags,
+};
 
 /// The core REST API.
 pub struct ApiFeature {
@@ -16,7 +19,10 @@ pub struct ApiFeature {
 }
 
 fn on_both_listeners() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(health::livez)).routes(routes!(health::readyz)).routes(routes!(openapi::document_json))
+    OpenApiRouter::new()
+        .routes(routes!(health::livez))
+        .routes(routes!(health::readyz))
+        .routes(routes!(openapi::document_json))
 }
 
 impl Feature for ApiFeature {
@@ -26,11 +32,23 @@ impl Feature for ApiFeature {
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        conversations::routes().merge(messages::routes()).merge(tags::routes()).merge(handling::routes()).merge(participants::routes()).merge(snooze::routes()).merge(me::routes()).merge(mentions::routes()).merge(search::routes()).merge(resources::routes()).merge(customers::routes()).merge(erasure::routes()).merge(reports::routes()).merge(on_both_listeners())
+        conversations::routes()
+            .merge(messages::routes())
+            .merge(tags::routes())
+            .merge(handling::routes())
+            .merge(participants::routes())
+            .merge(snooze::routes())
+            .merge(me::routes())
+            .merge(mentions::routes())
+            .merge(search::routes())
+            .merge(resources::routes())
+            .merge(customers::routes())
+            .merge(erasure::routes())
+            .merge(reports::routes())
+            .merge(on_both_listeners())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
         admin::routes().merge(on_both_listeners().routes(routes!(health::metrics)))
     }
-
 }

@@ -1,16 +1,16 @@
 //! What is done with a conversation: closing, pausing, transfers, offers, wrap-up, and what supervisors change.
 
-use engine::{AppState, Reply};
 use engine::http::action::Act;
 use engine::http::receipt::{Change, ReceiptBody};
+use engine::{AppState, Reply};
 use protocol::access::Action;
 use protocol::frames::{ClientFrame, Target};
 use routing::command::Command;
 use routing::ids::{AgentId, Epoch};
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

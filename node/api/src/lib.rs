@@ -6,6 +6,7 @@ pub mod admin;
 pub mod conversations;
 pub mod customers;
 pub mod erasure;
+mod feature;
 pub mod handling;
 pub mod health;
 pub mod me;
@@ -20,6 +21,5 @@ pub mod router;
 pub mod search;
 pub mod snooze;
 pub mod tags;
-mod feature;
 
 pub use self::feature::ApiFeature;

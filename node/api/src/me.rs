@@ -1,18 +1,18 @@
 //! The caller: who they are, and an agent's presence.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Caller, RequestKey};
 use engine::http::input::Given;
 use engine::http::receipt::ReceiptBody;
-use engine::query::{ConversationFilter, is_full, self};
+use engine::query::{self, ConversationFilter, is_full};
+use engine::{AppState, Reply};
 use protocol::access::Who;
 use protocol::frames::{ClientFrame, WantedPresence};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::conversations::shown;
 use crate::model::agent::{Agent, Me, RoleName};

@@ -1,11 +1,11 @@
 //! Where colleagues ask an agent to look.
 
 use axum::extract::State;
-use engine::{AppState, Reply, query};
 use engine::http::caller::{Caller, RequestKey};
 use engine::http::input::Given;
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::visible_entries;
+use engine::{AppState, Reply, query};
 use futures::future::try_join_all;
 use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, TranscriptEntry};
@@ -15,8 +15,8 @@ use routing::view::Mention;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::action::Act;
 use engine::http::caller::Caller;
 use engine::http::input::{Asked, At, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::visible_entries;
+use engine::{AppState, Reply};
 use protocol::access::Action;
 use protocol::attribute::{Attribute, AttributeOrNull};
 use protocol::conversation::EntryPage;
@@ -18,8 +18,8 @@ use routing::ids::{AgentId, ConversationId, Epoch};
 use runtime::limits::ENTRIES_PAGE_MAX;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -57,10 +57,10 @@ pub async fn entries(
 ) -> Reply<EntryPage> {
     let limit = page_limit(since.limit, ENTRIES_PAGE_MAX)?;
     state.to_read(&identity, conversation).await?;
-    let (entries, next_after) = visible_entries(&state, &identity, conversation, since.after.unwrap_or(0), limit).await?;
+    let (entries, next_after) =
+        visible_entries(&state, &identity, conversation, since.after.unwrap_or(0), limit).await?;
     Ok(axum::Json(EntryPage { entries, next_after }))
 }
-
 
 /// A message.
 #[derive(Debug, Deserialize, ToSchema)]

@@ -11,9 +11,14 @@ use bytes::Bytes;
 use engine::Feature;
 use runtime::problem::{FieldProblem, MEDIA_TYPE, Problem};
 use serde_json::{Value, json};
-use utoipa::openapi::{ComponentsBuilder, ContentBuilder, Info, ObjectBuilder, OpenApi, OpenApiBuilder, Ref, RefOr, Required, ResponseBuilder, Type};
 use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn, PathItem};
-use utoipa::openapi::security::{ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::security::{
+    ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme,
+};
+use utoipa::openapi::{
+    ComponentsBuilder, ContentBuilder, Info, ObjectBuilder, OpenApi, OpenApiBuilder, Ref, RefOr, Required,
+    ResponseBuilder, Type,
+};
 
 use crate::admin;
 
@@ -104,7 +109,11 @@ impl Description {
     responses((status = 200, description = "OpenAPI 3.1", body = Value))
 )]
 pub async fn document_json(Extension(description): Extension<Arc<Description>>) -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], description.built().1.clone()).into_response()
+    (
+        [(header::CONTENT_TYPE, "application/json")],
+        description.built().1.clone(),
+    )
+        .into_response()
 }
 
 fn build(features: &[Arc<dyn Feature>]) -> OpenApi {

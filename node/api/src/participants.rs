@@ -2,16 +2,16 @@
 //!
 //! Agents act under the epoch of their assignment or under their own part in the conversation; the state checks both.
 
-use engine::{AppState, Reply};
 use engine::http::action::Act;
 use engine::http::receipt::ReceiptBody;
+use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, Text};
 use routing::command::Role;
 use routing::ids::{AgentId, Epoch};
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::handling::Nothing;
 

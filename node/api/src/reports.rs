@@ -13,10 +13,10 @@ use std::num::NonZeroU16;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use engine::{AppState, Reply, query};
 use engine::http::caller::{Caller, Supervisor, oversees};
 use engine::http::input::{Asked, Given, moment};
 use engine::reports::{Grouping, ReportLine, ReportQuestion};
+use engine::{AppState, Reply, query};
 use protocol::access::Identity;
 use protocol::limits::JSON_WHOLE_MAX;
 use routing::ids::{AgentId, Channel, Millis, QueueId, TenantId};
@@ -25,15 +25,15 @@ use runtime::limits::POLICY_MAX_BYTES;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::IntoParams;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use crate::admin::policy::{PolicyView, VersionList, in_force, last_versions};
-use crate::model::report::{LiveBody, Report, ReportRow};
 use self::feedback::{FeedbackBody, FeedbackWanted};
 use self::intraday::{DayBody, DayWanted};
 use self::replay::{ReplayBody, ReplayWanted};
 use self::wallboard::BoardBody;
+use crate::admin::policy::{PolicyView, VersionList, in_force, last_versions};
+use crate::model::report::{LiveBody, Report, ReportRow};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -1,11 +1,11 @@
 //! Documents, as staff reads them: canned answers, for one. They are written by administrators ([`crate::admin::resources`]).
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::Staff;
 use engine::http::input::{Asked, At};
-use utoipa_axum::routes;
+use engine::{AppState, Reply};
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::admin::resources::{AnyDocumentPage, DocumentsAsked, known_of, page};
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::{Extension, Router};
 use axum::extract::{DefaultBodyLimit, MatchedPath, Request};
 use axum::http::{Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router};
 use engine::{AppState, Feature};
-use runtime::metrics;
 use runtime::limits::REQUEST_MAX_BYTES;
+use runtime::metrics;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 

@@ -1,12 +1,12 @@
 //! Search in everything that was said.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::engine::has_words;
 use engine::http::caller::Staff;
 use engine::http::input::{Asked, page_limit};
-use engine::query::{Excerpt, SearchScope, self};
+use engine::query::{self, Excerpt, SearchScope};
 use engine::service::commands::{note_look, reach_of};
+use engine::{AppState, Reply};
 use futures::future::try_join_all;
 use protocol::conversation::Conversation;
 use protocol::limits::{SEARCH_PAGE_MAX, SEARCH_TEXT_MAX_BYTES};
@@ -16,8 +16,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

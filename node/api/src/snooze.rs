@@ -1,14 +1,14 @@
 //! Later: put off until a time or an agent's return, called back; and what the customer says of it at the end.
 
-use engine::{AppState, Reply};
 use engine::http::action::Act;
 use engine::http::receipt::ReceiptBody;
+use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, ScheduledFor};
 use routing::ids::Epoch;
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::handling::Nothing;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::action::Act;
 use engine::http::receipt::ReceiptBody;
 use engine::service::commands::documents_of;
+use engine::{AppState, Reply};
 use policy::documents::{Document, Tag};
 use protocol::access::Action;
 use routing::command::Command;
@@ -14,8 +14,8 @@ use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// Of those that are named to who asks for one that is not there.
 const NAMED_MAX: usize = 50;

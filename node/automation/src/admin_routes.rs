@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use axum::extract::State;
-use engine::{AppState, Reply, counters, query};
 use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, Given};
 use engine::service::message_text::text_and_choices;
+use engine::{AppState, Reply, counters, query};
 use policy::documents::{Article, Document, Flow, id_of};
 use policy::language::{detect, folded};
 use protocol::attribute::{Attribute, attributes_in, attributes_out};
@@ -20,12 +20,12 @@ use runtime::limits::SEARCH_ANSWER_WITHIN;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::bots::flow;
 use crate::bots::turn::{Talk, attribute, language_of, wants_person};
-use crate::knowledge_base::{ArticleVotes, UNANSWERED, self};
+use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
 use crate::routes::{ArticleQuestion, FoundArticles, Translation, TranslationAsked};
 
 /// For the look-ups of a flow that is tried.

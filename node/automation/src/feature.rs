@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
-use engine::{AppState, Feature};
 use engine::actors::sink::Sink;
-use utoipa_axum::router::OpenApiRouter;
 use engine::service::classify::Labeler;
+use engine::{AppState, Feature};
+use utoipa_axum::router::OpenApiRouter;
 
 use crate::bots::Bots;
 use crate::knowledge_base::Articles;
@@ -16,7 +16,6 @@ use crate::{admin_routes, routes};
 
 /// Bots, language models and the knowledge base.
 pub struct AutomationFeature;
-
 
 impl Feature for AutomationFeature {
     fn install(&self, extensions: &mut Extensions) {
@@ -33,7 +32,11 @@ impl Feature for AutomationFeature {
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(Bots::new(state.clone())), Arc::new(Assistants { core: state.backend.clone() })]
+        vec![
+            Arc::new(Bots::new(state.clone())),
+            Arc::new(Assistants {
+                core: state.backend.clone(),
+            }),
+        ]
     }
-
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{AppState, counters};
 use engine::service::commands::documents_of;
+use engine::{AppState, counters};
 use policy::articles::{FoundArticle, Index};
 use policy::documents::{Article, Document, id_of};
 use routing::ids::TenantId;
@@ -91,7 +91,11 @@ pub(crate) async fn search(
     (question, language): (&str, &str),
     internal: bool,
 ) -> Result<Vec<FoundArticle>, Problem> {
-    let index = state.extension::<Articles>().current.get_or_load(tenant, load(state, tenant)).await?;
+    let index = state
+        .extension::<Articles>()
+        .current
+        .get_or_load(tenant, load(state, tenant))
+        .await?;
     let (question, language) = (question.to_owned(), language.to_owned());
     let found = spawn_blocking(move || index.search(&question, &language, internal, FOUND_MAX));
     found.await.map_err(|_| Problem::internal())

@@ -2,11 +2,11 @@
 
 pub mod admin_routes;
 pub mod bots;
+mod feature;
 pub mod knowledge_base;
 pub mod llm;
 pub mod routes;
 #[cfg(test)]
 mod tests;
-mod feature;
 
 pub use self::feature::AutomationFeature;

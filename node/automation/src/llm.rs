@@ -7,22 +7,22 @@
 pub mod labels;
 pub mod watch;
 
-use std::sync::{Arc, LazyLock};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::{counters, query};
 use engine::service::commands::{Core, documents_of};
+use engine::{counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use policy::documents::{Assistant, Document, LlmProvider, RedactionRule, Redactor, Secret, id_of};
 use routing::documents::{DocumentId, DocumentVersion};
 use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
-use runtime::metrics;
 use runtime::clock::now_ms;
 use runtime::http_client::{at_most, client, short};
+use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,10 +1,10 @@
 //! Help with answers, for customers and staff: articles, suggested replies, translations.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::Empty;
+use engine::{AppState, Reply};
 use policy::articles::FoundArticle;
 use policy::documents::Article;
 use policy::language::detect;
@@ -12,11 +12,11 @@ use routing::ids::{ConversationId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use crate::knowledge_base;
 use crate::bots::turn::{language_of, recent, spoken};
+use crate::knowledge_base;
 use crate::llm::{Helper, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 
 /// So many of the customer's last messages are tried as the question: the very last may be "yes".

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use engine::actors::effect::Effects;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
 use policy::documents::{ChannelAccount, Document, Secret};
-use webhooks::{Destination, Event, Outcome, deliver};
 use webhooks::pages::Pages;
+use webhooks::{Destination, Event, Outcome, deliver};
 
 use crate::outbound::Sender;
 

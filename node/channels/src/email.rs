@@ -12,12 +12,14 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use encoding_rs::{Encoding, ISO_2022_JP, SHIFT_JIS};
 use engine::service::message_text::ORIGINAL_EMAIL;
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use lettre::address::Envelope;
-use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
-use lettre::message::dkim::{DkimCanonicalization, DkimCanonicalizationType, DkimConfig, DkimSigningAlgorithm, DkimSigningKey};
+use lettre::message::dkim::{
+    DkimCanonicalization, DkimCanonicalizationType, DkimConfig, DkimSigningAlgorithm, DkimSigningKey,
+};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
+use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use mail_parser::{Addr, MessageParser, MimeHeaders};
 use policy::documents::EmailService;
 use protocol::attribute::{Attribute, Attributes};
@@ -418,7 +420,7 @@ impl EmailChannel {
                 format!("<mailto:{back}?subject=STOP>"),
             ),
             // As a list's: who is away does not tell all the others.
-            (message.outsider.is_some(), "Precedence", "list".to_owned()),
+            (message.external.is_some(), "Precedence", "list".to_owned()),
         ];
         for (_, name, value) in headers.into_iter().filter(|(is_so, ..)| *is_so) {
             let name = HeaderName::new_from_ascii_str(name);
@@ -464,7 +466,7 @@ impl Channel for EmailChannel {
     async fn send(&self, message: &OutboundMessage) -> SendResult {
         let subject = message.attributes.get(SUBJECT).cloned();
         // An external participant has never seen the customer's email.
-        let in_reply_to = message.attributes.get(MAIL_ID).filter(|_| message.outsider.is_none());
+        let in_reply_to = message.attributes.get(MAIL_ID).filter(|_| message.external.is_none());
         let mail = match self.write(message, (subject, in_reply_to.cloned())) {
             Ok(mail) => mail,
             Err(why) => return SendResult::Rejected(why),

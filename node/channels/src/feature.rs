@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
-use engine::{AppState, Engine, Feature};
 use engine::actors::sink::Sink;
-use utoipa_axum::router::OpenApiRouter;
 use engine::service::addresses::ChannelDrivers;
+use engine::{AppState, Engine, Feature};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
+use utoipa_axum::router::OpenApiRouter;
 use webhooks::pages::SharedPages;
 
 use crate::delivery::OutboundChannels;
@@ -45,18 +45,28 @@ impl Feature for ChannelsFeature {
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(OutboundChannels { pages: state.extension::<SharedPages>().clone() })]
+        vec![Arc::new(OutboundChannels {
+            pages: state.extension::<SharedPages>().clone(),
+        })]
     }
 
     fn start(&self, engine: &Engine, state: &AppState) {
         let mailboxes = Arc::new(MailboxCache::default());
         let arguments = (engine.clone(), state.clone(), Arc::clone(&mailboxes));
-        engine.workers().spawn_with("imap", arguments, |(engine, state, mailboxes)| imap::keep(engine, state, mailboxes));
+        engine
+            .workers()
+            .spawn_with("imap", arguments, |(engine, state, mailboxes)| {
+                imap::keep(engine, state, mailboxes)
+            });
         if let Some(Lmtp { listener, runtime }) = &self.lmtp {
             // A worker runs on the runtime that starts it.
             let _runtime = runtime.enter();
             let arguments = (Arc::clone(listener), state.clone(), mailboxes);
-            engine.workers().spawn_with("lmtp", arguments, |(listener, state, mailboxes)| lmtp::serve(listener, state, mailboxes));
+            engine
+                .workers()
+                .spawn_with("lmtp", arguments, |(listener, state, mailboxes)| {
+                    lmtp::serve(listener, state, mailboxes)
+                });
         }
     }
 }

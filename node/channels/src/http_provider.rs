@@ -20,11 +20,14 @@ use serde_json::{Map, Value, json};
 use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
-use text::phone::{Country, self};
+use text::phone::{self, Country};
 use tokio::time::{Instant, sleep_until};
 
 use crate::Account;
-use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, DeliveryReceipt, DeliveryStatus, FileDelivery, RemoteFile, SendResult, WebhookError, WebhookPayload, WebhookRequest};
+use crate::channel::{
+    AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, DeliveryReceipt, DeliveryStatus, FileDelivery,
+    RemoteFile, SendResult, WebhookError, WebhookPayload, WebhookRequest,
+};
 use crate::message::{InboundMessage, OutboundMessage};
 
 /// A picture or a file that comes with a message, in bytes.

@@ -6,6 +6,7 @@
 pub mod channel;
 pub mod delivery;
 pub mod email;
+mod feature;
 pub mod http_provider;
 pub mod message;
 pub mod outbound;
@@ -16,7 +17,6 @@ pub mod routes;
 mod tests;
 pub mod web_push;
 pub mod widget;
-mod feature;
 
 pub use self::feature::{ChannelsFeature, Lmtp};
 
@@ -25,9 +25,9 @@ use std::sync::Arc;
 
 use engine::AppState;
 use engine::http::caller::RequestKey;
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::{Continues, Start, documents_of, self};
+use engine::service::commands::{self, Continues, Start, documents_of};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
 use policy::documents::{Campaign, ChannelAccount, Document, Secret};
 use policy::rules::Wishes;
@@ -285,9 +285,6 @@ async fn files_in(state: &AppState, tenant: TenantId, conversation: Conversation
     }
 }
 
-
-
-
 /// Rich content that only some channels can show.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
@@ -362,7 +359,6 @@ impl Account {
 /// A cache of the channels that have received webhook requests, by tenant and account name.
 pub type Channels = ResourceCache<ActiveChannel>;
 
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -383,7 +379,10 @@ mod tests {
     fn an_address_is_always_the_same_customer() {
         assert_eq!(generated_customer_id("line", "U1").0, "line:U1");
         let long = "x".repeat(200);
-        assert_eq!(generated_customer_id("line", &long), generated_customer_id("line", &long));
+        assert_eq!(
+            generated_customer_id("line", &long),
+            generated_customer_id("line", &long)
+        );
         assert!(generated_customer_id("line", &long).0.len() <= CUSTOMER_MAX_BYTES);
     }
 }

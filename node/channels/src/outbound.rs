@@ -18,16 +18,16 @@ use routing::event::ConversationView;
 use routing::ids::{Seq, TenantId};
 use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
-use runtime::metrics;
 use runtime::http_client::{at_most, client, short};
+use runtime::metrics;
 use serde::Deserialize;
-use webhooks::{Event, Outcome};
 use webhooks::pages::Pages;
+use webhooks::{Event, Outcome};
 
-use crate::{Account, Extras};
 use crate::channel::{Capabilities, FileDelivery, SendResult};
 use crate::message::{MessagePart, OutboundFile, OutboundMessage};
-use crate::registry::{ActiveChannel, self};
+use crate::registry::{self, ActiveChannel};
+use crate::{Account, Extras};
 
 /// The timeout of one attempt to record a delivery result in the log.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ const NOTE_RETRY: Duration = Duration::from_millis(100);
 const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
 
 /// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
-const OUTSIDER_TRIED_FOR: Duration = Duration::from_secs(600);
+const EXTERNAL_TRIED_FOR: Duration = Duration::from_secs(600);
 /// Who speaks to somebody by a channel when nobody knows the name.
 const NAMELESS: &str = "Customer";
 
@@ -183,9 +183,9 @@ impl Sender {
             Route::Untracked | Route::Settled => None,
         };
         let beside = (view.features.external_participants.iter())
-            .filter(|outsider| is_said && !is_automatic && outsider.since < entry.seq)
-            .filter(|outsider| !matches!(&author, Party::External { name } if *name == outsider.name))
-            .map(|outsider| (Some(outsider.name.clone()), outsider.reach.clone()));
+            .filter(|external| is_said && !is_automatic && external.since < entry.seq)
+            .filter(|external| !matches!(&author, Party::External { name } if *name == external.name))
+            .map(|external| (Some(external.name.clone()), external.reach.clone()));
         let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);
         // Among several, it has to be said who speaks; nobody else speaks for the house.
         let speaker = match &author {
@@ -198,7 +198,7 @@ impl Sender {
             None => text,
         };
         all.filter(|(_, reach)| *reach.account == *self.name)
-            .map(|(outsider, to)| OutboundMessage {
+            .map(|(external, to)| OutboundMessage {
                 conversation: entry.conversation,
                 seq: entry.seq,
                 to,
@@ -208,7 +208,7 @@ impl Sender {
                 file: file.clone(),
                 is_automatic,
                 is_unsolicited: entry.seq == 1,
-                outsider,
+                external,
                 attributes: BTreeMap::new(),
                 push_subscription: None,
                 part: MessagePart::WHOLE,
@@ -271,7 +271,7 @@ impl Sender {
             let this = (number, going.to.clone());
             let tried = self.tried.lock().get(&this).copied();
             // Another node may have sent it, and died before it told the others.
-            let has_it = all.len() > 1 && going.outsider.is_none() && self.is_taken(going);
+            let has_it = all.len() > 1 && going.external.is_none() && self.is_taken(going);
             if tried == Some(Tried::Done) || has_it {
                 continue;
             }
@@ -281,12 +281,12 @@ impl Sender {
             };
             let now = match self.send_to(going).await {
                 Ok(()) => Tried::Done,
-                Err((why, _)) if going.outsider.is_some() && since.elapsed() > OUTSIDER_TRIED_FOR => {
+                Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_TRIED_FOR => {
                     self.note(going, Fate::Failed(why)).await;
                     Tried::Done
                 }
                 // It says nothing of the account: others have another browser, another number.
-                Err((why, _)) if going.outsider.is_some() || self.capabilities.is_notification_only() => {
+                Err((why, _)) if going.external.is_some() || self.capabilities.is_notification_only() => {
                     held = Some(why);
                     Tried::Since(since)
                 }
@@ -421,7 +421,7 @@ impl Sender {
     /// It was on its way when a server died.
     pub async fn unknown(&self, event: &Event) {
         for going in self.going(event) {
-            if going.outsider.is_some() || !self.is_taken(&going) {
+            if going.external.is_some() || !self.is_taken(&going) {
                 let why = "it may have been sent: a server died in that moment".to_owned();
                 self.note(&going, Fate::Failed(why)).await;
             }
@@ -436,7 +436,7 @@ impl Sender {
 
     async fn note(&self, going: &OutboundMessage, fate: Fate) {
         // How far a message came is told of the customer; of others only that it did not.
-        let fate = match (&going.outsider, fate) {
+        let fate = match (&going.external, fate) {
             (None, fate) => fate,
             (Some(name), Fate::Failed(why)) => Fate::Missed(format!("{name}: {why}")),
             (Some(_), _) => return,

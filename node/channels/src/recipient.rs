@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use axum::http::StatusCode;
-use engine::{AppState, query};
 use engine::customers::Profile;
 use engine::http::caller::RequestKey;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
 use engine::service::commands::{Start, documents_of};
+use engine::{AppState, query};
 use policy::documents::{ChannelAccount, Document};
 use protocol::access::Identity;
 use protocol::attribute::origin::for_rules;
@@ -20,14 +20,11 @@ use routing::ids::TenantId;
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
 
-use crate::registry;
 use crate::channel::AddressKind;
+use crate::registry;
 
 /// The attribute, and the customer field, with a phone number.
 const PHONE: &str = "phone";
-
-
-
 
 /// Implements [`ChannelDrivers`] with the [`registry`].
 pub(crate) struct RegisteredDrivers;
@@ -103,7 +100,13 @@ impl ChannelDrivers for RegisteredDrivers {
         Ok(Some(Recipient { reach, is_new }))
     }
 
-    async fn register_recipient(&self, state: &AppState, by: &Identity, start: &Start, recipient: Recipient) -> Result<Reach, Problem> {
+    async fn register_recipient(
+        &self,
+        state: &AppState,
+        by: &Identity,
+        start: &Start,
+        recipient: Recipient,
+    ) -> Result<Reach, Problem> {
         files::routes::can_be_told(state, by.tenant).await?;
         if recipient.is_new {
             let known = Known::Address {

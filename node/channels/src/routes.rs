@@ -7,24 +7,24 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
-use engine::{AppState, query};
 use engine::http::input::At;
 use engine::service::addresses::generated_customer_id;
 use engine::service::reads::secrets_of;
+use engine::{AppState, query};
 use percent_encoding::percent_decode_str;
 use policy::documents::ChannelAccount;
 use protocol::attribute::Attribute;
 use routing::channels::{Fate, Sent, provider_id};
 use routing::ids::TenantId;
-use runtime::metrics;
 use runtime::clock::now_ms;
+use runtime::metrics;
 use runtime::problem::Problem;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use crate::{Account, Channels, is_hopeless, note_fate, receive};
 use crate::channel::{DeliveryReceipt, DeliveryStatus, RemoteFile, WebhookError, WebhookRequest};
 use crate::registry::ActiveChannel;
+use crate::{Account, Channels, is_hopeless, note_fate, receive};
 
 /// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
 const ANSWER_UNTIL: &str = "answer_until_ms";
@@ -95,7 +95,10 @@ async fn take(
     body: &[u8],
 ) -> Result<Response, Problem> {
     let key = (tenant, name.clone());
-    let active = state.extension::<Channels>().get_or_load(key, load(state, tenant, &name)).await?;
+    let active = state
+        .extension::<Channels>()
+        .get_or_load(key, load(state, tenant, &name))
+        .await?;
     let query = parameters(&query.unwrap_or_default());
     let request = WebhookRequest {
         query: &query,

@@ -10,5 +10,10 @@ use runtime::config::settings;
 use testing::Rig;
 
 async fn rig() -> Rig {
-    Rig::new(vec![Arc::new(webhooks::WebhooksFeature), Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()), Arc::new(crate::ChannelsFeature::default())]).await
+    Rig::new(vec![
+        Arc::new(webhooks::WebhooksFeature),
+        Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
+        Arc::new(crate::ChannelsFeature::default()),
+    ])
+    .await
 }

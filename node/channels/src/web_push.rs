@@ -15,10 +15,10 @@ use routing::features::PushSubscription;
 use runtime::http_client::{client, short};
 use serde::Serialize;
 use serde_json::json;
-use web_push_native::{Auth, WebPushBuilder};
-use web_push_native::p256::{PublicKey, SecretKey};
 use web_push_native::p256::elliptic_curve::sec1::ToEncodedPoint;
 use web_push_native::p256::pkcs8::EncodePrivateKey;
+use web_push_native::p256::{PublicKey, SecretKey};
+use web_push_native::{Auth, WebPushBuilder};
 
 use crate::Account;
 use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, FileDelivery, SendResult};

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
-use engine::{AppState, Reply};
 use engine::http::action::Act;
 use engine::http::input::{At, Given};
 use engine::http::receipt::ReceiptBody;
 use engine::service::TokenClaims;
 use engine::service::availability::{Availability, prospect};
 use engine::service::reads::secrets_of;
+use engine::{AppState, Reply};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::documents::{ChannelAccount, Widget};
 use protocol::access::{Action, Identity, Who};
@@ -22,14 +22,14 @@ use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_
 use routing::command::Command;
 use routing::features::PushSubscription;
 use routing::ids::{CustomerId, TenantId};
-use runtime::metrics;
 use runtime::cache::ResourceCache;
+use runtime::metrics;
 use runtime::problem::Problem;
 use runtime::rate_limit::ClientAddress;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::{registry, web_push};
 
@@ -40,7 +40,9 @@ const COMES_BACK_S: u64 = 30 * 24 * 3_600;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(get, visit)).routes(routes!(set_push_subscription))
+    OpenApiRouter::new()
+        .routes(routes!(get, visit))
+        .routes(routes!(set_push_subscription))
 }
 
 /// What a page shows of a widget before anybody has opened it.

@@ -18,13 +18,13 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use gateway::listener;
+use gateway::listener::DoorLimits;
 use local_cluster::{LocalCluster, LocalOptions};
 use policy::tenant_file::TenantFile;
 use protocol::token::Role;
 use routing::ids::TenantId;
 use runtime::config::NodeConfig;
-use gateway::listener;
-use gateway::listener::DoorLimits;
 
 mod agents;
 mod audit;

@@ -12,8 +12,8 @@ use policy::documents::{CannedResponse, CustomerField, Disposition, Document, Ta
 use policy::tenant_file::TenantFile;
 use protocol::token::{KeyAlgorithm, Role, SigningKey, TenantKey};
 use rand::Rng;
-use serde::Deserialize;
 use runtime::secrets::random_secret;
+use serde::Deserialize;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

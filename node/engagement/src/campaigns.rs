@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::StatusCode;
 use channels::registry;
-use engine::{AppState, Reply};
 use engine::customers::Profile;
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{At, Given};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{SpareCapacity, self};
+use engine::query::{self, SpareCapacity};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
+use engine::{AppState, Reply};
 use policy::documents::{Campaign, ChannelAccount};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes};
@@ -26,8 +26,8 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// How long an agent has a conversation, as long as nothing has been observed.
 const HANDLE_MS: u64 = 300_000;

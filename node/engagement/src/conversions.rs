@@ -1,20 +1,20 @@
 //! Orders that a site reports. One counts for the last conversation in which its customer met an agent in the week before; others are not kept.
 
 use axum::extract::State;
-use engine::{AppState, Reply, feedback, query};
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{At, Given};
+use engine::{AppState, Reply, feedback, query};
 use protocol::access::Identity;
 use routing::customers::Verdict;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Millis, TenantId};
 use runtime::clock;
-use runtime::limits::{ORDERS_MAX, ORDER_CONVERSATIONS_MAX, ORDER_TOTAL_MAX, ORDER_WINDOW_MS};
+use runtime::limits::{ORDER_CONVERSATIONS_MAX, ORDER_TOTAL_MAX, ORDER_WINDOW_MS, ORDERS_MAX};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::surveys;
 

@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use engine::{AppState, Reply};
 use engine::http::caller::{Caller, RequestKey, Staff};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::ReceiptBody;
 use engine::service::commands::{Start, documents_of};
 use engine::service::reads::visible_entries;
+use engine::{AppState, Reply};
 use policy::documents::{ChannelAccount, Document};
 use protocol::access::{Action, Identity, Who};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
@@ -25,8 +25,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::integrations;
 

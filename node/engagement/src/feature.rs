@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
-use engine::{AppState, Feature};
 use engine::actors::sink::Sink;
+use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::integrations::Systems;
@@ -14,14 +14,16 @@ use crate::{campaigns, conversions, export, sidebar, surveys};
 /// Campaigns, surveys, conversions, integrations and export. Needs the channels feature.
 pub struct EngagementFeature;
 
-
 impl Feature for EngagementFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(Systems::default());
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        export::routes().merge(surveys::routes()).merge(conversions::routes()).merge(sidebar::routes())
+        export::routes()
+            .merge(surveys::routes())
+            .merge(conversions::routes())
+            .merge(sidebar::routes())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
@@ -31,5 +33,4 @@ impl Feature for EngagementFeature {
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![Arc::new(DelayedSurveys { state: state.clone() })]
     }
-
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::{AppState, query};
 use engine::service::reads::secrets_of;
+use engine::{AppState, query};
 use policy::documents::{Document, over};
 use policy::mapping::Mapping;
 use protocol::attribute::origin::for_rules;
@@ -74,7 +74,11 @@ pub struct Card {
 /// There is none of this name, or it cannot be used as it is set.
 pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
     let key = (tenant, name.to_owned());
-    state.extension::<Systems>().loaded.get_or_load(key, load(state, tenant, name)).await
+    state
+        .extension::<Systems>()
+        .loaded
+        .get_or_load(key, load(state, tenant, name))
+        .await
 }
 
 async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
@@ -97,7 +101,11 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Syst
     if let Some(permits) = state.extension::<Systems>().permits.get(&key).await {
         system.turns = permits;
     }
-    state.extension::<Systems>().permits.insert(key, Arc::clone(&system.turns)).await;
+    state
+        .extension::<Systems>()
+        .permits
+        .insert(key, Arc::clone(&system.turns))
+        .await;
     Ok(Arc::new(system))
 }
 

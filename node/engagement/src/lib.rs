@@ -3,11 +3,11 @@
 pub mod campaigns;
 pub mod conversions;
 pub mod export;
+mod feature;
 pub mod integrations;
 pub mod sidebar;
 pub mod surveys;
 #[cfg(test)]
 mod tests;
-mod feature;
 
 pub use self::feature::EngagementFeature;

@@ -1,15 +1,15 @@
 //! Who and what stands beside a conversation: people who take part by channels, and what other systems know of the customer.
 
 use axum::extract::State;
-use channels::registry;
 use channels::channel::AddressKind;
-use engine::{AppState, Reply, query};
+use channels::registry;
 use engine::http::action::Act;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::{Empty, ReceiptBody};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::documents_of;
+use engine::{AppState, Reply, query};
 use policy::documents::{ChannelAccount, Document};
 use protocol::access::Action;
 use routing::channels::Reach;
@@ -19,11 +19,11 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use text::sms;
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 use webhooks::routes::{WebhookState, statuses};
 
-use crate::integrations::{Card, self};
+use crate::integrations::{self, Card};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -181,7 +181,6 @@ pub struct SystemNote {
     #[schema(min_length = 1, max_length = 4000)]
     pub text: String,
 }
-
 
 /// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `system_away` when it does not answer: nothing else waits for it.
 #[utoipa::path(

@@ -6,12 +6,12 @@ pub mod token;
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::{AppState, Reply, feedback};
 use engine::http::caller::{Caller, RequestKey, within_rate};
 use engine::http::input::{At, Given};
 use engine::http::receipt::ReceiptBody;
 use engine::service::commands::documents_of;
 use engine::service::reads::lifecycle_entries;
+use engine::{AppState, Reply, feedback};
 use policy::documents::{Document, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity, Who};
 use protocol::attribute::{Attribute, Attributes};
@@ -24,8 +24,8 @@ use runtime::limits::SURVEY_OPEN_MS;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use self::token::{Ticket, unknown};
 

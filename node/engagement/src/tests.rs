@@ -9,5 +9,11 @@ use runtime::config::settings;
 use testing::Rig;
 
 async fn rig() -> Rig {
-    Rig::new(vec![Arc::new(webhooks::WebhooksFeature), Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()), Arc::new(channels::ChannelsFeature::default()), Arc::new(crate::EngagementFeature)]).await
+    Rig::new(vec![
+        Arc::new(webhooks::WebhooksFeature),
+        Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
+        Arc::new(channels::ChannelsFeature::default()),
+        Arc::new(crate::EngagementFeature),
+    ])
+    .await
 }

@@ -1,7 +1,7 @@
 //! Customers, as their rows tell: nothing of them is in memory, however many there are.
 
-use std::io;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
 
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
@@ -15,7 +15,9 @@ use runtime::limits::MERGED_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::query::{Paged, page_read};
-use crate::store::tables::{ADDRESSES, CUSTOMERS, Opener, address_key, customer_key, customer_number, fact_key, visit_key};
+use crate::store::tables::{
+    ADDRESSES, CUSTOMERS, Opener, address_key, customer_key, customer_number, fact_key, visit_key,
+};
 
 /// What is known of a customer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -28,26 +28,28 @@ use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::state::Tenant;
-use runtime::{metrics, traces};
 use runtime::error::EngineError;
 use runtime::limits::{COMMAND_DEADLINE, DOCUMENT_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
 use runtime::workers::Workers;
+use runtime::{metrics, traces};
 use tokio::sync::{Semaphore, oneshot};
 
+use self::redaction::KnownMasks;
 use crate::actors::supervisor::SupervisorMessage;
 use crate::agent_cache::{Agents, Rosters};
 use crate::metadata::{DirectoryCommand, DirectoryReply, DirectoryState};
-use crate::query::{AnyOutput, AnyQuery, Leader, Query, QueryClass, Replica, is_full, self};
+use crate::query::{self, AnyOutput, AnyQuery, Leader, Query, QueryClass, Replica, is_full};
 use crate::replicas::{DIRECTORY, Replicas};
-use crate::rpc::{LISTEN, ListenCall, ListenReply, MASKS, PUSHES, QUERY, QUERY_SETTINGS, QueryCall, QueryReply, RIGHTS, RightsMark, SIGNAL, SignalFrame, TYPING, TypingFrame};
+use crate::rpc::{
+    LISTEN, ListenCall, ListenReply, MASKS, PUSHES, QUERY, QUERY_SETTINGS, QueryCall, QueryReply, RIGHTS, RightsMark,
+    SIGNAL, SignalFrame, TYPING, TypingFrame,
+};
 use crate::service::access_log::Looks;
 use crate::store::codec;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
 use crate::subscriptions::Hub;
-use self::redaction::KnownMasks;
 
 pub(crate) use crate::engine::search::has_words;
-
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);

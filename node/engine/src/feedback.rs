@@ -13,7 +13,7 @@ use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 
-use crate::query::{Paged, internal, page_read, self};
+use crate::query::{self, Paged, internal, page_read};
 use crate::service::AppState;
 use crate::store::tables::{FEEDBACK, Opener, feedback_key};
 

@@ -21,6 +21,6 @@ pub mod service;
 pub mod store;
 pub mod subscriptions;
 
+pub use self::service::{AppState, Reply};
 pub use crate::engine::Engine;
 pub use crate::feature::Feature;
-pub use self::service::{AppState, Reply};

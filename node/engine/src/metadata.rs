@@ -1,10 +1,10 @@
 //! Shard 0: which tenants there are and in which shard, whose keys sign whose tokens, where nodes are reached.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read, Write, self};
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use cluster::codec::{CodecError, self};
+use cluster::codec::{self, CodecError};
 use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;

@@ -38,8 +38,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::customers::Profile;
 use crate::feedback::FeedbackPage;
-use crate::reports::{LiveReport, ReportLine};
 use crate::reports::wallboard::Board;
+use crate::reports::{LiveReport, ReportLine};
 
 pub use crate::query::agents::*;
 pub use crate::query::contacts::*;

@@ -29,14 +29,14 @@ use runtime::config::AuthSettings;
 use runtime::problem::Problem;
 use runtime::rate_limit::Rates;
 
-use crate::http::caller::RequestKey;
-use crate::http::receipt::ReceiptBody;
-use crate::metadata::DirectoryCommand;
-use crate::query::{Query, self};
 use self::backend::{Authority, Backend};
 use self::classify::classify;
 use self::commands::{Asked, Start};
 use self::signed::new_key;
+use crate::http::caller::RequestKey;
+use crate::http::receipt::ReceiptBody;
+use crate::metadata::DirectoryCommand;
+use crate::query::{self, Query};
 
 /// The services that routes and workers share. Cheap to clone.
 #[derive(Clone)]

@@ -9,8 +9,8 @@ pub mod inbox;
 mod registration;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use cluster::codec;
 use cluster::shards::Shards;
@@ -24,11 +24,11 @@ use runtime::workers::Workers;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+use self::inbox::Inbox;
+use self::registration::ShardListening;
 use crate::actors::fan_out::open_pushes;
 use crate::metadata::SharedDirectory;
 use crate::rpc::{Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind};
-use self::inbox::Inbox;
-use self::registration::ShardListening;
 
 /// What a socket is given.
 #[derive(Clone, Debug)]

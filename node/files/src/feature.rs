@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::{AppState, Engine, Feature};
-use utoipa_axum::router::OpenApiRouter;
 use runtime::config::FileSettings;
+use utoipa_axum::router::OpenApiRouter;
 
 use crate::{Files, orphans, routes};
 
@@ -36,6 +36,10 @@ impl Feature for FilesFeature {
 
     fn start(&self, engine: &Engine, _: &AppState) {
         let arguments = (engine.clone(), Arc::clone(&self.files));
-        engine.workers().spawn_with("upload_cleanup", arguments, |(engine, files)| orphans::keep(engine, files));
+        engine
+            .workers()
+            .spawn_with("upload_cleanup", arguments, |(engine, files)| {
+                orphans::keep(engine, files)
+            });
     }
 }

@@ -8,13 +8,13 @@
 //! again; the name of an object follows from its file, and the second one takes the place of the first. If the sender does not come back,
 //! [`left_behind`] removes it.
 
+mod feature;
 pub mod orphans;
 pub mod routes;
 pub mod scanner;
 pub mod store;
 #[cfg(test)]
 mod tests;
-mod feature;
 
 pub use self::feature::FilesFeature;
 

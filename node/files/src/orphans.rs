@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Engine, query};
 use engine::service::commands::Core;
 use engine::store::tables::FileRef;
+use engine::{Engine, query};
 
 use crate::Files;
 

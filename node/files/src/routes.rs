@@ -3,21 +3,20 @@
 
 use std::time::Duration;
 
-use std::sync::Arc;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use engine::{AppState, Reply};
 use engine::http::caller::{Caller, RequestKey};
 use engine::http::input::{Asked, At};
 use engine::http::receipt::ReceiptBody;
 use engine::metadata::DirectoryState;
-use engine::query::{FileState, self};
+use engine::query::{self, FileState};
 use engine::service::signed::{Signed, tenant_of};
 use engine::store::tables::{Cipher, FileRef};
+use engine::{AppState, Reply};
 use futures::{StreamExt, stream};
 use protocol::access::{Action, Identity};
 use protocol::token::unix_now_s;
@@ -29,10 +28,11 @@ use runtime::clock;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use std::sync::Arc;
 use tokio::time::timeout;
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::Files;
 use crate::scanner::Verdict;

@@ -4,8 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use routing::files::Blob;
-use runtime::metrics;
 use runtime::config::FileSettings;
+use runtime::metrics;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use reqwest::{Response, StatusCode};
 use routing::files::Blob;
 use routing::limits::FILE_PART_MAX_BYTES;
-use runtime::metrics;
 use runtime::config::FileSettings;
+use runtime::metrics;
 use runtime::s3::{Credentials, Patience, S3};
 use tokio::time::timeout;
 
@@ -27,7 +27,6 @@ const KEPT_WITHIN: Duration = Duration::from_secs(20);
 const LEFT_ALONE: Duration = Duration::from_secs(30);
 
 const PART_BYTES: u64 = FILE_PART_MAX_BYTES as u64;
-
 
 /// How many bytes longer a part is in the store. The same for all, so that a range of a file is one of its object.
 const ADDED_BYTES: u64 = TAG_BYTES as u64;

@@ -9,5 +9,8 @@ use runtime::config::settings;
 use testing::Rig;
 
 async fn rig() -> Rig {
-    Rig::new(vec![Arc::new(crate::FilesFeature::new(&settings::blank().files).unwrap())]).await
+    Rig::new(vec![Arc::new(
+        crate::FilesFeature::new(&settings::blank().files).unwrap(),
+    )])
+    .await
 }

@@ -40,9 +40,9 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use runtime::metrics;
 use runtime::config::LimitSettings;
 use runtime::limits::{HEAD_MAX_BYTES, TURNED_AWAY_MAX};
+use runtime::metrics;
 use runtime::problem::Problem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -55,10 +55,10 @@ use self::connection_state::{Deadlines, Visit};
 use self::slots::{Place, Places};
 use self::stream::{Connection, Stream};
 
+pub use crate::listener::connection_state::Visitor;
 pub use crate::listener::https::Https;
 pub use crate::listener::proxies::Proxies;
 pub use crate::listener::threads::ClientThreads;
-pub use crate::listener::connection_state::Visitor;
 
 /// Pause after the system had no descriptor for a new connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -323,7 +323,9 @@ impl Door {
                     let mut request = request.map(Body::new);
                     let visitor = Visitor::new(&guest);
                     if let Some(address) = visitor.address() {
-                        request.extensions_mut().insert(runtime::rate_limit::ClientAddress(address));
+                        request
+                            .extensions_mut()
+                            .insert(runtime::rate_limit::ClientAddress(address));
                     }
                     request.extensions_mut().insert(visitor);
                     Either::Left(door.router.call(request))

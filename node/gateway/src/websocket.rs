@@ -25,8 +25,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{FromRequestParts, Request, State};
 use axum::extract::ws::WebSocketUpgrade;
+use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -37,10 +37,10 @@ use runtime::problem::Problem;
 use runtime::rate_limit::Rates;
 use runtime::shutdown::ShutdownSignal;
 
-use crate::cors::Origins;
-use crate::listener::Visitor;
 use self::admission::Admission;
 use self::backend::Backend;
+use crate::cors::Origins;
+use crate::listener::Visitor;
 
 /// What of the configuration the gateway needs.
 #[derive(Clone, Debug)]

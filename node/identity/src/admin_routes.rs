@@ -2,16 +2,16 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::{At, Given, unknown_tenant};
 use engine::metadata::DirectoryCommand;
 use engine::service::signed::new_key;
+use engine::{AppState, Reply};
 use protocol::login::Login;
 use routing::ids::TenantId;
 use runtime::problem::Problem;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::oidc::kid;
 

@@ -1,11 +1,11 @@
 //! Connects this crate to a node.
 
-use axum::http::Extensions;
-use engine::{AppState, Feature};
-use utoipa_axum::router::OpenApiRouter;
 use axum::Router;
+use axum::http::Extensions;
 use engine::service::TokenClaims;
+use engine::{AppState, Feature};
 use runtime::config::NodeConfig;
+use utoipa_axum::router::OpenApiRouter;
 
 use crate::oidc::Logins;
 use crate::{admin_routes, routes, scim, staff_tokens};

@@ -21,21 +21,20 @@ use axum::http::{HeaderMap, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::service::signed::Signed;
-use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use jsonwebtoken::jwk::{AlgorithmParameters, JwkSet};
+use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use parking_lot::Mutex;
 use protocol::login::Login;
 use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 use runtime::secrets::random_secret;
-use serde::{Deserialize, Serialize};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
 
 pub use crate::oidc::session::Session;
-
 
 /// Each question to a provider.
 const PROVIDER_DEADLINE: Duration = Duration::from_secs(10);
@@ -53,7 +52,6 @@ pub fn kid(tenant: TenantId) -> String {
     format!("login.{tenant}")
 }
 
-
 /// What a browser has begun, and brings back.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Attempt {
@@ -67,10 +65,7 @@ pub struct Attempt {
     verifier: String,
 }
 
-
 impl Signed for Attempt {}
-
-
 
 /// Why somebody is not signed in.
 #[derive(Debug, thiserror::Error)]

@@ -13,8 +13,8 @@ use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::oidc::{ATTEMPT_S, Attempt, LoginError, Logins, Session, SignedIn, as_in_a_form, kid};
 
@@ -101,7 +101,10 @@ pub async fn back(State(state): State<AppState>, Asked(back): Asked<Back>, heade
             return Err(LoginError::Refused(back.error_description.unwrap_or(error)));
         }
         let answer = (&back.state[..], &back.code[..]);
-        let SignedIn { token, session } = state.extension::<Logins>().finish(&attempt, answer, &login, &key).await?;
+        let SignedIn { token, session } = state
+            .extension::<Logins>()
+            .finish(&attempt, answer, &login, &key)
+            .await?;
         Ok((token, kept(&state, session, (tenant, &key))))
     };
     match finished.await {
@@ -132,7 +135,10 @@ pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<
         let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
         let (login, key) = login_of(&state, tenant)?;
         let session = Session::open(cookie, &key).ok_or_else(over)?;
-        let SignedIn { token, session } = state.extension::<Logins>().renew((tenant, &key), session, &login).await?;
+        let SignedIn { token, session } = state
+            .extension::<Logins>()
+            .renew((tenant, &key), session, &login)
+            .await?;
         Ok::<_, LoginError>((token, kept(&state, session, (tenant, &key))))
     };
     let (token, session) = renewed.await.map_err(|why| match why {
@@ -171,7 +177,11 @@ fn brought<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 fn cookie(state: &AppState, name: &str, value: &str, seconds: u64) -> String {
-    let secure = if state.extension::<Logins>().is_secure() { "; Secure" } else { "" };
+    let secure = if state.extension::<Logins>().is_secure() {
+        "; Secure"
+    } else {
+        ""
+    };
     format!("{name}={value}; Path=/v1/login; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
 }
 

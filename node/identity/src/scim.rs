@@ -15,7 +15,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use engine::AppState;
 use engine::http::caller::{Administrator, RequestKey, bearer};
-use engine::query::{AgentRecord, Query, self};
+use engine::query::{self, AgentRecord, Query};
 use engine::service::auth::AdminKeys;
 use engine::service::reads::routing_config;
 use policy::settings::AgentBody;
@@ -24,9 +24,9 @@ use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::ids::{AgentId, TenantId};
 use routing::settings::AgentSettings;
-use runtime::metrics;
 use runtime::config::AdminKey;
 use runtime::limits::REQUEST_MAX_BYTES;
+use runtime::metrics;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -147,7 +147,10 @@ async fn nothing() -> Refusal {
 type Who = axum::Extension<Identity>;
 
 fn location(state: &AppState, headers: &HeaderMap, tenant: TenantId) -> String {
-    format!("{}/scim/v2/{tenant}", state.extension::<Logins>().origin(headers).unwrap_or_default())
+    format!(
+        "{}/scim/v2/{tenant}",
+        state.extension::<Logins>().origin(headers).unwrap_or_default()
+    )
 }
 
 async fn abilities(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {

@@ -1,17 +1,17 @@
 //! Tokens for staff that the cluster signs itself: for a tenant that has neither a login nor a server of its own yet.
 
 use axum::extract::State;
-use engine::{AppState, Reply, query};
 use engine::http::caller::Administrator;
 use engine::http::input::{At, Given};
 use engine::service::TokenClaims;
+use engine::{AppState, Reply, query};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -11,8 +11,8 @@ pub mod settings;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use cluster::config::{RaftTimeouts, TlsFiles};
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
-use policy::toml_input::{Item, Mistake, Mistakes, Place, Raw, Table, self};
+use policy::toml_input::{self, Item, Mistake, Mistakes, Place, Raw, Table};
 
 use self::settings::{SECTIONS, SETTINGS, Setting};
 

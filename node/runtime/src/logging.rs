@@ -4,10 +4,10 @@
 
 use std::sync::OnceLock;
 
-use tracing_subscriber::{EnvFilter, Layer, Registry, fmt};
 use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::reload::{Handle, self};
+use tracing_subscriber::reload::{self, Handle};
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
+use tracing_subscriber::{EnvFilter, Layer, Registry, fmt};
 
 use crate::config::{LogFormat, LogSettings};
 

@@ -11,10 +11,10 @@ pub mod table;
 mod tests;
 mod told;
 
-use std::thread;
 use std::fs::File;
-use std::io::{Read, self};
+use std::io::{self, Read};
 use std::sync::OnceLock;
+use std::thread;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
@@ -23,10 +23,10 @@ use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, Promet
 use policy::time_zones::current;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::error::EngineError;
 use self::counted::{Counted, CountedTotal};
 use self::table::{Kind, METRICS};
 use self::told::{ENDS_AFTER, Recorders, Told};
+use crate::error::EngineError;
 
 /// How often samples are folded: until then the recorder keeps every one, whether somebody scrapes or not.
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);

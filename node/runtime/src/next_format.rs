@@ -10,7 +10,7 @@
 //!
 //! Without the feature `failpoints` of the crate `fail`, both switches are compiled out and this module changes nothing.
 
-use std::io::{Read, self};
+use std::io::{self, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;

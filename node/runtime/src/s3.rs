@@ -9,8 +9,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use reqwest::{Method, RequestBuilder, Response, Url, header};
-use rusty_s3::{Bucket, S3Action, UrlStyle};
 use rusty_s3::actions::{CompleteMultipartUpload, CreateMultipartUpload, ListObjectsV2};
+use rusty_s3::{Bucket, S3Action, UrlStyle};
 
 pub use rusty_s3::Credentials;
 

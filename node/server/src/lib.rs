@@ -5,36 +5,36 @@
 //! failure other than a full disk it exits immediately, because only a restart can tell what reached the disk.
 
 mod features;
-mod workers;
 pub mod reload;
 #[cfg(test)]
 mod tests;
+mod workers;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail};
 use api::ApiFeature;
 use api::health::{self, NodeControl};
 use api::router::Routers;
 use axum::http::Extensions;
-use channels::Lmtp;
-use engine::Feature;
-use engine::actors::sink::Sinks;
-use anyhow::{Context, Result, bail};
 use axum::{Extension, Router};
-use cluster::private;
+use channels::Lmtp;
 use cluster::descriptors::Descriptors;
 use cluster::format::check_data_dir;
+use cluster::private;
 use cluster::shards::Shards;
-use engine::{AppState, Engine};
+use engine::Feature;
+use engine::actors::sink::Sinks;
 use engine::engine::NodeService;
 use engine::metadata::SharedDirectory;
 use engine::replicas::{Opened, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
 use engine::service::backend::Gatekeeper;
 use engine::subscriptions::Hub;
+use engine::{AppState, Engine};
 use futures::future::select_all;
 use gateway::cors::Origins;
 use gateway::listener::{ClientThreads, DoorLimits, Https, Listener, Proxies};
@@ -43,10 +43,10 @@ use gateway::websocket::node::NodeBackend;
 use parking_lot::Mutex;
 use policy::time_zones;
 use routing::command::FORMAT;
-use runtime::{metrics, traces};
 use runtime::config::NodeConfig;
 use runtime::limits::ACCEPT_QUEUE;
 use runtime::shutdown::Shutdown;
+use runtime::{metrics, traces};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
@@ -138,8 +138,18 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
     let api_listener = Listener::new(api_listener, https.clone());
     let mut servers = [
-        clients.spawn(gateway::websocket::listener::serve(api_listener, public, for_clients, stop.clone())),
-        tokio::spawn(gateway::websocket::listener::serve(admin_listener, admin, for_admins, stop.clone())),
+        clients.spawn(gateway::websocket::listener::serve(
+            api_listener,
+            public,
+            for_clients,
+            stop.clone(),
+        )),
+        tokio::spawn(gateway::websocket::listener::serve(
+            admin_listener,
+            admin,
+            for_admins,
+            stop.clone(),
+        )),
     ];
     workers::start(&engine, &config, https, reloader);
     for feature in &features {
@@ -258,7 +268,12 @@ fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) 
 }
 
 /// Returns the shared state, and the routers of the public and the admin listener.
-fn routers(config: &NodeConfig, engine: &Engine, reloader: &Reloader, features: &[Arc<dyn Feature>]) -> (AppState, Router, Router) {
+fn routers(
+    config: &NodeConfig,
+    engine: &Engine,
+    reloader: &Reloader,
+    features: &[Arc<dyn Feature>],
+) -> (AppState, Router, Router) {
     let mut extensions = Extensions::new();
     for feature in features {
         feature.install(&mut extensions);
@@ -353,4 +368,3 @@ async fn drain(engine: &Engine) {
     engine.drain().await;
     engine.hub().all_sockets_closed().await;
 }
-

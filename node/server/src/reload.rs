@@ -10,9 +10,9 @@ use engine::service::auth::AdminKeys;
 use gateway::listener::Https;
 use parking_lot::Mutex;
 use protocol::status::ChangeBody;
-use runtime::{logging, metrics};
 use runtime::config::NodeConfig;
 use runtime::config::settings::{ADMIN_KEYS, SETTINGS, Setting};
+use runtime::{logging, metrics};
 use tokio::signal::unix::{SignalKind, signal};
 
 const LOG_FILTER: &str = "log.filter";

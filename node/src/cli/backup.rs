@@ -20,12 +20,12 @@ use self::store::{Kept, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, say};
-use protocol::status::StatusBody;
-use runtime::config::NodeConfig;
 use engine::metadata::TenantPlace;
 use engine::metadata::read_state;
 use engine::replicas::DIRECTORY;
 use engine::store::tenant_filter::TenantAlone;
+use protocol::status::StatusBody;
+use runtime::config::NodeConfig;
 
 const SECRET_MIN_BYTES: usize = 32;
 

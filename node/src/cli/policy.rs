@@ -16,8 +16,8 @@ use policy::difference::Change;
 use policy::lint::{Severity, Shown, lint, lint_channels};
 use policy::settings::PolicyBody;
 use policy::tenant_file::{Named, TenantFile};
-use runtime::limits::POLICY_MAX_BYTES;
 use runtime::clock;
+use runtime::limits::POLICY_MAX_BYTES;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PolicyCommand {

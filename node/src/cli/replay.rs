@@ -12,14 +12,14 @@ use routing::view::Presence;
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, named};
 use super::{CliError, block_on, duration, read_file, say, say_json};
+use api::admin::history::PresencePage;
+use api::admin::history::TracePage;
 use policy::tenant_file::{Existing, TenantFile};
 use replay::metrics::{RunMetrics, recorded};
 use replay::people::People;
 use replay::simulation::{Plan, plan_from_file, recorded_plan, simulate};
 use replay::trace::{Setting, TRACE_FORMAT, Trace};
 use replay::{plot, table};
-use api::admin::history::PresencePage;
-use api::admin::history::TracePage;
 use runtime::clock;
 
 /// Rows per page of a trace.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 use reqwest::Method;
-use serde_json::json;
 use runtime::config::NodeConfig;
+use serde_json::json;
 
 use super::admin::{Admin, AdminArgs, KeyArg};
 use super::{CliError, ServeArgs, say, serve};

@@ -6,19 +6,18 @@
 
 pub mod uploads;
 
-use std::io;
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use api::ApiFeature;
 use api::health::{NodeControl, Readiness};
 use api::router::Routers;
-use axum::http::Extensions;
-use engine::Feature;
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
+use axum::http::Extensions;
 use axum::http::{HeaderMap, Request, StatusCode};
 use bytes::Bytes;
 use cluster::backup::BackupError;
@@ -29,14 +28,17 @@ use cluster::storage::RowStore;
 use cluster::transport::{NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::AppState;
+use engine::Feature;
 use engine::engine::encoded;
 use engine::metadata::{DirectoryCommand, DirectoryState, TenantPlace};
-use engine::query::{AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus, self};
+use engine::query::{
+    self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
+};
 use engine::service::access_log::Looks;
 use engine::service::auth::{AdminKeys, AuthError, Verified, Verifier};
 use engine::service::backend::{Authority, Backend, BackupStream};
 use engine::service::commands::Core;
-use engine::store::state_machine::{SharedState, self};
+use engine::store::state_machine::{self, SharedState};
 use engine::store::tables::Sealer;
 use parking_lot::Mutex;
 use protocol::token::{Grant, KeyAlgorithm, Role, SigningKey, TenantKey, issue_token, unix_now_s};

@@ -30,4 +30,3 @@ pub async fn send(
         .await
         .unwrap()
 }
-

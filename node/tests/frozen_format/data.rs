@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 
 use cluster::format::{TypeVisitor, visit_types};
+use engine::metadata::DirectoryReply;
+use engine::metadata::DirectoryState;
+use engine::rpc;
+use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
 use routing::customers::{CustomerFact, Feedback};
 use routing::documents::{DocumentId, DocumentVersion};
@@ -16,10 +20,6 @@ use routing::report::{Figures, RowKey};
 use routing::state::State;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
-use engine::metadata::DirectoryReply;
-use engine::metadata::DirectoryState;
-use engine::rpc;
-use engine::store::tables;
 
 use super::sampler::explore;
 

@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use serde::Deserialize;
-use serde_json::json;
 use channels::Account;
 use channels::channel::Channel;
 use channels::channel::ChannelConfig;
@@ -15,6 +13,8 @@ use channels::channel::WebhookPayload;
 use channels::channel::WebhookRequest;
 use channels::message::InboundMessage;
 use channels::message::OutboundMessage;
+use serde::Deserialize;
+use serde_json::json;
 use subtle::ConstantTimeEq;
 
 /// The account's `driver.options`.

@@ -7,16 +7,18 @@ pub(crate) mod recording;
 
 use std::sync::Arc;
 
-use engine::{AppState, query};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
+use engine::{AppState, query};
 use policy::documents::VoiceLine;
 use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
-use routing::command::{Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value};
+use routing::command::{
+    Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value,
+};
 use routing::customers::Known;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
@@ -41,7 +43,6 @@ const COLLEAGUE_WAIT_MS: u64 = 15_000;
 const CALL_AGAIN_MS: u64 = 5 * 60_000;
 /// Stands in the transcript where an agent and the caller were connected. A sign, which needs no language.
 const ANSWERED: &str = "☎";
-
 
 /// An attribute that is a text.
 pub(crate) fn text_of<'v>(view: &'v ConversationView, name: &str) -> Option<&'v str> {

@@ -8,10 +8,8 @@ use crate::{routes, webrtc};
 /// Phone calls and WebRTC calls. Needs the files feature for recordings.
 pub struct VoiceFeature;
 
-
 impl Feature for VoiceFeature {
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         routes::routes().merge(webrtc::routes())
     }
-
 }

@@ -6,10 +6,10 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use engine::{AppState, Reply};
 use engine::http::caller::bearer;
 use engine::http::input::{Asked, At, Given, deadline, whole};
-use engine::query::{ConversationFilter, is_full, self};
+use engine::query::{self, ConversationFilter, is_full};
+use engine::{AppState, Reply};
 use policy::documents::{Secret, VoiceLine};
 use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 use protocol::limits::PAGE_MAX;
@@ -21,8 +21,8 @@ use runtime::secrets::is_same_secret;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use utoipa::IntoParams;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::calls::{DIALED, Line, PHONE, mark, text_of};
 

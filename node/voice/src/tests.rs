@@ -8,5 +8,9 @@ use runtime::config::settings;
 use testing::Rig;
 
 async fn rig() -> Rig {
-    Rig::new(vec![Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()), Arc::new(crate::VoiceFeature)]).await
+    Rig::new(vec![
+        Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
+        Arc::new(crate::VoiceFeature),
+    ])
+    .await
 }

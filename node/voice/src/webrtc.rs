@@ -4,10 +4,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use engine::{AppState, Reply};
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{At, Given};
 use engine::service::commands::documents_of;
+use engine::{AppState, Reply};
 use hmac::{Hmac, Mac};
 use policy::documents::{Document, Secret, VoiceLine, WebRtc};
 use protocol::access::{Action, Identity, other_end};
@@ -21,8 +21,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::calls::{phone_of, seats, text_of};
 

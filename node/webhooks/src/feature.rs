@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
-use engine::{AppState, Feature};
 use engine::actors::sink::Sink;
+use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::pages::SharedPages;
@@ -12,7 +12,6 @@ use crate::{Webhooks, routes};
 
 /// Webhook delivery. It also installs the feed cache that outbound channels use.
 pub struct WebhooksFeature;
-
 
 impl Feature for WebhooksFeature {
     fn install(&self, extensions: &mut Extensions) {
@@ -24,7 +23,8 @@ impl Feature for WebhooksFeature {
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(Webhooks { pages: state.extension::<SharedPages>().clone() })]
+        vec![Arc::new(Webhooks {
+            pages: state.extension::<SharedPages>().clone(),
+        })]
     }
-
 }

@@ -6,13 +6,13 @@
 //! Outbound channels use the same delivery loop. Some of their messages must not be sent twice. For those, the checkpoint lists
 //! each message before it is sent, and a message that was in flight when the leader failed is reported to the agent.
 
+mod feature;
 pub mod pages;
 pub mod progress;
 pub mod routes;
 pub mod sending;
 #[cfg(test)]
 mod tests;
-mod feature;
 
 pub use self::feature::WebhooksFeature;
 
@@ -31,8 +31,8 @@ use policy::documents::{Document, Secret, Webhook};
 use routing::command::Command;
 use routing::documents::Checkpoint;
 use routing::ids::Millis;
-use runtime::metrics;
 use runtime::clock::now_ms;
+use runtime::metrics;
 
 use crate::pages::Pages;
 use crate::progress::{Deliveries, Progress};

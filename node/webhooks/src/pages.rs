@@ -1,7 +1,7 @@
 //! The newest part of a tenant's feed, read once for all of its webhooks.
 
-use std::io;
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use engine::actors::supervisor::LeaderContext;
 use engine::feed::Feed;
-use engine::query::{FileState, Query, Replica, self};
+use engine::query::{self, FileState, Query, Replica};
 use engine::store::state_machine::SharedState;
 use parking_lot::Mutex;
 use policy::documents::{Document, id_of};

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use routing::ids::Millis;
-use runtime::limits::{WEBHOOK_AT_ONCE, WEBHOOK_GIVEN_UP_AFTER_MS, WEBHOOK_HELD_MAX, WEBHOOK_OPEN_MAX, WEBHOOK_PARKED_MAX};
+use runtime::limits::{
+    WEBHOOK_AT_ONCE, WEBHOOK_GIVEN_UP_AFTER_MS, WEBHOOK_HELD_MAX, WEBHOOK_OPEN_MAX, WEBHOOK_PARKED_MAX,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{Event, Outcome};

@@ -1,14 +1,14 @@
 //! Webhooks and accounts of channels as they go: how far each is, what its other end says, and once more.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::feed::{Feed, wants};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given, page_limit};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{FeedPage, self};
+use engine::query::{self, FeedPage};
 use engine::service::commands::documents_of;
 use engine::service::reads::{channel_findings, routing_config};
+use engine::{AppState, Reply};
 use policy::documents::{ChannelAccount, Document, Webhook, id_of};
 use policy::lint::{Shown, Thing};
 use protocol::limits::PAGE_MAX;
@@ -18,8 +18,8 @@ use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::progress::{Progress, Trouble};
 
@@ -245,7 +245,15 @@ pub async fn channels(
 /// How all of a kind go, by name.
 pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
-    let FeedPage { last, .. } = state.ask(tenant, query::Feed { after: u64::MAX, limit: 1 }).await?;
+    let FeedPage { last, .. } = state
+        .ask(
+            tenant,
+            query::Feed {
+                after: u64::MAX,
+                limit: 1,
+            },
+        )
+        .await?;
     let mut webhooks = Vec::new();
     for document in documents_of(&*state.backend, tenant, kind).await? {
         let name = document.document.name.clone();

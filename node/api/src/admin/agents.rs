@@ -1,12 +1,12 @@
 //! A tenant's agents.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given, page_limit};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
 use engine::service::reads::routing_config;
+use engine::{AppState, Reply};
 use policy::lint::loses;
 use policy::settings::AgentBody;
 use protocol::limits::PAGE_MAX;
@@ -16,11 +16,11 @@ use routing::settings::AgentSettings;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use crate::model::agent::{Agent, AgentPage};
 use super::unroutable;
+use crate::model::agent::{Agent, AgentPage};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -3,16 +3,16 @@
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use engine::{AppState, query};
 use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, page_limit};
+use engine::{AppState, query};
 use protocol::limits::PAGE_MAX;
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::IntoParams;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -1,11 +1,11 @@
 //! A tenant's calendars, and what holds for all its queues.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
+use engine::{AppState, Reply};
 use policy::settings::{CalendarBody, RoutingBody};
 use routing::command::Command;
 use routing::ids::{CalendarId, TenantId};
@@ -13,10 +13,10 @@ use routing::settings::Calendar;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use super::policy_edit::{Part, PartSaved, PartSaving, self};
+use super::policy_edit::{self, Part, PartSaved, PartSaving};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -12,17 +12,17 @@ use cluster::state_machine::ShardId;
 use cluster::status::{ClusterStatus, Role, ShardStatus, Upgrade};
 use cluster::transport::{NoAddress, NodeId, PeerAddress};
 use cluster::version::Versions;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, Given};
 use engine::metadata::DirectoryCommand;
+use engine::{AppState, Reply};
 use policy::time_zones::current;
 use protocol::status::{ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::health::NodeControl;
 

@@ -1,18 +1,18 @@
 //! Conversations of a tenant, from above: to look, and to set right.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::ReceiptBody;
 use engine::query::ConversationFilter;
+use engine::{AppState, Reply};
 use protocol::conversation::{Conversation, ConversationPage};
 use routing::command::{Author, Command};
 use routing::ids::{ConversationId, TenantId};
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::conversations::{Wanted, WhyNot, answer_why, page, shown_whole};
 use crate::handling::{AssignBody, OverrideBody};

@@ -1,15 +1,15 @@
 //! Customers, for the shop's own systems: many at a time.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::ReceiptBody;
+use engine::{AppState, Reply};
 use routing::ids::{CustomerId, TenantId};
 use serde::Deserialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::customers::{Customer, CustomerNews, CustomerPage, CustomersAsked, Fields, learn, page, profile};
 use crate::erasure::{Forgotten, of_customer};

@@ -1,15 +1,15 @@
 //! Faults that tests put in while a node runs. Only builds for tests have this route: those with the feature `failpoints` of the crate `fail`.
 
 use axum::extract::Path;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::Given;
+use engine::{AppState, Reply};
 use runtime::problem::Problem;
 use runtime::workers::failpoints_changed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<AppState> {

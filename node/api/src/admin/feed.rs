@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
-use axum::response::{IntoResponse, Response};
 use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
 use engine::AppState;
 use engine::feed::{Feed, FeedEvent, wants};
 use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, page_limit};
-use engine::query::{FeedPage, self};
+use engine::query::{self, FeedPage};
 use futures::stream;
 use protocol::frames::close;
 use protocol::limits::PAGE_MAX;
@@ -25,8 +25,8 @@ use runtime::shutdown::{CLOSE_TIMEOUT, Shutdown, ShutdownSignal, close_for, fini
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The interval between reads on a node that has no replica of the tenant's shard, and therefore sees no events.
 const REMOTE_READ_INTERVAL: Duration = Duration::from_millis(200);
@@ -70,7 +70,6 @@ pub struct FeedPageBody {
     /// Go on after this.
     pub next: String,
 }
-
 
 /// Whose feed is read, and how.
 struct Reader {
@@ -127,7 +126,15 @@ impl Reader {
     }
 
     async fn read(&self, after: u64) -> Result<FeedPage, Problem> {
-        self.state.ask(self.feed.tenant, query::Feed { after, limit: self.limit }).await
+        self.state
+            .ask(
+                self.feed.tenant,
+                query::Feed {
+                    after,
+                    limit: self.limit,
+                },
+            )
+            .await
     }
 
     /// The next events, and the place behind them. Empty: there are none by `until`, or none in what was read.

@@ -1,19 +1,19 @@
 //! What a replay needs of a period: conversations as they went, who was there, and what was set.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, moment, page_limit};
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
 use engine::service::reads::lifecycle_entries;
+use engine::{AppState, Reply};
 use protocol::limits::PAGE_MAX;
 use replay::trace::{Setting, TracedConversation};
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -83,7 +83,6 @@ pub async fn conversations(
         next_cursor,
     }))
 }
-
 
 /// Which period of presences.
 #[derive(Debug, Deserialize, IntoParams)]

@@ -2,16 +2,16 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::{At, Given, unknown_tenant};
+use engine::{AppState, Reply};
 use protocol::token::{KeyAlgorithm, KeyError, TenantKey, check_key};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

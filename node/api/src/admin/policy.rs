@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given, if_match};
-use engine::query::{PolicyVersionRecord, self};
+use engine::query::{self, PolicyVersionRecord};
 use engine::service::reads::{channel_findings, routing_config};
+use engine::{AppState, Reply};
 use policy::calendars::prepare;
 use policy::difference::{Change, changes, with_names};
 use policy::documents::Document;
@@ -26,8 +26,8 @@ use runtime::problem::{FieldProblem, Problem};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use super::unroutable;
 
@@ -168,8 +168,6 @@ pub(crate) async fn policy(
     let query::VersionedPolicy { version, policy } = state.ask(tenant, query::Policy { version }).await?;
     Ok((version, policy.map(|policy| *policy)))
 }
-
-
 
 /// Returns all findings about `policy`, including those about the tenant's channel accounts.
 async fn all_findings(

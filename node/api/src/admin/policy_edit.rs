@@ -6,10 +6,10 @@
 //! known by then, each with a code of its own. All of it is told.
 
 use axum::http::StatusCode;
-use engine::{AppState, Reply};
 use engine::http::caller::RequestKey;
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
+use engine::{AppState, Reply};
 use policy::calendars::{CalendarError, day_starts, made};
 use policy::lint::{Agents, Finding, Severity, Shown, Spot, Thing, lint};
 use protocol::access::Identity;
@@ -21,8 +21,8 @@ use runtime::problem::{FieldProblem, Problem};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::unroutable;
 use super::policy::shown;
+use super::unroutable;
 
 /// How a part of the policy is saved.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]

@@ -1,21 +1,21 @@
 //! A tenant's queues.
 
 use axum::extract::State;
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{QueueRecord, self};
+use engine::query::{self, QueueRecord};
+use engine::{AppState, Reply};
 use routing::command::Command;
 use routing::ids::{QueueId, TenantId};
 use routing::settings::QueueSettings;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use super::policy_edit::{Part, PartSaved, PartSaving, self};
+use super::policy_edit::{self, Part, PartSaved, PartSaving};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

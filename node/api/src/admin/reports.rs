@@ -3,21 +3,21 @@
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, Given};
+use engine::{AppState, Reply};
 use routing::ids::TenantId;
 use runtime::limits::POLICY_MAX_BYTES;
 use runtime::problem::Problem;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::model::report::{LiveBody, Report};
+use crate::reports::feedback::{self, FeedbackBody, FeedbackWanted};
+use crate::reports::intraday::{self, DayBody, DayWanted};
+use crate::reports::replay::{self, ReplayBody, ReplayWanted};
+use crate::reports::wallboard::{self, BoardBody};
 use crate::reports::{Wanted, answer, now};
-use crate::reports::feedback::{FeedbackBody, FeedbackWanted, self};
-use crate::reports::intraday::{DayBody, DayWanted, self};
-use crate::reports::replay::{ReplayBody, ReplayWanted, self};
-use crate::reports::wallboard::{BoardBody, self};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

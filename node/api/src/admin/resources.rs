@@ -3,11 +3,11 @@
 
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given, Tree, if_match, page_limit};
 use engine::http::receipt::ReceiptBody;
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
+use engine::{AppState, Reply};
 use policy::document::{Fault, NoNames, json_tree};
 use policy::documents::{ChannelAccount, Document, KINDS, Kind};
 use policy::toml_input::Item;
@@ -20,8 +20,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use super::policy::by_whom;
 

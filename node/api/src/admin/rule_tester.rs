@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::{AppState, Reply, query};
 use engine::http::caller::Administrator;
 use engine::http::input::{At, Given};
 use engine::service::availability::Availability;
 use engine::service::reads::routing_config;
+use engine::{AppState, Reply, query};
 use policy::rules::{Situation, Wishes, check_all, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
 use protocol::access::{Identity, Who};
@@ -18,8 +18,8 @@ use runtime::limits::POLICY_MAX_BYTES;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

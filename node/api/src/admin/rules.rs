@@ -2,18 +2,18 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::{AppState, Reply, query};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{At, Given};
+use engine::{AppState, Reply, query};
 use policy::rules::{RuleError, check_all};
 use policy::settings::{RuleBody, RulesBody};
 use routing::ids::TenantId;
 use routing::settings::Rule;
 use runtime::problem::{FieldProblem, Problem};
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use super::policy_edit::{Part, PartSaved, PartSaving, self};
+use super::policy_edit::{self, Part, PartSaved, PartSaving};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::{AppState, Reply, query};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{At, Given};
 use engine::http::receipt::ReceiptBody;
+use engine::{AppState, Reply, query};
 use routing::command::Command;
 use routing::ids::{SkillName, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use super::policy_edit::{Part, PartSaved, PartSaving, self};
+use super::policy_edit::{self, Part, PartSaved, PartSaving};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use cluster::state_machine::ShardId;
-use engine::{AppState, Reply};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{At, Given, unknown_tenant};
 use engine::metadata::TenantPlace;
 use engine::store::tables;
+use engine::{AppState, Reply};
 use routing::ids::TenantId;
 use routing::limits::NAME_MAX_BYTES;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -74,7 +74,6 @@ pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At
     let place = directory.tenants.get(&tenant).ok_or_else(unknown)?;
     Ok(axum::Json(place.into()))
 }
-
 
 /// What is kept of a tenant on each node, beside logs and snapshots.
 #[derive(Debug, Serialize, ToSchema)]

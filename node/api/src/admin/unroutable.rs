@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::{AppState, Reply};
 use engine::http::caller::Administrator;
 use engine::http::input::{At, Given};
-use engine::query::{ConversationFilter, self};
+use engine::query::{self, ConversationFilter};
 use engine::service::reads::routing_config;
+use engine::{AppState, Reply};
 use policy::lint::{Agents, Setting, stranded};
 use policy::settings::{AgentBody, PolicyBody};
 use protocol::limits::PAGE_MAX;
@@ -19,8 +19,8 @@ use runtime::limits::{STRANDED_LOOK_MAX, TENANT_MAX_BYTES};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::routes;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use engine::{AppState, Reply, query};
-use engine::feedback::{Heard, self};
+use engine::feedback::{self, Heard};
 use engine::http::input::moment;
 use engine::reports::{Grouping, ReportQuestion, within};
+use engine::{AppState, Reply, query};
 use routing::customers::Verdict;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
 use routing::report::Ratio;
@@ -14,8 +14,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::model::report::share;
 use super::history::Past;
+use crate::model::report::share;
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::AppState;
-use engine::query::{Query, dated_from, is_full, self};
+use engine::query::{self, Query, dated_from, is_full};
 use engine::reports::within;
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{AppState, Reply};
 use engine::http::input::moment;
-use engine::query::{ConversationFilter, self};
+use engine::query::{self, ConversationFilter};
+use engine::{AppState, Reply};
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};

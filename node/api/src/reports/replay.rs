@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use axum::http::StatusCode;
-use engine::{AppState, Reply, query};
 use engine::service::reads::lifecycle_entries;
+use engine::{AppState, Reply, query};
 use policy::rules::check_all;
 use policy::settings::PolicyBody;
 use replay::metrics::{Numbers, RunMetrics, recorded};
@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
-use crate::admin::policy::policy;
 use super::history::Past;
+use crate::admin::policy::policy;
 
 /// How long agents take to answer an offer, as `kaiwa replay run` has it.
 const ACCEPT_MS: u64 = 2_000;

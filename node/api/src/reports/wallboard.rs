@@ -3,8 +3,8 @@
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::{AppState, query};
 use engine::reports::wallboard::{Board, BoardAgent, BoardCounts, BoardWaiting};
+use engine::{AppState, query};
 use routing::ids::{ConversationId, QueueId, TenantId};
 use routing::report::Figures;
 use runtime::cache::TtlCache;
@@ -122,7 +122,11 @@ impl Default for Boards {
 }
 
 pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Response, Problem> {
-    let json = state.extension::<Boards>().0.get_or_load(tenant, load(state, tenant)).await?;
+    let json = state
+        .extension::<Boards>()
+        .0
+        .get_or_load(tenant, load(state, tenant))
+        .await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 

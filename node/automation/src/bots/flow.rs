@@ -19,8 +19,8 @@ use sha2::{Digest, Sha256};
 use text::template;
 use tokio::time::{Instant, timeout_at};
 
-use crate::knowledge_base::{UNANSWERED, self};
 use super::turn::Talk;
+use crate::knowledge_base::{self, UNANSWERED};
 
 /// Between two answers of the customer; more is a loop.
 const STEPS_MAX: usize = 200;

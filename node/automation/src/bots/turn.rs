@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::{AppState, query};
 use engine::service::commands::Core;
 use engine::service::message_text::{RICH, text_and_choices};
+use engine::{AppState, query};
 use policy::documents::{Bot, Flow, id_of};
 use policy::language::{detect, folded, is_code};
 use protocol::attribute::Attribute;
@@ -19,14 +19,14 @@ use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use routing::rejection::Rejection;
 use routing::settings::{Classification, Selector};
 use routing::turn::{Moves, Then, Turn};
-use runtime::metrics;
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
+use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
-use crate::knowledge_base;
 use super::{flow, webhook};
+use crate::knowledge_base;
 
 /// Entries that a bot or a model is told of, from the end.
 const RECENT: usize = 60;
@@ -155,7 +155,9 @@ pub(crate) fn spoken(entry: &Entry) -> Option<(bool, String)> {
             })
             .0,
         ),
-        EntryKind::File { author, name, .. } if name != engine::service::message_text::ORIGINAL_EMAIL => (author, name.clone()),
+        EntryKind::File { author, name, .. } if name != engine::service::message_text::ORIGINAL_EMAIL => {
+            (author, name.clone())
+        }
         _ => return None,
     };
     (!matches!(author, Author::System | Author::External { .. })).then_some((*author == Author::Customer, text))

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use webhooks::sending::signed;
 
-use crate::knowledge_base;
 use super::turn::{Talk, spoken};
+use crate::knowledge_base;
 
 const ANSWER_MAX_BYTES: usize = 96 << 10;
 /// Before the second try; twice as long each time.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engine::query::{ConversationFilter, self};
+use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
 use engine::service::commands::{Continues, Core, Start};
 use policy::language::detect;
@@ -19,8 +19,8 @@ use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
-use crate::bots::turn::attribute;
 use super::{Helper, Prompt, away};
+use crate::bots::turn::attribute;
 
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
@@ -204,14 +204,27 @@ pub(crate) struct ModelLabeler;
 
 #[async_trait]
 impl Labeler for ModelLabeler {
-    async fn label(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start) -> Result<(), Problem> {
+    async fn label(
+        &self,
+        core: &dyn Core,
+        tenant: TenantId,
+        assistant: &DocumentVersion,
+        start: &mut Start,
+    ) -> Result<(), Problem> {
         match Helper::of(core, tenant, assistant) {
             Some(helper) => helper.label(start).await,
             None => Ok(()),
         }
     }
 
-    fn escalate(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start, classification: &mut Classification) {
+    fn escalate(
+        &self,
+        core: &dyn Core,
+        tenant: TenantId,
+        assistant: &DocumentVersion,
+        start: &mut Start,
+        classification: &mut Classification,
+    ) {
         if let Some(helper) = Helper::of(core, tenant, assistant) {
             helper.raise(start, classification);
         }

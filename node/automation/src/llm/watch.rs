@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engine::{counters, query};
 use engine::actors::effect::{EffectError, Effects};
 use engine::actors::sink::{Sink, Subscription};
 use engine::service::commands::Core;
+use engine::{counters, query};
 use futures::{StreamExt, stream};
 use policy::documents::{Assistant, Document, Tag};
 use routing::command::{Author, Command, Value};
@@ -19,9 +19,9 @@ use routing::turn::{RAISED, SENTIMENT, Turn};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
-use crate::bots::turn::{attribute, recent, spoken};
-use super::{Helper, Prompt, TEXT_MAX_BYTES, Used, transcript};
 use super::labels::{ANGRY, sentiment};
+use super::{Helper, Prompt, TEXT_MAX_BYTES, Used, transcript};
+use crate::bots::turn::{attribute, recent, spoken};
 
 /// Beside `staff.summary`, which agents write.
 const SUMMARY: &str = "staff.model_summary";

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use axum::{Json, Router};
 use axum::routing::post;
+use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testing::{OURS, Rig, agent, customer, supervisor};

@@ -14,15 +14,15 @@ use mail_parser::DateTime;
 use policy::documents::{ChannelAccount, Document, Secret};
 use runtime::clock::now_ms;
 use runtime::limits::MAIL_MAX_BYTES;
-use rustls::{ClientConfig, RootCertStore};
 use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::{header_of, untagged};
 use super::inbound::{Intake, MailboxCache, TenantMailbox, take};
+use super::{header_of, untagged};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// A visit to a mailbox; what is left is fetched by the next.

@@ -9,12 +9,12 @@ use engine::service::commands::documents_of;
 use policy::documents::{ChannelAccount, Document, EmailService};
 use routing::channels::{Fate, Sent};
 use routing::ids::TenantId;
-use runtime::metrics;
 use runtime::cache::TtlCache;
+use runtime::metrics;
 use runtime::problem::Problem;
 
-use crate::{is_hopeless, note_fate, receive};
 use super::{ParsedEmail, read, untagged};
+use crate::{is_hopeless, note_fate, receive};
 
 /// A mailbox with the tenant and the channel account that it belongs to.
 #[derive(Clone, Debug)]

@@ -10,8 +10,8 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::untagged;
 use super::inbound::{Intake, MailboxCache, TenantMailbox, take};
+use super::untagged;
 
 /// A mail server says its next word within this time (RFC 5321, 4.5.3.2).
 const NEXT_WORD: Duration = Duration::from_secs(300);

@@ -4,9 +4,9 @@ use axum::http::HeaderValue;
 use routing::ids::FileId;
 use serde_json::json;
 
+use super::*;
 use crate::message::OutboundFile;
 use crate::registry::ActiveChannel;
-use super::*;
 
 /// The account of a shipped document; every secret is its own name.
 fn account(name: &str) -> Account {

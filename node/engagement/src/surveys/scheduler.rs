@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use channels::registry;
 use channels::channel::AddressKind;
+use channels::registry;
 use engine::AppState;
 use engine::actors::effect::EffectError;
 use engine::actors::sink::{Sink, Subscription};
-use engine::feedback::{SURVEY_INVITATION, self};
+use engine::feedback::{self, SURVEY_INVITATION};
 use engine::http::caller::{Administrator, RequestKey};
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
 use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyDelay, id_of};
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
@@ -25,9 +25,9 @@ use serde_json::Value;
 use text::template::Template;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::integrations;
-use crate::campaigns::{Recipient, write_to};
 use super::token::Ticket;
+use crate::campaigns::{Recipient, write_to};
+use crate::integrations;
 
 /// The longest delay before an invitation is tried again, except outside the campaign's hours.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -35,7 +35,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 const CHECKPOINT_EVERY: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
 const PAGE: usize = 100;
-
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
 pub struct DelayedSurveys {

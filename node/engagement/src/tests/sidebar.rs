@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use axum::{Json, Router};
 use axum::extract::State;
 use axum::routing::{get, post};
+use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testing::{Got, OURS, QUEUE, Rig, agent, customer, supervisor};

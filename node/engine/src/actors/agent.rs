@@ -12,9 +12,9 @@ use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use routing::view::Presence;
 
-use crate::rpc::{WirePushKind, WirePushRef};
 use super::mailbox::{Mailbox, Posted};
 use super::supervisor::{LeaderContext, SupervisorMessage};
+use crate::rpc::{WirePushKind, WirePushRef};
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "agent";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::shards::Lane;
-use policy::calendars::{CalendarError, self};
+use policy::calendars::{self, CalendarError};
 use policy::time_zones::{TimeZones, current};
 use routing::command::Command;
 use routing::ids::{CalendarId, Millis, TenantId};

@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 use routing::documents::DocumentId;
 use routing::event::{Event, TenantEvent};
 use routing::ids::{ConversationId, TenantId};
-use runtime::metrics;
 use runtime::keyed_mutex::OneAtATime;
+use runtime::metrics;
 use runtime::workers::RestartPolicy;
-use tokio::sync::{broadcast, watch};
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::applied_events::EventBatch;

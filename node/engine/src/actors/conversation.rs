@@ -16,10 +16,10 @@ use routing::documents::DocumentId;
 use routing::ids::{ConversationId, TenantId};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 use super::effect::Effect;
 use super::mailbox::{Mailbox, Posted};
 use super::supervisor::{LeaderContext, SupervisorMessage};
+use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "conversation";

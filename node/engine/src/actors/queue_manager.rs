@@ -17,10 +17,10 @@ use runtime::limits::DECISIONS_IN_FLIGHT;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::query::WaitStatus;
 use super::applied_events::EventBatch;
 use super::mailbox::{Mailbox, Posted};
 use super::supervisor::LeaderContext;
+use crate::query::WaitStatus;
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "queue_manager";

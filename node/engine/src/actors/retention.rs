@@ -11,8 +11,8 @@ use routing::command::Command;
 use routing::ids::{ConversationId, Millis, TenantId};
 use runtime::error::EngineError;
 
-use crate::query::Replica;
 use super::supervisor::LeaderContext;
+use crate::query::Replica;
 
 /// The delay before a tenant without keys gets them here. Whoever creates a tenant normally adds them first.
 const KEYS_DELAY: Duration = Duration::from_secs(1);

@@ -13,9 +13,9 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio_util::sync::CancellationToken;
 
-use crate::query::{FeedRecord, Replica, self};
 use super::effect::Effects;
 use super::supervisor::LeaderContext;
+use crate::query::{self, FeedRecord, Replica};
 
 /// The sinks of a node.
 pub type Sinks = Arc<[Arc<dyn Sink>]>;

@@ -14,19 +14,15 @@ use cluster::state_machine::ShardId;
 use cluster::status::Leadership;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
-use routing::invariants;
 use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::invariants;
 use routing::view::Presence;
 use runtime::limits::LISTENER_SILENCE;
 use runtime::workers::Workers;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::metadata::SharedDirectory;
-use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
-use crate::store::state_machine::SharedState;
-use crate::subscriptions::Hub;
 use self::restarts::Restarts;
 use self::shard_actors::{Child, ListeningNode, ShardActors};
 use super::agent::Agent;
@@ -39,6 +35,10 @@ use super::mailbox::{Mailbox, Posted};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
 use super::telemetry::{ActorFigures, Measures};
+use crate::metadata::SharedDirectory;
+use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
+use crate::store::state_machine::SharedState;
+use crate::subscriptions::Hub;
 
 pub use crate::actors::supervisor::leader_context::LeaderContext;
 
@@ -211,9 +211,10 @@ impl ShardSupervisor {
                     actors
                         .children
                         .insert(actor.get_id(), Child::Followed(tenant, followed));
-                    actors
-                        .conversations
-                        .insert((tenant, id), Mailbox::new(actor, crate::actors::conversation::ACTOR_TYPE));
+                    actors.conversations.insert(
+                        (tenant, id),
+                        Mailbox::new(actor, crate::actors::conversation::ACTOR_TYPE),
+                    );
                 })
             }
             Followed::Agent(id) => Actor::spawn_linked(None, Agent::new(leader, tenant, id, myself), (), supervisor)

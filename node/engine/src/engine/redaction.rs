@@ -23,10 +23,10 @@ use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 
+use super::Engine;
 use crate::feedback::SURVEY_INVITATION;
 use crate::rpc::MASKS;
 use crate::service::commands::documents_of;
-use super::Engine;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
 const KEPT: Duration = Duration::from_secs(1);

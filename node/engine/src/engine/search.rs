@@ -18,7 +18,7 @@ use runtime::clock;
 use runtime::error::EngineError;
 use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS, SEARCH_SPAN_CONVERSATIONS, SEARCH_TIME};
 
-use crate::query::{Excerpt, SearchHit, SearchResult, SearchScope, dated_from, internal, is_full, self};
+use crate::query::{self, Excerpt, SearchHit, SearchResult, SearchScope, dated_from, internal, is_full};
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{CLOSED, ENTRIES, Opener, conversation_key, entry_key};
 

@@ -5,7 +5,7 @@ use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Millis, QueueId};
 use routing::queue_manager::{Failed, WhyNot};
 use routing::state::Tenant;
-use routing::words::{Offer, self, why_not_chosen, why_this, why_waiting};
+use routing::words::{self, Offer, why_not_chosen, why_this, why_waiting};
 
 use crate::query::RoutingExplanation;
 

@@ -10,10 +10,10 @@ use runtime::problem::Problem;
 use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
-use crate::service::{AppState, Reply};
 use super::caller::{Caller, RequestKey};
 use super::input::{At, Given};
 use super::receipt::ReceiptBody;
+use crate::service::{AppState, Reply};
 
 /// An act and the body of its request.
 pub struct Act<T>(pub Acting, pub T);

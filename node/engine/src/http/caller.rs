@@ -1,18 +1,18 @@
 //! Who calls, from the headers: tokens, API keys, idempotency keys.
 
-use std::sync::{Arc, LazyLock};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use axum::extract::FromRequestParts;
-use axum::http::{HeaderMap, StatusCode};
 use axum::http::header::{AUTHORIZATION, HeaderName};
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
 use protocol::access::{Identity, Who};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
 use routing::ids::{CustomerId, TenantId};
-use runtime::metrics;
 use runtime::error::EngineError;
+use runtime::metrics;
 use runtime::problem::Problem;
 use tokio::time::Instant;
 

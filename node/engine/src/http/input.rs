@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::extract::rejection::PathRejection;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
-use policy::document::{Fault, NoNames, json_tree, self};
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use policy::document::{self, Fault, NoNames, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::JSON_WHOLE_MAX;
 use runtime::limits::{BODY_DEADLINE, REQUEST_MAX_BYTES};
 use runtime::problem::{FieldProblem, Problem};
+use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer};
-use serde::de::{DeserializeOwned, self};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
@@ -265,7 +265,6 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Asked<T> {
     }
 }
 
-
 /// The number of rows of a page.
 pub fn page_limit(wanted: Option<usize>, max: usize) -> Result<usize, Problem> {
     match wanted.unwrap_or(100.min(max)) {
@@ -273,7 +272,6 @@ pub fn page_limit(wanted: Option<usize>, max: usize) -> Result<usize, Problem> {
         _ => Err(Problem::bad_request("bad_parameter", format!("limit: 1 to {max}"))),
     }
 }
-
 
 /// The answer for a tenant that the directory does not have.
 pub fn unknown_tenant() -> Problem {

@@ -12,9 +12,9 @@ use routing::view::{Mention, Presence};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use crate::store::tables::{PRESENCES, open_plain, presence_key};
 use super::page::{Paged, attribute_bytes, page_of};
 use super::replica::{Replica, internal};
+use crate::store::tables::{PRESENCES, open_plain, presence_key};
 
 /// An agent's settings, presence and load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,9 +8,9 @@ use runtime::error::EngineError;
 use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS};
 use serde::{Deserialize, Serialize};
 
-use crate::store::tables::{CLOSED, ENTRIES, conversation_key, entry_key};
 use super::page::{page_of, page_read};
 use super::replica::{Replica, internal};
+use crate::store::tables::{CLOSED, ENTRIES, conversation_key, entry_key};
 
 /// Returns a conversation, whether open, closed or archived.
 #[derive(Clone, Debug, Serialize, Deserialize)]

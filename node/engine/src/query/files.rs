@@ -3,11 +3,11 @@
 use routing::files::{Blob, FileHead, Upload};
 use routing::ids::FileId;
 use runtime::error::EngineError;
-use serde::{Deserialize, Serialize};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-use crate::store::tables::{FILES, FILE_PARTS, file_key, part_key};
 use super::replica::{Replica, internal};
+use crate::store::tables::{FILE_PARTS, FILES, file_key, part_key};
 
 /// Returns a file's metadata, or `None` if the file is unknown or erased.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -14,12 +14,12 @@ use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use super::replica::Replica;
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor::SupervisorMessage;
 use crate::engine::why::explained;
 use crate::replicas::Replicas;
 use crate::store::state_machine::SharedState;
-use super::replica::Replica;
 
 /// One tenant's replica and queue manager on the shard's leader.
 pub(crate) struct Leader<'a> {

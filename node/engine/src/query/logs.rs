@@ -9,9 +9,9 @@ use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use crate::store::tables::{AUDIT, ENTRIES, FEED, entry_key, feed_key, open_plain};
 use super::page::{Paged, page_read};
 use super::replica::{Replica, internal};
+use crate::store::tables::{AUDIT, ENTRIES, FEED, entry_key, feed_key, open_plain};
 
 /// Returns a page of the event feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]

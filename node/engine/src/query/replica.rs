@@ -9,10 +9,10 @@ use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::de::DeserializeOwned;
 
+use super::{AnyQuery, Query};
 use crate::customers::CustomerRows;
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{CLOSED, Opener, conversation_key};
-use super::{AnyQuery, Query};
 
 /// One tenant's state and stored rows on this node.
 ///

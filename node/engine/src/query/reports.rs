@@ -4,10 +4,10 @@ use routing::ids::{ConversationId, Millis};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use crate::feedback::{FeedbackPage, Position, self};
-use crate::reports::{LiveReport, ReportLine, ReportQuestion, self};
-use crate::reports::wallboard::{Board, board};
 use super::replica::Replica;
+use crate::feedback::{self, FeedbackPage, Position};
+use crate::reports::wallboard::{Board, board};
+use crate::reports::{self, LiveReport, ReportLine, ReportQuestion};
 
 /// Returns the metrics of a period.
 #[derive(Clone, Debug, Serialize, Deserialize)]

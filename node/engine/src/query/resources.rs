@@ -6,9 +6,9 @@ use routing::documents::{DocumentId, DocumentVersion};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use crate::store::tables::{DOCUMENTS, document_key, open_plain};
 use super::page::page_read;
 use super::replica::{Replica, internal};
+use crate::store::tables::{DOCUMENTS, document_key, open_plain};
 
 /// Returns one version of a resource.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -7,9 +7,9 @@ use routing::ids::{AgentId, ConversationId, CustomerId, Millis, Seq};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use crate::engine::search;
 use super::page::Paged;
 use super::replica::Replica;
+use crate::engine::search;
 
 /// Searches transcripts, newest first, for a limited time.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -73,8 +73,20 @@ pub trait ChannelDrivers: Send + Sync {
     /// # Errors
     /// `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address` and `invalid_value` (422).
     /// `channel_paused` and `address_in_use` (409).
-    async fn resolve_recipient(&self, state: &AppState, tenant: TenantId, start: &mut Start, to: Destination) -> Result<Option<Recipient>, Problem>;
+    async fn resolve_recipient(
+        &self,
+        state: &AppState,
+        tenant: TenantId,
+        start: &mut Start,
+        to: Destination,
+    ) -> Result<Option<Recipient>, Problem>;
 
     /// Prepares for sending. A new address is saved to the customer's profile first, so that replies and receipts find the conversation.
-    async fn register_recipient(&self, state: &AppState, by: &Identity, start: &Start, recipient: Recipient) -> Result<Reach, Problem>;
+    async fn register_recipient(
+        &self,
+        state: &AppState,
+        by: &Identity,
+        start: &Start,
+        recipient: Recipient,
+    ) -> Result<Reach, Problem>;
 }

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, Validation};
 use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Algorithm, Validation};
 use parking_lot::RwLock;
 use protocol::attribute::{Attributes, without_nulls};
 use protocol::token::{KID_MAX_BYTES, KeyAlgorithm, Role, TenantKey, verifying_key};

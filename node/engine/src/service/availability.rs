@@ -8,9 +8,9 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::query::{QueueAvailability, self};
 use super::AppState;
 use super::commands::Start;
+use crate::query::{self, QueueAvailability};
 
 /// What a customer who came now would find.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]

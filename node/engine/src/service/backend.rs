@@ -18,13 +18,13 @@ use routing::settings::AgentSettings;
 use runtime::error::EngineError;
 use tokio::sync::mpsc;
 
-use crate::placement;
-use crate::engine::Engine;
-use crate::metadata::{DirectoryCommand, DirectoryState};
-use crate::query::{AnyOutput, AnyQuery, Query};
 use super::access_log::Looks;
 use super::auth::{AdminKeys, AuthError, Verified, Verifier};
 use super::commands::Core;
+use crate::engine::Engine;
+use crate::metadata::{DirectoryCommand, DirectoryState};
+use crate::placement;
+use crate::query::{AnyOutput, AnyQuery, Query};
 
 /// The engine, and the cluster beneath it. See [`Engine`] and [`cluster::shards::Shards`] for what each call means.
 #[async_trait]

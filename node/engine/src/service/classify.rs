@@ -12,10 +12,10 @@ use routing::settings::Classification;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use crate::query;
-use crate::metadata::DirectoryState;
 use super::AppState;
 use super::commands::{Core, Start};
+use crate::metadata::DirectoryState;
+use crate::query;
 
 /// A hook that labels a new conversation before the rules run. A feature installs it as an `Arc<dyn Labeler>`.
 ///
@@ -26,10 +26,23 @@ pub trait Labeler: Send + Sync {
     ///
     /// # Errors
     /// The cluster is unavailable. A failing model is not an error.
-    async fn label(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start) -> Result<(), Problem>;
+    async fn label(
+        &self,
+        core: &dyn Core,
+        tenant: TenantId,
+        assistant: &DocumentVersion,
+        start: &mut Start,
+    ) -> Result<(), Problem>;
 
     /// Raises the priority that the rules chose, if the labels call for it.
-    fn escalate(&self, core: &dyn Core, tenant: TenantId, assistant: &DocumentVersion, start: &mut Start, classification: &mut Classification);
+    fn escalate(
+        &self,
+        core: &dyn Core,
+        tenant: TenantId,
+        assistant: &DocumentVersion,
+        start: &mut Start,
+        classification: &mut Classification,
+    );
 }
 
 /// By the rules as they are now, which also say how long it is kept; the caller's `wishes` go before them.

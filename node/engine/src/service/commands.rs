@@ -25,11 +25,11 @@ use runtime::error::EngineError;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
-use crate::http::caller::RequestKey;
-use crate::query::{AnyOutput, AnyQuery, Query, SearchScope, is_full, self};
 use self::on_conversation::{OnConversation, epoch_of};
-use super::redact_errors;
 use super::access_log::Looks;
+use super::redact_errors;
+use crate::http::caller::RequestKey;
+use crate::query::{self, AnyOutput, AnyQuery, Query, SearchScope, is_full};
 
 /// Carries out commands and answers queries: a node's engine, or what tests put in its place.
 #[async_trait]

@@ -12,9 +12,9 @@ use routing::settings::{AgentSettings, Policy};
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
-use crate::query::{is_full, self};
 use super::AppState;
 use super::commands::documents_of;
+use crate::query::{self, is_full};
 
 /// What these documents of the kind `secret` say, by their names.
 pub async fn secrets_of(

@@ -11,7 +11,7 @@ use routing::limits::AGENT_STREAM_WINDOW;
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
 
-use crate::query::{AnyOutput, AnyQuery, Query, self};
+use crate::query::{self, AnyOutput, AnyQuery, Query};
 
 /// The refusal of a command about a conversation, as the one who gave it may hear it. Who had to do with the conversation a while ago hears
 /// the truth (`stale_epoch`, `offer_taken`, `not_a_participant`). `ask`: a query in the identity's tenant.

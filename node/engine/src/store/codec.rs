@@ -6,10 +6,10 @@
 //! | 3 | for settings: the tenant, the key, and the command as a deflated document ([`routing::document`]) |
 
 use bytes::Bytes;
-use cluster::codec::{CodecError, self};
+use cluster::codec::{self, CodecError};
 use cluster::limits::COMMAND_MAX_BYTES;
-use routing::document;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
+use routing::document;
 use routing::ids::TenantId;
 use runtime::limits::DOCUMENT_MAX_BYTES;
 use serde::Serialize;

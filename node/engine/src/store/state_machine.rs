@@ -2,18 +2,20 @@
 //! shard's dispatcher.
 
 use std::collections::BTreeMap;
-use std::io::{Read, self};
+use std::io::{self, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster::codec::{CodecError, self};
+use cluster::codec::{self, CodecError};
 use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use routing::command::Command;
 use routing::customers::{Feedback, Known, Verdict};
-use routing::event::{AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent};
+use routing::event::{
+    AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
+};
 use routing::feed::FeedItem;
 use routing::files::parts;
 use routing::ids::TenantId;
@@ -23,9 +25,13 @@ use routing::state::State;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::actors::applied_events::EventFeed;
 use super::codec;
-use super::tables::{ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FEEDBACK, FILES, FILE_PARTS, PRESENCES, REPORTS, Sealer, address_key, conversation_key, document_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key, report_key, visit_key};
+use super::tables::{
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
+    Sealer, address_key, conversation_key, document_key, entry_key, fact_key, feed_key, feedback_key, file_key,
+    part_key, plain, presence_key, report_key, visit_key,
+};
+use crate::actors::applied_events::EventFeed;
 
 /// A shard's state, shared with those who read it.
 pub type SharedState = Arc<RwLock<State>>;

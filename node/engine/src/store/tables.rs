@@ -10,13 +10,13 @@
 //!
 //! That cipher stands the same nonce again: equal rows look equal, and nothing else is told. All replicas write the same bytes.
 
-use std::io;
 use std::cell::RefCell;
 use std::collections::hash_map::Entry;
+use std::io;
 use std::sync::Arc;
 
-use aes_gcm_siv::{Aes128GcmSiv, Nonce, Tag};
 use aes_gcm_siv::aead::{AeadInPlace, KeyInit};
+use aes_gcm_siv::{Aes128GcmSiv, Nonce, Tag};
 use bytes::Bytes;
 use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
@@ -318,7 +318,6 @@ pub fn open_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
         .ok_or_else(|| io::Error::other("a row of an unknown format"))?;
     codec::decode(value, ROW_VALUE_MAX_BYTES).map_err(io::Error::other)
 }
-
 
 /// A file, with all that a key may hang on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! One tenant out of a backup: what is in the directory, in the states and in the rows of it, and nothing of the others.
 
-use std::io::{Read, Write, self};
+use std::io::{self, Read, Write};
 
 use cluster::backup::Part;
 use cluster::state_machine::ShardId;

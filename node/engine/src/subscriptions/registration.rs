@@ -11,8 +11,8 @@ use cluster::transport::NodeId;
 use runtime::limits::{LEFT_REMEMBERED, LEFT_REMEMBERED_MAX, LISTENER_HEARTBEAT};
 use tokio::sync::Notify;
 
-use crate::rpc::{LISTEN, ListenCall, ListenReply};
 use super::{Hub, Key, ListenAs};
+use crate::rpc::{LISTEN, ListenCall, ListenReply};
 
 /// Changes that one call to a leader carries.
 const CHANGES_PER_CALL: usize = 2_000;

@@ -1,12 +1,10 @@
 //! Files: whole or in parts, for those who see their conversation.
 
-use testing::uploads::{PNG, send};
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::json;
+use testing::uploads::{PNG, send};
 use testing::{Rig, agent, customer, supervisor};
-
-
 
 pub(super) async fn bytes(response: axum::response::Response) -> Vec<u8> {
     axum::body::to_bytes(response.into_body(), 1 << 24)

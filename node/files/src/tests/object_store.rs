@@ -19,9 +19,9 @@ use testing::{OURS, Rig, agent, customer, supervisor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
+use super::files::bytes;
 use crate::Files;
 use crate::orphans::LeftBehind;
-use super::files::bytes;
 use testing::uploads::{PNG, send};
 
 /// Objects by path, as long as it is not away.

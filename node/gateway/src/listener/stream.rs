@@ -1,6 +1,6 @@
 //! A client's connection, with its place: what comes and what nobody takes is noted on the way.
 
-use std::io::{IoSlice, self};
+use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

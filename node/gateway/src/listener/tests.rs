@@ -7,9 +7,9 @@ use cluster::transport::NodeId;
 use cluster::transport::certificates::{issue_node, make_authority};
 use futures::future::join_all;
 use runtime::config::HttpsFiles;
-use rustls::{ClientConfig, RootCertStore};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 

@@ -17,7 +17,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use engine::query::{AgentStream, WaitStatus};
-use engine::service::commands::{Asked, Start, self};
+use engine::service::commands::{self, Asked, Start};
 use engine::subscriptions::inbox::{Inbox, Pushed};
 use foldhash::HashMap;
 use futures::StreamExt;
@@ -27,8 +27,8 @@ use protocol::access::{Action, Identity, Who};
 use protocol::frames::{Ack, ClientFrame, FromClient, Resume, ServerFrame, Targets, Text};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
-use runtime::metrics;
 use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
+use runtime::metrics;
 use runtime::problem::Problem;
 
 use self::permissions::Rights;

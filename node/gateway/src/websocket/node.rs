@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use engine::{AppState, Engine};
 use engine::http::caller::{identify, verify};
 use engine::query::{AnyOutput, AnyQuery};
 use engine::service::access_log::Looks;
-use engine::service::backend::{Authority, self};
+use engine::service::backend::{self, Authority};
 use engine::service::classify::classify;
 use engine::service::commands::{Core, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
+use engine::{AppState, Engine};
 use futures::future::BoxFuture;
 use policy::rules::Wishes;
 use protocol::access::Who;

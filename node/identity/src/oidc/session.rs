@@ -54,9 +54,9 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::oidc::kid;
     use engine::service::signed::new_key;
-    use super::*;
 
     #[test]
     fn a_session_is_its_own_clusters_and_has_an_end() {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use axum::{Json, Router};
 use axum::extract::Form;
 use axum::http::HeaderMap;
 use axum::routing::{get, post};
+use axum::{Json, Router};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use parking_lot::Mutex;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
-use policy::toml_input::{Mistakes, Raw, Reader, Table, self};
+use policy::toml_input::{self, Mistakes, Raw, Reader, Table};
 
 use super::{AdminKey, Draft, Secret};
 

@@ -8,8 +8,11 @@ use cluster::config::RaftTimeouts;
 use cluster::transport::NodeId;
 use policy::toml_input;
 
-use super::{AuthSettings, ClusterSettings, FileSettings, LimitSettings, LogFormat, LogSettings, NodeConfig, NodeSettings, TracingSettings};
 use super::kinds::Kind;
+use super::{
+    AuthSettings, ClusterSettings, FileSettings, LimitSettings, LogFormat, LogSettings, NodeConfig, NodeSettings,
+    TracingSettings,
+};
 
 /// One setting.
 pub struct Setting {

@@ -1,11 +1,11 @@
 //! Reopening a conversation after its queue was deleted.
 
 use engine::service::commands::Core;
-use testing::uploads::{PNG, send};
 use routing::command::{Author, Command, PresenceChange, Principal};
 use routing::ids::QueueId;
 use routing::settings::{AgentSettings, Classification, QueueSettings, Rule};
 use serde_json::{Value, json};
+use testing::uploads::{PNG, send};
 use testing::{AIKO, OURS, QUEUE, Rig, agent, customer, supervisor};
 
 const GENERAL: QueueId = QueueId(21);

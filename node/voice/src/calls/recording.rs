@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use axum::http::{StatusCode, header};
 use bytes::Bytes;
-use engine::query::{is_full, self};
+use engine::query::{self, is_full};
 use policy::documents::{LlmProvider, Secret};
 use protocol::frames::Text;
 use routing::command::{Author, Command};

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use axum::{Json, Router};
 use axum::routing::post;
+use axum::{Json, Router};
 use serde_json::{Value, json};
 use testing::{AIKO, Got, OURS, Rig, THEIRS, agent, customer, supervisor};
 

@@ -11,11 +11,11 @@ use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use runtime::workers::RestartPolicy;
 
+use super::shard_actors::ShardActors;
+use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
 use crate::actors::agent::AgentMessage;
 use crate::actors::mailbox::NotPosted;
 use crate::rpc::Followed;
-use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
-use super::shard_actors::ShardActors;
 
 /// What the supervisor keeps about an agent across restarts of the agent's actor.
 #[derive(Default)]

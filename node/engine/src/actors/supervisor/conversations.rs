@@ -6,12 +6,12 @@ use std::time::Instant;
 use routing::ids::{ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
+use super::shard_actors::ShardActors;
+use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
 use crate::actors::conversation::ConversationMessage;
 use crate::actors::effect::Effect;
 use crate::actors::mailbox::Mailbox;
 use crate::rpc::Followed;
-use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
-use super::shard_actors::ShardActors;
 
 impl ShardSupervisor {
     /// Passes an effect to its conversation's actor, which is activated if necessary.

@@ -5,13 +5,15 @@ use std::time::{Duration, Instant};
 
 use ractor::{Actor, ActorCell, ActorProcessingErr};
 
-use crate::actors::{agent, queue_manager};
-use crate::actors::applied_events::Fed;
-use crate::actors::conversation::{ConversationMessage, self};
-use crate::actors::mailbox::{Mailbox, Posted};
-use crate::rpc::Followed;
-use super::{ACTOR_TYPE, ShardSupervisor, Supervising, SupervisorMessage, post_when_room, pump_events, pump_leadership};
 use super::shard_actors::Child;
+use super::{
+    ACTOR_TYPE, ShardSupervisor, Supervising, SupervisorMessage, post_when_room, pump_events, pump_leadership,
+};
+use crate::actors::applied_events::Fed;
+use crate::actors::conversation::{self, ConversationMessage};
+use crate::actors::mailbox::{Mailbox, Posted};
+use crate::actors::{agent, queue_manager};
+use crate::rpc::Followed;
 
 /// Restarts of children within [`RESTART_WINDOW`] before the shard is handed over.
 const RESTARTS_MAX: usize = 10;

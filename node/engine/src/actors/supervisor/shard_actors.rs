@@ -12,6 +12,8 @@ use routing::event::{Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
+use super::LeaderContext;
+use super::agents::AgentHistory;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
@@ -20,8 +22,6 @@ use crate::actors::mailbox::{Mailbox, NotPosted};
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::telemetry::Measures;
 use crate::rpc::{Followed, Listeners, WirePushKind, WirePushRef};
-use super::LeaderContext;
-use super::agents::AgentHistory;
 
 /// A child that can be started again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,9 +8,9 @@ use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::error::EngineError;
 
+use super::Core;
 use crate::query;
 use crate::service::classify::log_failed_rules;
-use super::Core;
 
 /// How often a conversation is rerouted for one command. Each further attempt means that the new queue was deleted too.
 const ATTEMPTS: usize = 3;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::query::{AgentStream, self};
+use engine::query::{self, AgentStream};
 use protocol::access::role_in;
 use protocol::frames::{Conversation, ServerFrame};
 use protocol::limits::FRAME_MAX_BYTES;
@@ -11,9 +11,9 @@ use routing::ids::ConversationId;
 use runtime::problem::Problem;
 use tokio::time::Instant;
 
-use crate::websocket::outbound::Outbound;
-use super::{Connection, Done};
 use super::subscriptions::ENDED_KEPT;
+use super::{Connection, Done};
+use crate::websocket::outbound::Outbound;
 
 impl Connection {
     pub(super) fn stream_done(&mut self, result: Result<AgentStream, Problem>, out: &mut Outbound) {

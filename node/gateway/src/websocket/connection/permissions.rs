@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use runtime::problem::Problem;
 
+use super::{Connection, Done, READ_AGAIN};
 use crate::websocket::backend::Caller;
 use crate::websocket::outbound::Outbound;
-use super::{Connection, Done, READ_AGAIN};
 
 /// What a connection knows of its right to be there.
 pub(super) struct Rights {

@@ -7,8 +7,8 @@ use routing::command::Reader;
 use routing::ids::ConversationId;
 use runtime::problem::Problem;
 
-use crate::websocket::outbound::Outbound;
 use super::{Connection, fail};
+use crate::websocket::outbound::Outbound;
 
 impl Connection {
     fn other_end(&self, conversation: ConversationId, from: Reader) -> Option<Reader> {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::query::{ConversationFilter, is_full, self};
+use engine::query::{self, ConversationFilter, is_full};
 use engine::service::commands;
 use engine::subscriptions::{ListenAs, Push};
 use protocol::access::Who;
@@ -12,17 +12,17 @@ use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, Transcript
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{ConversationId, Seq};
-use runtime::{metrics, traces};
 use runtime::error::EngineError;
-use runtime::limits::{FOLLOWED_MAX, READS_IN_FLIGHT_MAX, READ_PAGE, REMEMBERED_MAX};
+use runtime::limits::{FOLLOWED_MAX, READ_PAGE, READS_IN_FLIGHT_MAX, REMEMBERED_MAX};
 use runtime::problem::Problem;
+use runtime::{metrics, traces};
 use tokio::time::Instant;
 
+use super::waiting::WaitingTold;
+use super::{Connection, Done, PageRead, READ_AGAIN, fail};
 use crate::websocket::backend::{Backend, Guard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
 use crate::websocket::outbound::Outbound;
-use super::{Connection, Done, PageRead, READ_AGAIN, fail};
-use super::waiting::WaitingTold;
 
 /// How long an agent goes on following a conversation that has ended: its last entries may come after the word of its end.
 pub(super) const ENDED_KEPT: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::query::{AgentRecord, QueueRecord, is_full, matches_search, self};
+use engine::query::{self, AgentRecord, QueueRecord, is_full, matches_search};
 use protocol::access::{Action, permit};
 use protocol::frames::{AgentTarget, QueueTarget, TargetId, Targets, WantedTargets};
 use protocol::limits::PAGE_MAX;
@@ -10,9 +10,9 @@ use routing::ids::{QueueId, TenantId};
 use routing::limits::NAME_MAX_BYTES;
 use runtime::problem::Problem;
 
+use super::{Connection, Done, fail};
 use crate::websocket::backend::Backend;
 use crate::websocket::outbound::Outbound;
-use super::{Connection, Done, fail};
 
 impl Connection {
     pub(super) fn targets(&mut self, id: u64, wanted: WantedTargets, out: &mut Outbound) {

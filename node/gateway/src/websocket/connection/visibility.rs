@@ -8,10 +8,10 @@ use routing::command::Reader;
 use routing::event::{ConversationView, Entry, Phase};
 use routing::ids::{AgentId, ConversationId};
 
-use crate::websocket::outbound::Outbound;
 use super::Connection;
 use super::subscriptions::Followed;
 use super::waiting::WaitingTold;
+use crate::websocket::outbound::Outbound;
 
 impl Connection {
     /// The conversation as they may see it.

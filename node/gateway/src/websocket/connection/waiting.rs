@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::query::{WaitStatus, self};
+use engine::query::{self, WaitStatus};
 use protocol::frames::{ServerFrame, Waiting};
 use routing::event::Phase;
 use routing::ids::ConversationId;
 use runtime::limits::{WAITING_ASKED_MAX, WAITING_ASKED_MIN};
 use tokio::time::Instant;
 
-use crate::websocket::outbound::Outbound;
 use super::{Connection, Done};
+use crate::websocket::outbound::Outbound;
 
 /// What the follower of a waiting conversation has been told.
 #[derive(Default)]

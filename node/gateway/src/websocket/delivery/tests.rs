@@ -1,5 +1,5 @@
-use rand::{Rng, SeedableRng};
 use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 use routing::command::{Author, Body};
 use routing::event::{AgentItemKind, CloseOutcome, EntryKind};
 use routing::ids::{AgentId, ConversationId, QueueId};

@@ -10,8 +10,8 @@ use routing::event::{EntryKind, Phase};
 use routing::ids::{ConversationId, Epoch, Seq};
 use tokio::time::timeout;
 
-use crate::websocket::GatewaySettings;
 use super::world::{Wire, World, serve};
+use crate::websocket::GatewaySettings;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

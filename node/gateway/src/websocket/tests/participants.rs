@@ -8,9 +8,9 @@ use routing::command::Role;
 use routing::event::EntryKind;
 use routing::ids::{AgentId, ConversationId, Epoch};
 
-use crate::websocket::GatewaySettings;
 use super::messages::{frame, message, offered, until};
 use super::world::{SUPERVISOR, World, serve};
+use crate::websocket::GatewaySettings;
 
 async fn conversation(events: &mut ClientEvents, wanted: impl Fn(&Conversation) -> bool) -> Conversation {
     frame(events, |frame| match frame {

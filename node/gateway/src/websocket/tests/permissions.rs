@@ -9,9 +9,9 @@ use routing::ids::AgentId;
 use routing::settings::{AgentSettings, Membership};
 use serde_json::json;
 
-use crate::websocket::GatewaySettings;
 use super::sockets::Raw;
 use super::world::{SUPERVISOR, World, serve};
+use crate::websocket::GatewaySettings;
 
 /// Somebody connects, then something changes: how the socket ends.
 async fn ends(token: &str, change: impl Fn(&Arc<World>)) -> (u16, String) {

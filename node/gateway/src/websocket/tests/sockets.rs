@@ -8,16 +8,16 @@ use runtime::rate_limit::Rates;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
+use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
+use super::world::{World, serve, serve_behind};
 use crate::listener::DoorLimits;
 use crate::websocket::GatewaySettings;
-use super::world::{World, serve, serve_behind};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

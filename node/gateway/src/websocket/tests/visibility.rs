@@ -10,9 +10,9 @@ use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{AgentId, ConversationId, Epoch};
 use serde_json::{Value, json};
 
-use crate::websocket::GatewaySettings;
 use super::sockets::Raw;
 use super::world::{SUPERVISOR, World, serve};
+use crate::websocket::GatewaySettings;
 
 async fn company(agents: u128) -> (Arc<World>, SocketAddr) {
     let world = World::new(agents);

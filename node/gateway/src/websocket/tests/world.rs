@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engine::query::{AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of, self};
+use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
 use engine::service::auth::SignedBy;
 use engine::service::commands::{Core, Start};
-use engine::subscriptions::{ListenAs, Push};
 use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;
 use protocol::access::{Identity, RightsVersion, Who};
 use rand::Rng;
@@ -30,9 +30,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::listener::{DoorLimits, self};
-use crate::websocket::{GatewaySettings, router};
+use crate::listener::{self, DoorLimits};
 use crate::websocket::backend::{Backend, Caller, Guard};
+use crate::websocket::{GatewaySettings, router};
 
 pub(super) const TENANT: TenantId = TenantId(7);
 pub(super) const QUEUE: QueueId = QueueId(1);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use axum::extract::ws::Message;
-use engine::query::{AnyOutput, AnyQuery, self};
+use engine::query::{self, AnyOutput, AnyQuery};
 use engine::service::backend::Authority;
 use engine::service::commands::{Core, Start};
 use engine::subscriptions::ListenAs;

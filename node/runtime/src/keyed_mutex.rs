@@ -8,12 +8,12 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 pub struct OneAtATime<K>(parking_lot::Mutex<BTreeMap<K, Weak<Mutex<()>>>>);
 
 impl<K: Ord> OneAtATime<K> {
-    pub(crate) const fn new() -> Self {
+    pub const fn new() -> Self {
         Self(parking_lot::Mutex::new(BTreeMap::new()))
     }
 
     /// In the order of asking.
-    pub(crate) async fn lock(&self, key: K) -> OwnedMutexGuard<()> {
+    pub async fn lock(&self, key: K) -> OwnedMutexGuard<()> {
         let lock = {
             let mut all = self.0.lock();
             all.retain(|_, lock| lock.strong_count() > 0);

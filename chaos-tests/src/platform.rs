@@ -91,10 +91,10 @@ impl Platform {
             "url": format!("http://{}/hook", listener.local_addr()?), "secrets": ["chaos"], "types": ["conversation"],
         });
         let changes = json!({ "changes": [
-            { "kind": "secret", "name": "chaos", "document": { "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" } },
-            { "kind": "webhook", "name": "chaos", "document": hook },
+            { "kind": "secret", "name": "chaos", "resource": { "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" } },
+            { "kind": "webhook", "name": "chaos", "resource": hook },
         ]});
-        let path = format!("/v1/admin/tenants/{TENANT}/documents");
+        let path = format!("/v1/admin/tenants/{TENANT}/resources");
         world.cluster.admin(1, Method::POST, &path, Some(&changes)).await?;
         let router = axum::Router::new()
             .route("/hook", post(receive))

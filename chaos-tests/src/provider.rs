@@ -44,7 +44,7 @@ const ALL_WITHIN: Duration = Duration::from_secs(60);
 /// How it begins when an agent is told that nobody knows whether an answer has left.
 const IN_DOUBT: &str = "it may have been sent";
 
-fn document(address: &str, staffed: bool) -> String {
+fn resource(address: &str, staffed: bool) -> String {
     let account = |name: &str, channel: &str| {
         format!(
             r#"
@@ -177,8 +177,8 @@ impl Provider {
         let file = world.cluster.config_file(1).with_file_name("pigeons.toml");
         let staffed = file.with_file_name("pigeons-staffed.toml");
         let address = format!("http://{}", listener.local_addr()?);
-        std::fs::write(&file, document(&address, false))?;
-        std::fs::write(&staffed, document(&address, true))?;
+        std::fs::write(&file, resource(&address, false))?;
+        std::fs::write(&staffed, resource(&address, true))?;
         world.cluster.load_tenant(&file, TENANT)?;
         let router = axum::Router::new()
             .route("/{account}", post(take))
@@ -227,7 +227,7 @@ impl Provider {
         let node = *world.cluster.running().first().context("a node runs")?;
         let (file, tenant) = (self.staffed.display().to_string(), TENANT.to_string());
         let staff = async {
-            let retired = format!("/v1/admin/tenants/{TENANT}/documents/channel/{RETIRED}");
+            let retired = format!("/v1/admin/tenants/{TENANT}/resources/channel/{RETIRED}");
             world.cluster.admin(node, Method::DELETE, &retired, None).await?;
             let load = ["tenant", "load", &file, "--tenant", &tenant];
             world.cluster.kaiwa(node, &load).await.map(drop)

@@ -56,10 +56,10 @@ async fn what_is_hidden_reaches_no_disk() {
     }
 
     let masks = json!({ "changes": [
-        { "kind": "redaction_rule", "name": "cards", "document": { "card_numbers": true } },
-        { "kind": "redaction_rule", "name": "customers", "document": { "pattern": r"\bKD-\d+", "replacement": "[customer]" } },
+        { "kind": "redaction_rule", "name": "cards", "resource": { "card_numbers": true } },
+        { "kind": "redaction_rule", "name": "customers", "resource": { "pattern": r"\bKD-\d+", "replacement": "[customer]" } },
     ]});
-    nodes.admin(Method::POST, "documents", Some(masks)).await;
+    nodes.admin(Method::POST, "resources", Some(masks)).await;
 
     let said = json!({ "text": format!("I am KD-555111, with {CARD}") });
     let mut conversations = Vec::new();

@@ -96,7 +96,7 @@ impl Chat {
     /// In a conversation beside this one, whose customer writes by a service that takes nothing.
     async fn loses_an_answer(&mut self) {
         let key = json!({"value": "ours"});
-        self.nodes.admin(Method::PUT, "documents/secret/key", Some(key)).await;
+        self.nodes.admin(Method::PUT, "resources/secret/key", Some(key)).await;
         let service = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"},
             "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
@@ -104,7 +104,7 @@ impl Chat {
             "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to.nowhere}"},
         }});
         self.nodes
-            .admin(Method::PUT, "documents/channel/pigeon", Some(service))
+            .admin(Method::PUT, "resources/channel/pigeon", Some(service))
             .await;
         let api = self.nodes.cluster.api_url(1).unwrap();
         let path = format!("/v1/channels/{}/pigeon", super::real_nodes::TENANT);

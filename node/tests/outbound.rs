@@ -84,7 +84,7 @@ async fn an_email_that_staff_write_first_is_sent_or_fails_visibly() {
     let server = tokio::spawn(smtp_server(listener, sender));
     let mut account = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});
     let put = async |path: &str, body: &Value| {
-        let path = format!("documents/{path}");
+        let path = format!("resources/{path}");
         nodes.admin(Method::PUT, &path, Some(body.clone())).await;
     };
     put("channel/help", &account).await;
@@ -100,7 +100,7 @@ async fn an_email_that_staff_write_first_is_sent_or_fails_visibly() {
     assert!(why.contains("no content"), "{why}");
 
     // A second account, so that no sender with the earlier settings is still running.
-    nodes.admin(Method::DELETE, "documents/channel/help", None).await;
+    nodes.admin(Method::DELETE, "resources/channel/help", None).await;
     put("secret/dkim", &json!({"value": "not a key"})).await;
     account["email"]["dkim"] = json!({"domain": "shop.example", "selector": "kaiwa", "secret": "dkim"});
     put("channel/signed", &account).await;

@@ -57,7 +57,7 @@ async fn a_node_serves_tenants_that_others_hold() {
     // What is hidden is so here, too: this node has no replica in which it could see the mask.
     let mask = json!({ "pattern": "secret" });
     let path = format!(
-        "/v1/admin/tenants/{}/documents/redaction_rule/secrets",
+        "/v1/admin/tenants/{}/resources/redaction_rule/secrets",
         super::real_nodes::TENANT
     );
     nodes.cluster.admin(2, Method::PUT, &path, Some(&mask)).await.unwrap();

@@ -53,7 +53,7 @@ async fn run_node(file: PathBuf) {
 /// Saves the account `loft` with this `driver` table, and returns the status and the response.
 async fn save_account(nodes: &Nodes, driver: Value) -> (u16, Value) {
     let admin = nodes.cluster.admin_url(1).unwrap();
-    let url = format!("{admin}/v1/admin/tenants/{TENANT}/documents/channel/loft");
+    let url = format!("{admin}/v1/admin/tenants/{TENANT}/resources/channel/loft");
     let request = nodes.http.put(url).bearer_auth(nodes.cluster.admin_key());
     let account = json!({"channel": "pigeon", "driver": driver});
     let response = request.json(&account).send().await.unwrap();
@@ -82,7 +82,7 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
     let tenant_file = PLAIN.replace("name = \"general\"", greeting);
     let nodes = Nodes::with_tenant_on(1, &tenant_file, node_setup()).await;
     let secret = json!({"value": "coo"});
-    nodes.admin(Method::PUT, "documents/secret/loft", Some(secret)).await;
+    nodes.admin(Method::PUT, "resources/secret/loft", Some(secret)).await;
 
     let refusals = [
         (json!({"name": "owl"}), "unknown_driver", "/driver/name", "pigeon"),

@@ -52,8 +52,8 @@ fn put_queue() -> Command {
     Command::PutQueue { queue, settings }
 }
 
-/// Encodes `put_queue` as a compressed document after changing its JSON.
-fn document(change: impl FnOnce(&mut Value)) -> Bytes {
+/// Encodes `put_queue` as compressed JSON after changing its JSON.
+fn json_command(change: impl FnOnce(&mut Value)) -> Bytes {
     let mut json = serde_json::to_value(put_queue()).unwrap();
     change(&mut json);
     codec::encode(&(3u16, TENANT, NO_KEY, codec::pack(&json, 1 << 20).unwrap()))
@@ -80,8 +80,8 @@ fn assert_refused(shard: ShardId, good: &Bytes, mut bad: Vec<(&str, Bytes)>) {
 
 #[test]
 fn a_conversation_shard_applies_nothing_of_an_entry_with_an_undecodable_command() {
-    assert!(codec::decode(&document(|_| {})).is_ok());
-    let setting = |name: &'static str, value: Value| document(|json| json["PutQueue"]["settings"][name] = value);
+    assert!(codec::decode(&json_command(|_| {})).is_ok());
+    let setting = |name: &'static str, value: Value| json_command(|json| json["PutQueue"]["settings"][name] = value);
     let not_deflated = Bytes::from_static(&[0xff; 8]);
     let bad = vec![
         (
@@ -90,8 +90,11 @@ fn a_conversation_shard_applies_nothing_of_an_entry_with_an_undecodable_command(
         ),
         ("unknown schema", [&[9], &put_tenant()[1..]].concat().into()),
         ("not deflated", codec::encode(&(3u16, TENANT, NO_KEY, not_deflated))),
-        ("unknown command", document(|json| *json = json!({"PutPlanet": {}}))),
-        ("unknown field", document(|json| json["PutQueue"]["color"] = json!(1))),
+        ("unknown command", json_command(|json| *json = json!({"PutPlanet": {}}))),
+        (
+            "unknown field",
+            json_command(|json| json["PutQueue"]["color"] = json!(1)),
+        ),
         ("unknown nested field", setting("color", json!("red"))),
         ("unknown nested variant", setting("order", json!("by_color"))),
     ];

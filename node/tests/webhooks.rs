@@ -74,11 +74,11 @@ async fn every_event_arrives_in_order_whoever_dies() {
     let serving = tokio::spawn(async move { axum::serve(listener, router).await });
 
     let changes = json!({ "changes": [
-        { "kind": "secret", "name": "ours", "document": { "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" } },
-        { "kind": "webhook", "name": "all", "document": { "url": url, "secrets": ["ours"], "types": ["conversation.message"] } },
-        { "kind": "webhook", "name": "dead", "document": { "url": "http://127.0.0.1:9/", "secrets": ["ours"] } },
+        { "kind": "secret", "name": "ours", "resource": { "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" } },
+        { "kind": "webhook", "name": "all", "resource": { "url": url, "secrets": ["ours"], "types": ["conversation.message"] } },
+        { "kind": "webhook", "name": "dead", "resource": { "url": "http://127.0.0.1:9/", "secrets": ["ours"] } },
     ]});
-    nodes.admin(Method::POST, "documents", Some(changes)).await;
+    nodes.admin(Method::POST, "resources", Some(changes)).await;
 
     let http = nodes.http.clone();
     let call = async |url: String, who: &str, body: Value| -> Value {

@@ -98,7 +98,7 @@ pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<Deed<'a>> {
         Command::Look { conversation, .. } => Deed::new("look").to("conversation", conversation),
         Command::NoteChange { did, to, .. } => Deed::new(did).to("to", to),
         // One record each: a thousand would have no room in a row.
-        Command::ChangeDocuments { .. } => return told.iter().filter_map(document).collect(),
+        Command::ChangeResources { .. } => return told.iter().filter_map(resource).collect(),
         Command::Forget { customers, .. } => {
             // Who they were is forgotten, too.
             let count = (!customers.is_empty()).then(|| Deed::new("forget").on("customers", customers.len()));
@@ -116,11 +116,11 @@ pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<Deed<'a>> {
     }]
 }
 
-fn document(event: &Event) -> Option<Deed<'static>> {
-    let Event::Document(said) = event else { return None };
-    let deed = Deed::new("change_documents")
-        .to("kind", &said.document.kind)
-        .to("name", &said.document.name)
+fn resource(event: &Event) -> Option<Deed<'static>> {
+    let Event::Resource(said) = event else { return None };
+    let deed = Deed::new("change_resources")
+        .to("kind", &said.resource.kind)
+        .to("name", &said.resource.name)
         .on("version", said.version);
     Some(deed.on("removed", said.body.is_none()))
 }
@@ -146,7 +146,7 @@ fn by_whom(envelope: &Envelope) -> Value {
     let by = match &envelope.command {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
         Command::ActivatePolicy { by, .. }
-        | Command::ChangeDocuments { by, .. }
+        | Command::ChangeResources { by, .. }
         | Command::Forget { by, .. }
         | Command::OverrideConversation { by, .. }
         | Command::AssignByHand { by, .. }

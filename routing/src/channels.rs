@@ -10,7 +10,7 @@ use crate::ids::{Channel, ConversationId, CustomerId, Seq};
 use crate::limits::REMARK_MAX_BYTES;
 use crate::settings::Classification;
 
-/// The document kind of channel accounts.
+/// The resource kind of channel accounts.
 pub const ACCOUNT_KIND: &str = "channel";
 
 /// Attribute with what a message is about, where its channel has such a thing: those about something else are another conversation.
@@ -34,7 +34,7 @@ pub const IN_CALL: &str = "staff.in_call";
 /// Where a customer was last heard from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Reach {
-    /// The account: a document of the kind `channel`.
+    /// The account: a resource of the kind `channel`.
     pub account: Arc<str>,
     /// Theirs there.
     pub address: Arc<str>,

@@ -8,13 +8,13 @@ use utoipa::ToSchema;
 
 use crate::channels::{Fate, ProviderId, Reach, Sent};
 use crate::customers::Known;
-use crate::documents::{DocumentChange, DocumentId};
 use crate::features::PushSubscription;
 use crate::files::Blob;
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
 use crate::keys::{RuleNumber, Seed};
+use crate::resources::{ResourceChange, ResourceId};
 use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
 };
@@ -478,16 +478,16 @@ pub enum Command {
         comment: Option<String>,
     },
 
-    // ---- documents
-    /// Changes documents: all of them, or none.
-    ChangeDocuments {
-        changes: Vec<DocumentChange>,
+    // ---- resources
+    /// Changes resources: all of them, or none.
+    ChangeResources {
+        changes: Vec<ResourceChange>,
         by: Principal,
         note: String,
     },
-    /// How far somebody has come who reads the feed for a document. Refused when somebody has written one since `expected`.
+    /// How far somebody has come who reads the feed for a resource. Refused when somebody has written one since `expected`.
     Checkpoint {
-        document: DocumentId,
+        resource: ResourceId,
         expected: u64,
         content: Arc<str>,
     },
@@ -631,7 +631,7 @@ impl Command {
         1
     }
 
-    /// Returns whether the command changes settings. The log stores such a command as a document ([`crate::document`]).
+    /// Returns whether the command changes settings. The log stores such a command as JSON ([`crate::json_encoding`]).
     pub fn is_settings(&self) -> bool {
         matches!(
             self,
@@ -641,7 +641,7 @@ impl Command {
                 | Self::ActivatePolicy { .. }
                 | Self::PutRouting { .. }
                 | Self::PutCalendar { .. }
-                | Self::ChangeDocuments { .. }
+                | Self::ChangeResources { .. }
         )
     }
 }

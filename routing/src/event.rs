@@ -8,12 +8,12 @@ use utoipa::ToSchema;
 use crate::audit::AuditRecord;
 use crate::command::{Author, Body, Due, Explanation, Reader, Role, Schedule, Timer};
 use crate::customers::CustomerFact;
-use crate::documents::DocumentVersion;
 use crate::files::{Blob, FileHead};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
 use crate::report::{Figures, RowKey};
+use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
 use crate::view::{Demand, Presence, QueueRates, QueueView, Supply};
 
@@ -181,8 +181,8 @@ pub enum Event {
         agent: AgentId,
         waited_ms: u64,
     },
-    /// A document changed, or was removed.
-    Document(Arc<DocumentVersion>),
+    /// A resource changed, or was removed.
+    Resource(Arc<ResourceVersion>),
     /// Something else is known of a customer.
     Customer(Arc<CustomerFact>),
     /// The next part of a file.
@@ -587,7 +587,7 @@ pub struct Receipt {
     pub at_ms: Millis,
     /// The conversation it made or touched.
     pub conversation: Option<ConversationId>,
-    /// The entry it made, or the version of documents.
+    /// The entry it made, or the version of resources.
     pub seq: Option<Seq>,
     /// The epoch it made or confirmed.
     pub epoch: Option<Epoch>,

@@ -1,4 +1,4 @@
-//! The feed of a tenant: what happened in it, numbered without gap, for whoever reads it later. It refers to entries and documents, and does
+//! The feed of a tenant: what happened in it, numbered without gap, for whoever reads it later. It refers to entries and resources, and does
 //! not repeat them. The state counts; the items themselves are told as [`Event`]s.
 
 use std::collections::VecDeque;
@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use crate::customers::Known;
-use crate::documents::DocumentId;
 use crate::event::{AgentItem, AgentItemKind, Entry, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
 use crate::limits;
+use crate::resources::ResourceId;
 use crate::view::Presence;
 
 /// What an item of the feed tells.
@@ -26,8 +26,8 @@ pub enum FeedItem {
     Entry { conversation: ConversationId, seq: Seq },
     /// An agent is there, or not any more.
     Presence { agent: AgentId, presence: Presence },
-    /// A document changed, or was removed.
-    Document { document: DocumentId, version: u64 },
+    /// A resource changed, or was removed.
+    Resource { resource: ResourceId, version: u64 },
     /// Another version of the policy is in force.
     Policy { version: u64 },
     /// Something else is known of a customer.
@@ -62,8 +62,8 @@ impl FeedItem {
                 agent: *agent,
                 presence: presence.clone(),
             },
-            Event::Document(said) => Self::Document {
-                document: said.document.clone(),
+            Event::Resource(said) => Self::Resource {
+                resource: said.resource.clone(),
                 version: said.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },

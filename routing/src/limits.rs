@@ -116,15 +116,15 @@ pub const FEED_PART_MS: u64 = 3_600_000;
 pub const AUDIT_KEPT_MS: u64 = 2 * 366 * 24 * 3_600_000;
 /// The audit log is dropped in parts of this length, in milliseconds: thirty days.
 pub const AUDIT_PART_MS: u64 = 30 * 24 * 3_600_000;
-/// Documents of one tenant.
-pub const DOCUMENTS_MAX: usize = 10_000;
-/// What one document says, in bytes.
-pub const DOCUMENT_BODY_MAX_BYTES: usize = 64 << 10;
-/// Queues and other documents that one document may name.
-pub const DOCUMENT_NEEDS_MAX: usize = 64;
-/// Documents that one command may change.
-pub const DOCUMENT_CHANGES_MAX: usize = 1_000;
-/// What somebody notes who reads the feed for a document, in bytes.
+/// Resources of one tenant.
+pub const RESOURCES_MAX: usize = 10_000;
+/// What one resource says, in bytes.
+pub const RESOURCE_BODY_MAX_BYTES: usize = 64 << 10;
+/// Queues and other resources that one resource may name.
+pub const RESOURCE_NEEDS_MAX: usize = 64;
+/// Resources that one command may change.
+pub const RESOURCE_CHANGES_MAX: usize = 1_000;
+/// What somebody notes who reads the feed for a resource, in bytes.
 pub const CHECKPOINT_MAX_BYTES: usize = 64 << 10;
 /// Conversations, and customers, that one command may forget.
 pub const FORGOTTEN_AT_ONCE_MAX: usize = 1_000;

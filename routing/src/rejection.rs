@@ -67,10 +67,10 @@ pub enum Rejection {
     )]
     KeyReused { number: u64 },
     #[error("there is no {0}")]
-    UnknownDocument(String),
-    #[error("{document} has version {current}, not {expected}")]
-    StaleDocument {
-        document: String,
+    UnknownResource(String),
+    #[error("{resource} has version {current}, not {expected}")]
+    StaleResource {
+        resource: String,
         expected: u64,
         current: u64,
     },
@@ -115,8 +115,8 @@ impl Rejection {
             Self::UnknownCalendar(_) => "unknown_calendar",
             Self::NotAParticipant => "not_a_participant",
             Self::KeyReused { .. } => "key_reused",
-            Self::UnknownDocument(_) => "unknown_document",
-            Self::StaleDocument { .. } => "stale_version",
+            Self::UnknownResource(_) => "unknown_resource",
+            Self::StaleResource { .. } => "stale_version",
             Self::UnknownFile(_) => "unknown_file",
             Self::WrongOffset { .. } => "wrong_offset",
             Self::QueueDeleted(_) => "queue_deleted",

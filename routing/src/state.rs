@@ -561,12 +561,12 @@ fn decide(
             rating,
             comment,
         } => close::rate(d, *conversation, *rating, comment.as_deref()),
-        Command::ChangeDocuments { changes, by, note } => resources::change(d, changes, by, note),
+        Command::ChangeResources { changes, by, note } => resources::change(d, changes, by, note),
         Command::Checkpoint {
-            document,
+            resource,
             expected,
             content,
-        } => resources::checkpoint(d, document, *expected, content),
+        } => resources::checkpoint(d, resource, *expected, content),
         Command::LearnOfCustomers { news, by } => contacts::learn(d, news, by),
         Command::Identify { visitor, customer } => contacts::identify(d, visitor, customer),
         Command::BeginFile {

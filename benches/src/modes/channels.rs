@@ -61,8 +61,8 @@ pub(super) fn run(args: &ChannelsArgs) -> Result<ExitCode> {
     args.output.end(&finding)
 }
 
-/// A service that kaiwa knows by a document alone.
-fn document() -> Value {
+/// A service that kaiwa knows by a resource alone.
+fn resource() -> Value {
     json!({
         "channel": "web_chat",
         "http": {
@@ -233,14 +233,14 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let mut stage = Stage::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let tenant = stage.tenants[0].id;
-    let documents = format!("/v1/admin/tenants/{tenant}/documents");
+    let resources = format!("/v1/admin/tenants/{tenant}/resources");
     stage
-        .put(0, &format!("{documents}/secret/pigeon"), &json!({ "value": SECRET }))
+        .put(0, &format!("{resources}/secret/pigeon"), &json!({ "value": SECRET }))
         .await?;
     stage
-        .put(0, &format!("{documents}/channel/pigeon"), &document())
+        .put(0, &format!("{resources}/channel/pigeon"), &resource())
         .await?;
-    stage.put(0, &format!("{documents}/channel/mail"), &mailbox()).await?;
+    stage.put(0, &format!("{resources}/channel/mail"), &mailbox()).await?;
     // Whoever comes waits in the one queue.
     let queues: Vec<_> = stage.tenants[0].queues.values().collect();
     let rules = json!({ "rules": [], "fallback": { "queues": queues } });

@@ -186,13 +186,13 @@ impl Writer {
 
 /// One webhook for each receiver.
 async fn set(args: &WebhooksArgs, stage: &Stage, address: &str) -> Result<()> {
-    let documents = format!("/v1/admin/tenants/{}/documents", stage.tenants[0].id);
+    let resources = format!("/v1/admin/tenants/{}/resources", stage.tenants[0].id);
     let secret = json!({ "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" });
-    stage.put(0, &format!("{documents}/secret/ours"), &secret).await?;
+    stage.put(0, &format!("{resources}/secret/ours"), &secret).await?;
     let hooks = (0..args.receivers).map(|number| {
         let url = format!("http://{address}/{number}");
         let hook = json!({ "url": url, "secrets": ["ours"], "types": ["conversation.message"] });
-        let path = format!("{documents}/webhook/{number}");
+        let path = format!("{resources}/webhook/{number}");
         async move { stage.put(0, &path, &hook).await }
     });
     stream::iter(hooks).buffer_unordered(CALLS_AT_ONCE).try_collect().await

@@ -10,9 +10,9 @@ use engine::http::input::{Asked, At, Given, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::{AppState, Reply};
-use policy::documents::{ChannelAccount, CustomerField, Document};
+use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
 use protocol::conversation::{Conversation, ConversationPage};
@@ -95,7 +95,7 @@ pub struct CustomersAsked {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CustomerNews {
-    /// Fields that the tenant has set up (documents of the kind `customer_field`); `null`: not known any more. Others stay.
+    /// Fields that the tenant has set up (resources of the kind `customer_field`); `null`: not known any more. Others stay.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
     /// Where they are reached, too.
@@ -198,14 +198,14 @@ pub(super) struct Fields {
 
 impl Fields {
     pub(super) async fn of(state: &AppState, tenant: TenantId) -> Result<Self, Problem> {
-        let fields = documents_of(&*state.backend, tenant, CustomerField::KIND)
+        let fields = resources_of(&*state.backend, tenant, CustomerField::KIND)
             .await?
             .into_iter();
         let said = fields.filter_map(|field| {
             let said = serde_json::from_str(field.body.as_deref()?).ok()?;
-            Some((field.document.name, said))
+            Some((field.resource.name, said))
         });
-        let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+        let accounts = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
         let accounts = accounts
             .iter()
             .filter_map(|account| serde_json::from_str(account.body.as_deref()?).ok());
@@ -239,7 +239,7 @@ impl Fields {
                 (None, Some(_)) => {
                     let known: Vec<_> = self.0.keys().map(String::as_str).take(20).collect();
                     let known = match known.is_empty() {
-                        true => "set up documents of the kind `customer_field` first".to_owned(),
+                        true => "set up resources of the kind `customer_field` first".to_owned(),
                         false => format!("there are {}", known.join(", ")),
                     };
                     Some(("unknown_field", format!("customers have no field `{name}`: {known}")))

@@ -1,4 +1,4 @@
-//! Documents, as staff reads them: canned answers, for one. They are written by administrators ([`crate::admin::resources`]).
+//! Resources, as staff reads them: canned answers, for one. They are written by administrators ([`crate::admin::resources`]).
 
 use axum::extract::State;
 use engine::http::caller::Staff;
@@ -7,25 +7,25 @@ use engine::{AppState, Reply};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::admin::resources::{AnyDocumentPage, DocumentsAsked, known_of, page};
+use crate::admin::resources::{AnyResourcePage, ResourcesAsked, known_of, page};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(list))
 }
 
-/// Documents of a kind by name, for agents and supervisors.
+/// Resources of a kind by name, for agents and supervisors.
 #[utoipa::path(
-    get, path = "/v1/documents/{kind}", tag = "documents",
-    params(("kind" = String, Path, description = "`canned_response`, `disposition`, …"), DocumentsAsked),
-    responses((status = 200, body = AnyDocumentPage))
+    get, path = "/v1/resources/{kind}", tag = "resources",
+    params(("kind" = String, Path, description = "`canned_response`, `disposition`, …"), ResourcesAsked),
+    responses((status = 200, body = AnyResourcePage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
     At(kind): At<String>,
-    Asked(wanted): Asked<DocumentsAsked>,
-) -> Reply<AnyDocumentPage> {
+    Asked(wanted): Asked<ResourcesAsked>,
+) -> Reply<AnyResourcePage> {
     known_of(&kind, |kind| kind.for_staff)?;
     page(&state, identity.tenant, kind, wanted).await
 }

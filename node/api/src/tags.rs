@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use axum::extract::State;
 use engine::http::action::Act;
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::{AppState, Reply};
-use policy::documents::{Document, Tag};
+use policy::resources::{Resource, Tag};
 use protocol::access::Action;
 use routing::command::Command;
 use routing::ids::TenantId;
@@ -29,10 +29,10 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TagChanges {
-    /// Documents of the kind `tag`, by name.
+    /// Resources of the kind `tag`, by name.
     #[schema(max_items = 64, example = json!(["press"]))]
     pub add: Vec<String>,
-    /// Also those that are no documents any more.
+    /// Also those that are no resources any more.
     #[schema(max_items = 64)]
     pub remove: Vec<String>,
 }
@@ -48,9 +48,9 @@ pub(super) async fn known(
         return Ok(BTreeSet::new());
     }
     let mut offered = Vec::new();
-    for document in documents_of(&*state.backend, tenant, Tag::KIND).await? {
-        let tag: Option<Tag> = document.body.and_then(|said| serde_json::from_str(&said).ok());
-        offered.extend(tag.filter(|tag| !tag.archived).map(|_| document.document.name));
+    for resource in resources_of(&*state.backend, tenant, Tag::KIND).await? {
+        let tag: Option<Tag> = resource.body.and_then(|said| serde_json::from_str(&said).ok());
+        offered.extend(tag.filter(|tag| !tag.archived).map(|_| resource.resource.name));
     }
     let set = |(at, tag): (usize, String)| match offered.contains(&tag) {
         true => Ok(tag),

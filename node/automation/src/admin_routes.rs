@@ -8,8 +8,8 @@ use engine::http::caller::Administrator;
 use engine::http::input::{Asked, At, Given};
 use engine::service::message_text::text_and_choices;
 use engine::{AppState, Reply, counters, query};
-use policy::documents::{Article, Document, Flow, id_of};
 use policy::language::{detect, folded};
+use policy::resources::{Article, Flow, Resource, id_of};
 use protocol::attribute::{Attribute, attributes_in, attributes_out};
 use protocol::frames::{Text, web_chat};
 use routing::command::Value;
@@ -96,7 +96,7 @@ pub async fn try_flow(
         return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
     }
     if !trial.flow.secrets.is_empty() {
-        // They go where no saved document says.
+        // They go where no saved resource says.
         let names: Vec<_> = trial.flow.secrets.values().cloned().collect();
         state
             .note_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))

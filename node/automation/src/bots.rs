@@ -20,7 +20,7 @@ use engine::actors::sink::{Changes, PerTenant, Sink, Subscription};
 use engine::actors::supervisor::LeaderContext;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use policy::documents::{Bot, Document};
+use policy::resources::{Bot, Resource};
 use routing::command::{Command, PresenceChange};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::state::Tenant;

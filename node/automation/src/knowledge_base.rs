@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::{AppState, counters};
 use policy::articles::{FoundArticle, Index};
-use policy::documents::{Article, Document, id_of};
+use policy::resources::{Article, Resource, id_of};
 use routing::ids::TenantId;
 use runtime::cache::TtlCache;
 use runtime::problem::Problem;
@@ -60,7 +60,7 @@ pub(crate) async fn refresh(state: &AppState, tenant: TenantId) -> Result<(), Pr
 
 /// Returns the index of the latest articles. It is rebuilt only if an article has changed.
 async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
-    let all = documents_of(&*state.backend, tenant, Article::KIND).await?;
+    let all = resources_of(&*state.backend, tenant, Article::KIND).await?;
     let versions: Arc<[u64]> = all.iter().map(|one| one.version).collect();
     let built = state.extension::<Articles>().built.get(&tenant).await;
     let index = match built.filter(|(built_from, _)| *built_from == versions) {
@@ -68,7 +68,7 @@ async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem>
         None => {
             let read = all
                 .into_iter()
-                .filter_map(|one| Some((one.document.name, serde_json::from_str::<Article>(&one.body?).ok()?)));
+                .filter_map(|one| Some((one.resource.name, serde_json::from_str::<Article>(&one.body?).ok()?)));
             Arc::new(
                 spawn_blocking(|| read.collect::<Index>())
                     .await

@@ -12,14 +12,14 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::commands::{Core, documents_of};
+use engine::service::commands::{Core, resources_of};
 use engine::{counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
-use policy::documents::{Assistant, Document, LlmProvider, RedactionRule, Redactor, Secret, id_of};
-use routing::documents::{DocumentId, DocumentVersion};
+use policy::resources::{Assistant, LlmProvider, RedactionRule, Redactor, Resource, Secret, id_of};
 use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
+use routing::resources::{ResourceId, ResourceVersion};
 use runtime::clock::now_ms;
 use runtime::http_client::{at_most, client, short};
 use runtime::metrics;
@@ -62,7 +62,7 @@ struct Used {
 pub(crate) struct Helper<'a> {
     core: &'a dyn Core,
     tenant: TenantId,
-    id: DocumentId,
+    id: ResourceId,
     version: u64,
     pub set: Assistant,
 }
@@ -127,22 +127,22 @@ pub(crate) fn language_name(code: &str) -> String {
 }
 
 impl<'a> Helper<'a> {
-    pub(crate) fn of(core: &'a dyn Core, tenant: TenantId, said: &DocumentVersion) -> Option<Self> {
+    pub(crate) fn of(core: &'a dyn Core, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
         Some(Self {
             core,
             tenant,
-            id: said.document.clone(),
+            id: said.resource.clone(),
             version: said.version,
             set: serde_json::from_str(said.body.as_deref()?).ok()?,
         })
     }
 
     pub(crate) async fn find(core: &'a dyn Core, tenant: TenantId) -> Result<Option<Self>, Problem> {
-        let all = documents_of(core, tenant, Assistant::KIND).await?;
+        let all = resources_of(core, tenant, Assistant::KIND).await?;
         Ok(all.first().and_then(|first| Self::of(core, tenant, first)))
     }
 
-    async fn document<T: Document>(&self, name: Option<&String>) -> Result<Option<T>, Problem> {
+    async fn resource<T: Resource>(&self, name: Option<&String>) -> Result<Option<T>, Problem> {
         let Some(id) = name.map(|name| id_of::<T>(name)) else {
             return Ok(None);
         };
@@ -155,7 +155,7 @@ impl<'a> Helper<'a> {
 
     /// Also by the tenant's masks: a first message and a draft have not been through the log.
     async fn masked(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
-        let all = documents_of(self.core, self.tenant, RedactionRule::KIND).await?;
+        let all = resources_of(self.core, self.tenant, RedactionRule::KIND).await?;
         let all: Result<Vec<RedactionRule>, _> = all
             .iter()
             .filter_map(|one| one.body.as_deref())
@@ -218,10 +218,10 @@ impl<'a> Helper<'a> {
         }: Prompt,
     ) -> Result<Said, Problem> {
         let model: LlmProvider = self
-            .document(self.set.llm_provider.as_ref())
+            .resource(self.set.llm_provider.as_ref())
             .await?
             .ok_or_else(|| away("none is named"))?;
-        let key: Option<Secret> = self.document(model.key.as_ref()).await?;
+        let key: Option<Secret> = self.resource(model.key.as_ref()).await?;
         let mut text = self.masked(text).await?;
         text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
         self.spend().await?;

@@ -6,8 +6,8 @@ use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::Empty;
 use engine::{AppState, Reply};
 use policy::articles::FoundArticle;
-use policy::documents::Article;
 use policy::language::detect;
+use policy::resources::Article;
 use routing::ids::{ConversationId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -88,7 +88,7 @@ pub async fn vote(
     Caller(identity): Caller,
     Given(ArticleVote { article, helped }): Given<ArticleVote>,
 ) -> Reply<Empty> {
-    let found: Option<Article> = state.document(identity.tenant, &article).await?;
+    let found: Option<Article> = state.resource(identity.tenant, &article).await?;
     if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
         return Err(Problem::not_found(
             "unknown_article",
@@ -216,7 +216,7 @@ impl TranslationAsked {
         let helper = Helper::find(&*state.backend, tenant)
             .await?
             .filter(|helper| helper.set.translation);
-        let right = "nothing is translated here: it needs a document of the kind `assistant` with `translation = true`";
+        let right = "nothing is translated here: it needs a resource of the kind `assistant` with `translation = true`";
         let helper = helper.ok_or_else(|| Problem::unprocessable("no_translation", right))?;
         if detect(&text) == Some(into.as_str()) || !text.contains(char::is_alphabetic) {
             return Ok(axum::Json(Translation { text, model: None }));

@@ -56,7 +56,7 @@ pub struct BridgeArgs {
     /// The tenant's id
     #[arg(long, value_name = "ID")]
     tenant: String,
-    /// The name of its document of the kind `voice_line`
+    /// The name of its resource of the kind `voice_line`
     #[arg(long, value_name = "NAME")]
     telephone: String,
     /// Folder with music and announcements; `ops/telephone/sounds.sh` makes one
@@ -71,7 +71,7 @@ pub struct BridgeArgs {
     /// The port on 127.0.0.1 to which Kamailio sends calls
     #[arg(long, value_name = "PORT", default_value_t = 5070)]
     sip_port: u16,
-    /// Where the nodes reach it: the document's `bridge_url`
+    /// Where the nodes reach it: the resource's `bridge_url`
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7600")]
     listen: SocketAddr,
     /// Callers on the line at once; further ones hear that it is busy

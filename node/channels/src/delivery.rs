@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use async_trait::async_trait;
 use engine::actors::effect::Effects;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
-use policy::documents::{ChannelAccount, Document, Secret};
+use policy::resources::{ChannelAccount, Resource, Secret};
 use webhooks::pages::Pages;
 use webhooks::{Destination, Event, Outcome, deliver};
 
@@ -35,7 +35,7 @@ impl Sink for OutboundChannels {
         let pages = self.pages.get_or_create(tenant, || Pages::new(&leader, tenant));
         let name = &subscription.resource.name;
         let Some(account) = pages
-            .document::<ChannelAccount>(name)?
+            .resource::<ChannelAccount>(name)?
             .filter(|account| !account.paused)
         else {
             return Ok(());

@@ -21,7 +21,7 @@ use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use mail_parser::{Addr, MessageParser, MimeHeaders};
-use policy::documents::EmailService;
+use policy::resources::EmailService;
 use protocol::attribute::{Attribute, Attributes};
 use routing::channels::{AUTOMATIC, SUBJECT};
 use routing::ids::{ConversationId, Seq};

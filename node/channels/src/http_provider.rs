@@ -12,8 +12,8 @@ use bytes::Bytes;
 use engine::service::addresses::normalize_email;
 use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
-use policy::documents::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
 use policy::mapping::Mapping;
+use policy::resources::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
 use reqwest::{Url, header};
 use runtime::http_client::{Request, RequestError, at_most, client, expression, short};
 use serde_json::{Map, Value, json};
@@ -131,7 +131,7 @@ impl HttpChannel {
         let of = |text: &String, over: &[&str]| expression(text, over);
         let some = |text: &Option<String>, over: &[&str]| text.as_ref().map(|text| of(text, over)).transpose();
         let all = |texts: &[String], over: &[&str]| texts.iter().map(|text| of(text, over)).collect::<Result<_, _>>();
-        let known = |(name, document): (&String, &String)| (name.clone(), json!(account.secrets.get(document)));
+        let known = |(name, resource): (&String, &String)| (name.clone(), json!(account.secrets.get(resource)));
         let request = Request::new((&send.url, Some(&send.body)), &send.headers, send.encoding, &SEND)?;
         let receipts = receipts.as_ref().map(|receipts| {
             Ok::<_, String>(Receipts {
@@ -492,7 +492,7 @@ fn unhex(text: &str) -> Vec<u8> {
     pairs.map(byte).collect::<Option<_>>().unwrap_or_default()
 }
 
-/// Documents that come with kaiwa, as examples for people and for tests.
+/// Resources that come with kaiwa, as examples for people and for tests.
 #[cfg(test)]
 pub(crate) fn shipped() -> [(&'static str, &'static str); 6] {
     [

@@ -27,9 +27,9 @@ use engine::AppState;
 use engine::http::caller::RequestKey;
 use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::{self, Continues, Start, documents_of};
+use engine::service::commands::{self, Continues, Start, resources_of};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
-use policy::documents::{Campaign, ChannelAccount, Document, Secret};
+use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::attribute::Attribute;
@@ -228,8 +228,8 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
     let Who::Customer(known) = &customer.who else {
         return Ok(false);
     };
-    let all = documents_of(&*state.backend, tenant, Campaign::KIND).await?;
-    let all = all.iter().filter_map(|document| document.body.as_deref());
+    let all = resources_of(&*state.backend, tenant, Campaign::KIND).await?;
+    let all = all.iter().filter_map(|resource| resource.body.as_deref());
     let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
     let (fields, others): (Vec<_>, Vec<_>) = all
         .filter(|campaign| campaign.account == account)

@@ -10,7 +10,7 @@ use cluster::shards::Lane;
 use engine::actors::supervisor::LeaderContext;
 use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
 use parking_lot::Mutex;
-use policy::documents::{ChannelAccount, Document, Secret, id_of};
+use policy::resources::{ChannelAccount, Resource, Secret, id_of};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
 use routing::channels::{AUTOMATIC, EMAIL, Fate, Reach, Route, Sent, provider_id};
 use routing::command::{Command, Reader, Value};
@@ -62,7 +62,7 @@ enum Tried {
 
 impl Sender {
     /// # Errors
-    /// The documents cannot be read.
+    /// The resources cannot be read.
     pub(crate) fn new(
         leader: Arc<LeaderContext>,
         pages: Arc<Pages>,
@@ -70,7 +70,7 @@ impl Sender {
         name: &str,
         said: ChannelAccount,
     ) -> anyhow::Result<Self> {
-        let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
+        let account = Account::read(name, said, |secret| pages.resource::<Secret>(secret))?;
         let active = ActiveChannel::build(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
             format!("the channel account `{name}` is misconfigured: {why}")
@@ -81,13 +81,13 @@ impl Sender {
             let before: Vec<String> = {
                 let state = leader.state.read();
                 let all = state.tenant(tenant).into_iter();
-                let all = all.flat_map(|tenant| tenant.documents(ChannelAccount::KIND, ""));
-                all.map(|(document, _)| document.name.clone())
+                let all = all.flat_map(|tenant| tenant.resources(ChannelAccount::KIND, ""));
+                all.map(|(resource, _)| resource.name.clone())
                     .take_while(|other| other != name)
                     .collect()
             };
             for other in before {
-                let other: Option<ChannelAccount> = pages.document(&other)?;
+                let other: Option<ChannelAccount> = pages.resource(&other)?;
                 let other = other.filter(|other| !other.paused);
                 capabilities.email_continuity &=
                     !other.is_some_and(|other| registry::capabilities(&other).email_continuity);
@@ -245,7 +245,7 @@ impl Sender {
         let notified = view.features.push_subscription.as_ref().and_then(|subscription| {
             let account = id_of::<ChannelAccount>(&subscription.account);
             tenant
-                .document(&account)
+                .resource(&account)
                 .map(|_| (subscription.account.clone(), subscription.endpoint.clone()))
         });
         let (account, address) = match notified {

@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use engine::customers::Profile;
 use engine::http::caller::RequestKey;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
-use engine::service::commands::{Start, documents_of};
+use engine::service::commands::{Start, resources_of};
 use engine::{AppState, query};
-use policy::documents::{ChannelAccount, Document};
+use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::web_chat;
@@ -132,10 +132,10 @@ async fn choose_account(
     wanted: Option<&str>,
 ) -> Result<(String, ChannelAccount), Problem> {
     let channel = &start.channel.0;
-    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
-    let accounts = documents.into_iter().filter_map(|document| {
-        let account: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
-        let name = document.document.name;
+    let resources = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = resources.into_iter().filter_map(|resource| {
+        let account: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
+        let name = resource.resource.name;
         let fits = account.channel == *channel && wanted.is_none_or(|wanted| wanted == name);
         (fits && !registry::capabilities(&account).is_notification_only()).then_some((name, account))
     });

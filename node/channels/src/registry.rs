@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use parking_lot::RwLock;
-use policy::documents::{ChannelAccount, EmailService, HttpService, PushService};
+use policy::resources::{ChannelAccount, EmailService, HttpService, PushService};
 use runtime::problem::Problem;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

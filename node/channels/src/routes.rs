@@ -12,7 +12,7 @@ use engine::service::addresses::generated_customer_id;
 use engine::service::reads::secrets_of;
 use engine::{AppState, query};
 use percent_encoding::percent_decode_str;
-use policy::documents::ChannelAccount;
+use policy::resources::ChannelAccount;
 use protocol::attribute::Attribute;
 use routing::channels::{Fate, Sent, provider_id};
 use routing::ids::TenantId;
@@ -38,7 +38,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// majority of servers; otherwise it has to come again.
 #[utoipa::path(
     post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
     request_body(content = Vec<u8>, content_type = "application/json"),
     responses((status = 200, description = "Taken", body = String))
 )]
@@ -55,7 +55,7 @@ pub async fn call(
 /// The same for services that call with parameters alone, or only ask whether the address is right.
 #[utoipa::path(
     get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
     responses((status = 200, description = "Taken", body = String))
 )]
 pub async fn try_out(
@@ -76,7 +76,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     if !state.backend.directory().tenants.contains_key(&tenant) {
         return Err(unknown_channel(name));
     }
-    let settings: Option<ChannelAccount> = state.document(tenant, name).await?;
+    let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
     let mut secrets = secrets_of(state, tenant, settings.secrets()).await?;
     let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
-use policy::documents::PushService;
+use policy::resources::PushService;
 use protocol::token::unix_now_s;
 use reqwest::Url;
 use routing::features::PushSubscription;
@@ -187,7 +187,7 @@ impl Channel for WebPushChannel {
 mod tests {
     use std::collections::BTreeMap;
 
-    use policy::documents::ChannelAccount;
+    use policy::resources::ChannelAccount;
 
     use super::*;
 

@@ -14,7 +14,7 @@ use engine::service::availability::{Availability, prospect};
 use engine::service::reads::secrets_of;
 use engine::{AppState, Reply};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
-use policy::documents::{ChannelAccount, Widget};
+use policy::resources::{ChannelAccount, Widget};
 use protocol::access::{Action, Identity, Who};
 use protocol::attribute::Attributes;
 use protocol::frames::web_chat;
@@ -94,7 +94,7 @@ fn kid(tenant: TenantId) -> String {
 }
 
 fn unknown(name: &str) -> Problem {
-    let detail = format!("there is no widget `{name}` of this tenant: a document of the kind `widget` makes one");
+    let detail = format!("there is no widget `{name}` of this tenant: a resource of the kind `widget` makes one");
     Problem::not_found("unknown_widget", detail)
 }
 
@@ -109,7 +109,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
     if !state.backend.directory().tenants.contains_key(&tenant) {
         return Err(unknown(name));
     }
-    let widget: Widget = state.document(tenant, name).await?.ok_or_else(|| unknown(name))?;
+    let widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
     let somebody = Identity {
         tenant,
         who: Who::Customer(CustomerId("visitor".to_owned())),
@@ -130,7 +130,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
 
 /// What a browser needs for those of an account; `None`: they cannot be had as it is set.
 async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Result<Option<Notifications>, Problem> {
-    let said: Option<ChannelAccount> = state.document(tenant, account).await?;
+    let said: Option<ChannelAccount> = state.resource(tenant, account).await?;
     let Some(said) = said.and_then(|said| said.push) else {
         return Ok(None);
     };
@@ -159,7 +159,7 @@ fn page(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem>
     if widget.may_be_on(&origin) {
         return Ok(Some(origin));
     }
-    let detail = format!("pages of {origin} may not have this widget: add it to the `origins` of the document");
+    let detail = format!("pages of {origin} may not have this widget: add it to the `origins` of the resource");
     Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail))
 }
 
@@ -273,7 +273,7 @@ pub async fn set_push_subscription(
 ) -> Reply<ReceiptBody> {
     on.permitted(Action::SetPushSubscription).await?;
     if let Some(PushSubscription { account, .. }) = &subscription {
-        let found: Option<ChannelAccount> = state.document(on.identity.tenant, account).await?;
+        let found: Option<ChannelAccount> = state.resource(on.identity.tenant, account).await?;
         if found.is_none_or(|found| !registry::capabilities(&found).is_notification_only()) {
             let detail = format!("there is no channel account `{account}` that sends push notifications");
             return Err(Problem::not_found("unknown_channel", detail).at("/subscription/account"));

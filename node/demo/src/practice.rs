@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use client::Client;
-use policy::documents::{CannedResponse, CustomerField, Disposition, Document, Tag};
+use policy::resources::{CannedResponse, CustomerField, Disposition, Resource, Tag};
 use policy::tenant_file::TenantFile;
 use protocol::token::{KeyAlgorithm, Role, SigningKey, TenantKey};
 use rand::Rng;
@@ -135,9 +135,9 @@ fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
     text += &agent(COACH, "supervisor = true");
     text += "[fallback]\nqueues = [\"practice\"]\n";
     let mut file = TenantFile::parse("practice", &text, [])?;
-    let documents = like.documents.into_iter();
-    file.documents = documents
-        .filter(|written| KINDS.contains(&written.document.kind.as_str()))
+    let resources = like.resources.into_iter();
+    file.resources = resources
+        .filter(|written| KINDS.contains(&written.resource.kind.as_str()))
         .collect();
     file.keys = vec![key];
     Ok(file)
@@ -242,7 +242,7 @@ mod tests {
                 .any(|agent| agent.queues.keys().any(|queue| queue.0 == place))
         };
         assert!(served("practice") && !served("billing"));
-        let kinds: BTreeSet<&str> = file.documents.iter().map(|one| one.document.kind.as_str()).collect();
+        let kinds: BTreeSet<&str> = file.resources.iter().map(|one| one.resource.kind.as_str()).collect();
         assert!(
             kinds.contains("canned_response") && !kinds.contains("widget"),
             "{kinds:?}"

@@ -15,7 +15,7 @@ use engine::query::{self, SpareCapacity};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
 use engine::{AppState, Reply};
-use policy::documents::{Campaign, ChannelAccount};
+use policy::resources::{Campaign, ChannelAccount};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
@@ -77,7 +77,7 @@ fn unknown(name: &str) -> Problem {
 /// ago (`too_fast`).
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = Recipient,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn send(
@@ -87,7 +87,7 @@ pub async fn send(
     key: RequestKey,
     Given(to): Given<Recipient>,
 ) -> Reply<ReceiptBody> {
-    let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
+    let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
     write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
 }
 
@@ -103,7 +103,7 @@ pub(crate) async fn write_to(
     let message = campaign
         .render(&to.values)
         .map_err(|error| Problem::invalid("invalid_value", "/values", error.to_string()))?;
-    let account: Option<ChannelAccount> = state.document(tenant, &campaign.account).await?;
+    let account: Option<ChannelAccount> = state.resource(tenant, &campaign.account).await?;
     let account = account.ok_or_else(Problem::internal)?;
     let address = registry::config(&account)?.normalize_address(to.address);
     let channel = Channel(account.channel);

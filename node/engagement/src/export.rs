@@ -8,10 +8,10 @@ use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Caller, RequestKey, Staff};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::{Start, documents_of};
+use engine::service::commands::{Start, resources_of};
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply};
-use policy::documents::{ChannelAccount, Document};
+use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity, Who};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
@@ -125,14 +125,14 @@ pub async fn mail(
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let view = state.permitted(&identity, Action::PostNote, conversation).await?;
-    let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let mailbox = accounts.iter().find_map(|account| {
         let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
         let mail = said.email.filter(|_| !said.paused)?;
-        Some((account.document.name.as_str(), said.channel, mail.name))
+        Some((account.resource.name.as_str(), said.channel, mail.name))
     });
     let (account, channel, name) = mailbox.ok_or_else(|| {
-        let detail = "this tenant has no mailbox: a document of the kind `channel` with `email`";
+        let detail = "this tenant has no mailbox: a resource of the kind `channel` with `email`";
         Problem::unprocessable("no_mailbox", detail)
     })?;
     let address = match address {

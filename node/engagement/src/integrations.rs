@@ -7,8 +7,8 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use engine::service::reads::secrets_of;
 use engine::{AppState, query};
-use policy::documents::{Document, over};
 use policy::mapping::Mapping;
+use policy::resources::{Resource, over};
 use protocol::attribute::origin::for_rules;
 use routing::command::Value as Known;
 use routing::event::ConversationView;
@@ -82,19 +82,19 @@ pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Resu
 }
 
 async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
-    let said: Option<policy::documents::Integration> = state.document(tenant, name).await?;
+    let said: Option<policy::resources::Integration> = state.resource(tenant, name).await?;
     let said = said.ok_or_else(|| {
-        let kind = policy::documents::Integration::KIND;
+        let kind = policy::resources::Integration::KIND;
         Problem::not_found(
             "unknown_system",
-            format!("there is no document `{name}` of the kind `{kind}`"),
+            format!("there is no resource `{name}` of the kind `{kind}`"),
         )
     })?;
     let secrets = secrets_of(state, tenant, said.secrets.values().map(String::as_str)).await?;
     let secrets = said
         .secrets
         .iter()
-        .map(|(name, document)| (name.clone(), json!(secrets.get(document).map(|secret| &secret.value))));
+        .map(|(name, resource)| (name.clone(), json!(secrets.get(resource).map(|secret| &secret.value))));
     let system = System::new(name, &said, Value::Object(secrets.collect()));
     let mut system = system.map_err(|why| Problem::unprocessable("system_unusable", why))?;
     let key = (tenant, name.to_owned());
@@ -157,7 +157,7 @@ pub(crate) async fn customer(
 }
 
 impl System {
-    fn new(name: &str, said: &policy::documents::Integration, secrets: Value) -> Result<Self, String> {
+    fn new(name: &str, said: &policy::resources::Integration, secrets: Value) -> Result<Self, String> {
         let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
             let request = Request::new(
@@ -218,7 +218,7 @@ impl System {
     /// What it shows of a customer.
     ///
     /// # Errors
-    /// It does not answer, or something else than its document says.
+    /// It does not answer, or something else than its resource says.
     pub async fn cards(&self, customer: &Value) -> Result<Vec<Card>, Problem> {
         let Some(answer) = self.ask(customer).await? else {
             return Ok(Vec::new());
@@ -246,7 +246,7 @@ impl System {
         conversation: ConversationId,
     ) -> Result<(), Problem> {
         let Some((notes, taken)) = &self.notes else {
-            let detail = format!("`{}` takes no notes: its document has no `notes`", self.name);
+            let detail = format!("`{}` takes no notes: its resource has no `notes`", self.name);
             return Err(Problem::unprocessable("no_notes", detail));
         };
         // Systems have ids of their own, which only they know.

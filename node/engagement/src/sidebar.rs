@@ -8,9 +8,9 @@ use engine::http::caller::{Caller, Staff};
 use engine::http::input::{Asked, At, Given};
 use engine::http::receipt::{Empty, ReceiptBody};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::{AppState, Reply, query};
-use policy::documents::{ChannelAccount, Document};
+use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Action;
 use routing::channels::Reach;
 use routing::command::Command;
@@ -62,14 +62,14 @@ pub struct ChannelNames {
 /// The accounts by which staff can write to people who are not connected, and whether answers go out.
 #[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelNames)))]
 pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelNames> {
-    let all = documents_of(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
+    let all = resources_of(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
     let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
-    let channels = all.into_iter().filter_map(|document| {
-        let goes = go.iter().find(|one| one.name == document.document.name)?;
-        let said: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
+    let channels = all.into_iter().filter_map(|resource| {
+        let goes = go.iter().find(|one| one.name == resource.resource.name)?;
+        let said: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
         let capabilities = registry::capabilities(&said);
         (!capabilities.is_notification_only()).then(|| ChannelName {
-            name: document.document.name,
+            name: resource.resource.name,
             mail: capabilities.address_kind == AddressKind::Email,
             text_messages: capabilities.sms,
             channel: said.channel,
@@ -96,7 +96,7 @@ pub struct ExternalParticipantBody {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalAddress {
-    /// A document of the kind `channel`.
+    /// A resource of the kind `channel`.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
     /// Theirs there.
@@ -121,7 +121,7 @@ pub async fn set_external_participant(
         None => None,
         Some(ExternalAddress { account, address }) => {
             files::routes::can_be_told(&state, tenant).await?;
-            let said: Option<ChannelAccount> = state.document(tenant, &account).await?;
+            let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
             let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
             let said = said.ok_or_else(|| {
                 let detail = format!("there is no account `{account}` that writes to people");
@@ -155,7 +155,7 @@ pub async fn set_external_participant(
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct SystemAsked {
-    /// A document of the kind `integration`.
+    /// A resource of the kind `integration`.
     pub name: String,
 }
 
@@ -174,7 +174,7 @@ pub struct SystemShown {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SystemNote {
-    /// A document of the kind `integration`.
+    /// A resource of the kind `integration`.
     #[schema(min_length = 1, max_length = 64, example = "shop")]
     pub system: String,
     /// What it says.

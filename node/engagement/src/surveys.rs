@@ -9,10 +9,10 @@ use axum::extract::State;
 use engine::http::caller::{Caller, RequestKey, within_rate};
 use engine::http::input::{At, Given};
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply, feedback};
-use policy::documents::{Document, Survey, SurveyQuestion, SurveyQuestionType};
+use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity, Who};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
@@ -75,11 +75,11 @@ pub async fn after(
 ) -> Reply<SurveyAfter> {
     let tenant = identity.tenant;
     let view = state.permitted(&identity, Action::Rate, conversation).await?;
-    let all = documents_of(&*state.backend, tenant, Survey::KIND).await?;
+    let all = resources_of(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
         let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
         let fits = view.answered_at_ms.is_some() && said.delayed.is_none() && said.is_for(view.queue);
-        fits.then_some((version.document.name, said))
+        fits.then_some((version.resource.name, said))
     });
     let survey = match found {
         Some((survey, said)) => Some(
@@ -134,7 +134,7 @@ pub async fn answer(
 async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, ConversationView), Problem> {
     let ticket = Ticket::verified(state, ticket).await?;
     let survey = state
-        .document(ticket.tenant, &ticket.survey)
+        .resource(ticket.tenant, &ticket.survey)
         .await?
         .ok_or_else(unknown)?;
     let view = state.view(ticket.tenant, ticket.conversation).await?;

@@ -1,12 +1,12 @@
-//! Counts that any node adds to, kept in the log as the checkpoint of a document: calls of a model, votes for an article.
+//! Counts that any node adds to, kept in the log as the checkpoint of a resource: calls of a model, votes for an article.
 
 use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable};
 use routing::command::Command;
-use routing::documents::{Checkpoint, DocumentId};
 use routing::ids::TenantId;
 use routing::rejection::Rejection;
+use routing::resources::{Checkpoint, ResourceId};
 use runtime::error::EngineError;
 use runtime::keyed_mutex::OneAtATime;
 use serde::Serialize;
@@ -24,7 +24,7 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_max_times(19)
     .with_jitter();
 /// Within a node one waits for the other, rather than propose what will be refused.
-static WRITING: OneAtATime<(TenantId, DocumentId)> = OneAtATime::new();
+static WRITING: OneAtATime<(TenantId, ResourceId)> = OneAtATime::new();
 /// For those before it.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
@@ -33,11 +33,11 @@ const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 
 pub async fn read<T: DeserializeOwned + Default>(
     core: &dyn Core,
     tenant: TenantId,
-    document: &DocumentId,
+    resource: &ResourceId,
 ) -> Result<(T, Checkpoint), EngineError> {
-    match core.query(tenant, query::Checkpoint(document.clone())).await? {
+    match core.query(tenant, query::Checkpoint(resource.clone())).await? {
         Some(kept) => Ok((serde_json::from_str(&kept.content).unwrap_or_default(), kept)),
-        None => Err(EngineError::Rejected(Rejection::UnknownDocument(document.to_string()))),
+        None => Err(EngineError::Rejected(Rejection::UnknownResource(resource.to_string()))),
     }
 }
 
@@ -45,12 +45,12 @@ pub async fn read<T: DeserializeOwned + Default>(
 pub async fn change<T: Serialize + DeserializeOwned + Default>(
     core: &dyn Core,
     tenant: TenantId,
-    document: &DocumentId,
+    resource: &ResourceId,
     change: impl Fn(&mut T) -> bool,
 ) -> Result<bool, EngineError> {
-    let alone = timeout(WAIT_MAX, WRITING.lock((tenant, document.clone()))).await;
+    let alone = timeout(WAIT_MAX, WRITING.lock((tenant, resource.clone()))).await;
     let _alone = alone.map_err(|_| OVERLOADED)?;
-    let attempt = || try_change::<T>(core, tenant, document, &change);
+    let attempt = || try_change::<T>(core, tenant, resource, &change);
     match attempt.retry(BACKOFF).when(is_conflict).await {
         Err(error) if is_conflict(&error) => Err(OVERLOADED),
         result => result,
@@ -60,15 +60,15 @@ pub async fn change<T: Serialize + DeserializeOwned + Default>(
 async fn try_change<T: Serialize + DeserializeOwned + Default>(
     core: &dyn Core,
     tenant: TenantId,
-    document: &DocumentId,
+    resource: &ResourceId,
     change: &impl Fn(&mut T) -> bool,
 ) -> Result<bool, EngineError> {
-    let (mut tally, kept) = read::<T>(core, tenant, document).await?;
+    let (mut tally, kept) = read::<T>(core, tenant, resource).await?;
     if !change(&mut tally) {
         return Ok(false);
     }
     let command = Command::Checkpoint {
-        document: document.clone(),
+        resource: resource.clone(),
         expected: kept.revision,
         content: json!(tally).to_string().into(),
     };
@@ -76,5 +76,5 @@ async fn try_change<T: Serialize + DeserializeOwned + Default>(
 }
 
 fn is_conflict(error: &EngineError) -> bool {
-    matches!(error, EngineError::Rejected(Rejection::StaleDocument { .. }))
+    matches!(error, EngineError::Rejected(Rejection::StaleResource { .. }))
 }

@@ -29,7 +29,7 @@ use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::state::Tenant;
 use runtime::error::EngineError;
-use runtime::limits::{COMMAND_DEADLINE, DOCUMENT_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
+use runtime::limits::{COMMAND_DEADLINE, JSON_COMMAND_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
 use runtime::workers::Workers;
 use runtime::{metrics, traces};
 use tokio::sync::{Semaphore, oneshot};
@@ -75,7 +75,7 @@ pub fn encoded(
         Command::ActivatePolicy { .. } => "the policy, in bytes as one command of the log,",
         _ => "the command, in bytes,",
     };
-    let bytes = codec::encode(tenant, key, command).map_err(|is| too_large(what, is, DOCUMENT_MAX_BYTES))?;
+    let bytes = codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?;
     if bytes.len() > COMMAND_MAX_BYTES {
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
@@ -242,12 +242,12 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a tenant has any document of this kind, as far as this node knows.
-    pub fn has_documents(&self, kind: &str) -> bool {
+    /// Whether a tenant has any resource of this kind, as far as this node knows.
+    pub fn has_resources(&self, kind: &str) -> bool {
         self.inner.replicas.states().iter().any(|(_, state)| {
             let state = state.read();
             let mut tenants = state.tenants();
-            tenants.any(|(_, rows)| rows.documents(kind, "").next().is_some())
+            tenants.any(|(_, rows)| rows.resources(kind, "").next().is_some())
         })
     }
 

@@ -20,12 +20,12 @@ pub struct FeedEvent {
     pub id: String,
     /// The tenant.
     pub source: String,
-    /// `conversation.started`, `conversation.` and the kind of an entry, `agent.presence`, `customer.changed`, `document.changed` or
+    /// `conversation.started`, `conversation.` and the kind of an entry, `agent.presence`, `customer.changed`, `resource.changed` or
     /// `policy.changed`.
     #[serde(rename = "type")]
     #[schema(rename = "type")]
     pub kind: String,
-    /// The conversation, agent, customer or document.
+    /// The conversation, agent, customer or resource.
     pub subject: String,
     /// When, by RFC 3339.
     pub time: String,
@@ -100,10 +100,10 @@ impl Feed {
                 agent.to_string(),
                 json!({ "agent": agent, "presence": presence }),
             ),
-            FeedItem::Document { document, version } => (
-                "document.changed".to_owned(),
-                format!("{}/{}", document.kind, document.name),
-                json!({ "kind": document.kind, "name": document.name, "version": version }),
+            FeedItem::Resource { resource, version } => (
+                "resource.changed".to_owned(),
+                format!("{}/{}", resource.kind, resource.name),
+                json!({ "kind": resource.kind, "name": resource.name, "version": version }),
             ),
             FeedItem::Policy { version } => (
                 "policy.changed".to_owned(),

@@ -27,11 +27,11 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use routing::documents::DocumentVersion;
 use routing::event::{ConversationView, Entry};
 use routing::files::Blob;
 use routing::ids::{AgentId, Millis, SkillName};
 use routing::keys::Seed;
+use routing::resources::ResourceVersion;
 use routing::view::{Mention, Presence};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -94,7 +94,7 @@ impl AnyQuery {
 pub(crate) enum QueryClass {
     /// A short read on any replica.
     Plain,
-    /// A short read whose output contains settings. Settings have no binary encoding, so nodes exchange it as a document.
+    /// A short read whose output contains settings. Settings have no binary encoding, so nodes exchange it as JSON.
     Settings,
     /// A long scan. A node runs one at a time, on a blocking thread.
     Scan,
@@ -214,10 +214,10 @@ queries! {
         Settings: Settings -> TenantSettings,
         Policy: Settings -> VersionedPolicy,
         PolicyVersions: Plain -> Vec<PolicyVersionRecord>,
-        Resource: Plain -> Option<DocumentVersion>,
-        Resources: Plain -> Vec<DocumentVersion>,
-        ResourceVersions: Plain -> Vec<DocumentVersion>,
-        Checkpoint: Plain -> Option<routing::documents::Checkpoint>,
+        Resource: Plain -> Option<ResourceVersion>,
+        Resources: Plain -> Vec<ResourceVersion>,
+        ResourceVersions: Plain -> Vec<ResourceVersion>,
+        Checkpoint: Plain -> Option<routing::resources::Checkpoint>,
         File: Plain -> Option<FileState>,
         FilePart: Plain -> Option<Blob>,
         Feed: Plain -> FeedPage,

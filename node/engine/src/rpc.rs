@@ -20,7 +20,7 @@ pub const TYPING: u16 = 1003;
 /// Frame: things for a node's listeners. [`PushHead`], then each [`WirePush`] with its length before it.
 pub const PUSHES: u16 = 1004;
 
-/// Call: a query whose output contains settings. [`QueryCall`] → [`QueryReply`] as a deflated document, because settings
+/// Call: a query whose output contains settings. [`QueryCall`] → [`QueryReply`] as deflated JSON, because settings
 /// have no binary encoding.
 pub const QUERY_SETTINGS: u16 = 1005;
 

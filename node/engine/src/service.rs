@@ -15,7 +15,7 @@ pub mod signed;
 use std::sync::Arc;
 
 use axum::http::Extensions;
-use policy::documents::{Document, id_of};
+use policy::resources::{Resource, id_of};
 use policy::rules::{Classifier, Wishes};
 use protocol::access::{Action, Identity};
 use protocol::frames::{ClientFrame, Conversation};
@@ -125,8 +125,8 @@ impl AppState {
         commands::to_read(&*self.backend, identity, conversation).await
     }
 
-    /// What a document of a tenant says now.
-    pub(crate) async fn document<T: Document>(&self, tenant: TenantId, name: &str) -> Result<Option<T>, Problem> {
+    /// What a resource of a tenant says now.
+    pub(crate) async fn resource<T: Resource>(&self, tenant: TenantId, name: &str) -> Result<Option<T>, Problem> {
         let question = query::Resource {
             id: id_of::<T>(name),
             version: None,

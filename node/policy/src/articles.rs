@@ -1,15 +1,15 @@
 //! Search in a tenant's articles: BM25 over words, and over pairs of characters where a script has no spaces. So Japanese needs no dictionary. A
 //! word of a question also finds those with another ending or a typing error, which count less.
 //!
-//! It is in memory and made of the documents, which are the truth. It knows no synonyms: those are an article's `keywords`.
+//! It is in memory and made of the resources, which are the truth. It knows no synonyms: those are an article's `keywords`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::documents::Article;
 use crate::language::{bare, detect, folded, is_han, is_stop_word, is_unspaced};
+use crate::resources::Article;
 
 /// Of a question, so much is read.
 const QUESTION_MAX_BYTES: usize = 1_000;
@@ -28,7 +28,7 @@ const WORDS_MAX: f64 = 6.0;
 /// An article that answers a question, in one language.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FoundArticle {
-    /// The name of its document.
+    /// The name of its resource.
     pub name: String,
     /// Of this title and text.
     pub language: String,

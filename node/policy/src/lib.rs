@@ -3,14 +3,14 @@
 pub mod articles;
 pub mod calendars;
 pub mod difference;
-pub mod document;
-pub mod documents;
 pub mod language;
 pub mod limits;
 pub mod lint;
 pub mod mapping;
 pub mod renames;
+pub mod resources;
 pub mod rules;
+pub mod schema_reader;
 pub mod settings;
 pub mod tenant_file;
 pub mod time_zones;

@@ -153,7 +153,7 @@ impl Spot {
             Thing::Rule(at, None) => format!("/rules/{at}"),
             Thing::Rule(at, Some(part)) => format!("/rules/{at}/parts/{part}/classification"),
             Thing::Fallback => "/fallback".to_owned(),
-            Thing::Channel(_, name) => format!("/documents/channel/{}", name.replace('~', "~0").replace('/', "~1")),
+            Thing::Channel(_, name) => format!("/resources/channel/{}", name.replace('~', "~0").replace('/', "~1")),
         };
         let key = match self.key {
             "" => return thing,

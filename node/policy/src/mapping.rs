@@ -1,4 +1,4 @@
-//! Expressions over JSON: what the document of a channel says of the messages of its provider. They are CEL, like those of rules.
+//! Expressions over JSON: what the resource of a channel says of the messages of its provider. They are CEL, like those of rules.
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -110,7 +110,7 @@ mod tests {
     use routing::settings::QueueSettings;
 
     use super::*;
-    use crate::document::{self, NoNames, json_tree};
+    use crate::schema_reader::{self, NoNames, json_tree};
     use crate::tenant_file::TenantFile;
 
     /// Returns the errors of a tenant file that has `name` at `location`.
@@ -151,7 +151,7 @@ mod tests {
     fn an_api_body_gets_the_new_name_with_its_unit() {
         let body = br#"{"name": "q", "answer_target_ms": 1, "return_when_full": {"wait_for_owner_ms": 1}}"#;
         let mut faults = Vec::new();
-        let queue: Option<QueueSettings> = document::read(&json_tree(body).expect("JSON"), &NoNames, &mut faults);
+        let queue: Option<QueueSettings> = schema_reader::read(&json_tree(body).expect("JSON"), &NoNames, &mut faults);
         assert_eq!(queue, None);
         let hints: Vec<&str> = faults.iter().map(|fault| fault.right.as_str()).collect();
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Settings as documents: what the API takes and shows, and what files say. A queue's, and all their parts that routing keeps as people
+//! Settings as JSON: what the API takes and shows, and what files say. A queue's, and all their parts that routing keeps as people
 //! write them, are routing's own types; here is what it keeps in another form. What is left out has routing's defaults.
 
 mod agent;

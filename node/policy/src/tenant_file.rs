@@ -19,14 +19,14 @@ mod write;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use routing::documents::DocumentId;
 use routing::ids::SkillName;
+use routing::resources::ResourceId;
 use routing::settings::{AgentSettings, CalendarSettings, Classification, QueueSettings, RoutingSettings, Rule};
 
 pub use plan::{Existing, Plan, PlanError};
 pub use write::Named;
 
-use crate::document::plain;
+use crate::schema_reader::plain;
 use crate::toml_input::{self, Item, Mistake, Mistakes};
 use protocol::login::Login;
 use protocol::token::TenantKey;
@@ -76,7 +76,7 @@ pub struct TenantFile {
     /// What holds for all. The starts of its days are made when the file is loaded.
     pub routing: RoutingSettings,
     /// What is set beside routing.
-    pub documents: Vec<Written>,
+    pub resources: Vec<Written>,
     /// What queues, agents and calendars were called before.
     pub were: Were,
     /// Agents that a policy file names and does not declare; their positions follow those of [`TenantFile::agents`].
@@ -85,17 +85,17 @@ pub struct TenantFile {
     pub places: Places,
 }
 
-/// A document as it is written: what it names has an id only when the file is loaded.
+/// A resource as it is written: what it names has an id only when the file is loaded.
 #[derive(Clone, Debug)]
 pub struct Written {
     /// Which.
-    pub document: DocumentId,
+    pub resource: ResourceId,
     item: Item,
 }
 
 impl PartialEq for Written {
     fn eq(&self, other: &Self) -> bool {
-        (&self.document, plain(&self.item.value)) == (&other.document, plain(&other.item.value))
+        (&self.resource, plain(&self.item.value)) == (&other.resource, plain(&other.item.value))
     }
 }
 

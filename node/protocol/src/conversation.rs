@@ -431,7 +431,7 @@ pub struct Conversation {
 pub struct ExternalParticipant {
     /// What they are called here.
     pub name: String,
-    /// The account that tells them what is said: a document of the kind `channel`.
+    /// The account that tells them what is said: a resource of the kind `channel`.
     pub account: String,
     /// Theirs there.
     pub address: String,

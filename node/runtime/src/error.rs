@@ -86,7 +86,7 @@ impl EngineError {
                 | Rejection::UnknownQueue(_)
                 | Rejection::UnknownCalendar(_)
                 | Rejection::UnknownSkill(_)
-                | Rejection::UnknownDocument(_) => 404,
+                | Rejection::UnknownResource(_) => 404,
                 Rejection::Invalid { .. } | Rejection::UnsupportedVersion(_) => 422,
                 Rejection::NotPermitted { .. } => 403,
                 Rejection::TooLarge { .. } => 413,

@@ -1,12 +1,12 @@
-//! Calls of other people's services, as documents describe them: where to, with which headers, and what they are told.
+//! Calls of other people's services, as resources describe them: where to, with which headers, and what they are told.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use policy::documents::RequestEncoding;
 use policy::mapping::Mapping;
+use policy::resources::RequestEncoding;
 use reqwest::{Client, RequestBuilder, Response, header, redirect};
 use serde_json::{Value, json};
 
@@ -131,7 +131,7 @@ impl Request {
 
     pub(crate) async fn call(&self, over: &Over<'_>) -> Result<HttpResponse, RequestError> {
         let made = self.made(over);
-        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the document: {why}")))?;
+        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the resource: {why}")))?;
         let http = client().map_err(RequestError::NotSent)?;
         let fields = || -> Vec<(&str, String)> {
             let all = body.as_object().into_iter().flatten();

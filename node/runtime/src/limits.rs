@@ -78,8 +78,8 @@ pub const TENANT_MAX_BYTES: usize = 16 << 20;
 pub const STRANDED_LOOK_MAX: usize = 10_000;
 /// Batches of events that wait for a shard's dispatcher; past it, listeners are told to read again.
 pub const EVENTS_PENDING_MAX: usize = 4_096;
-/// Settings of one command as a document, before they are deflated, in bytes.
-pub const DOCUMENT_MAX_BYTES: usize = 8 << 20;
+/// Settings of one command as JSON, before they are deflated, in bytes.
+pub const JSON_COMMAND_MAX_BYTES: usize = 8 << 20;
 /// Settings on their way between nodes, before they are deflated, in bytes: those of as many agents as there may be.
 pub const REPLY_MAX_BYTES: usize = 128 << 20;
 /// Decisions of one queue manager that are proposed and not yet settled.

@@ -25,7 +25,7 @@ pub(super) struct CampaignArgs {
     /// Its id, `ten_…`, or its name
     #[arg(value_name = "TENANT")]
     tenant: String,
-    /// A document of the kind `campaign`
+    /// A resource of the kind `campaign`
     #[arg(value_name = "NAME")]
     campaign: String,
     /// A table (CSV) with a column `address`, `time_zone` if you know it, and one for each value of the text

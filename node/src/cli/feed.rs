@@ -21,7 +21,7 @@ pub(super) struct FeedArgs {
     /// The `id` of the last event that is known, or `latest`; without it, from the oldest that is kept
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
-    /// Only these: `conversation.message,document`
+    /// Only these: `conversation.message,resource`
     #[arg(long, value_name = "TYPES")]
     types: Option<String>,
     #[command(flatten)]

@@ -315,7 +315,7 @@ async fn show(args: &ShowArgs) -> Result<(), CliError> {
         policy: &policy,
         agents: &agents.collect(),
         with_agents: false,
-        documents: &[],
+        resources: &[],
     };
     say(text.write().trim_end());
     Ok(())

@@ -7,23 +7,23 @@ use backon::{ConstantBuilder, Retryable};
 use clap::{Args, Subcommand};
 use futures::future::BoxFuture;
 use reqwest::Method;
-use routing::documents::{DocumentId, Needed};
 use routing::ids::{AgentId, TenantId};
+use routing::resources::{Needed, ResourceId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::{CliError, block_on, read_file, say, say_json};
-use policy::documents::{KINDS, Kind};
+use policy::resources::{KINDS, Kind};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
 
 /// Rows per page of a listing.
 const PAGE: usize = 500;
-/// Documents that are changed by one command of the log, which has room for these with thousands of letters each.
-const DOCUMENTS_AT_ONCE: usize = 50;
+/// Resources that are changed by one command of the log, which has room for these with thousands of letters each.
+const RESOURCES_AT_ONCE: usize = 50;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TenantCommand {
@@ -132,10 +132,10 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
     if let Some(words) = maybe_renamed(&file, &existing) {
         say(&words);
     }
-    let named: BTreeSet<&DocumentId> = file.documents.iter().map(|written| &written.document).collect();
+    let named: BTreeSet<&ResourceId> = file.resources.iter().map(|written| &written.resource).collect();
     for kind in KINDS {
         // Of a new tenant that is only looked at there are none.
-        let there = documents(&admin, tenant, kind.word).await.unwrap_or_default();
+        let there = resources(&admin, tenant, kind.word).await.unwrap_or_default();
         let is_left = |name: &String| !named.iter().any(|one| one.kind == kind.word && one.name == *name);
         let names: Vec<String> = there.into_keys().filter(is_left).collect();
         if !names.is_empty() {
@@ -159,19 +159,19 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
     let mut said = Vec::new();
     let mut secrets = Vec::new();
     for kind in KINDS {
-        let documents = documents(&admin, row.id, kind.word).await?.into_iter();
+        let resources = resources(&admin, row.id, kind.word).await?.into_iter();
         if !kind.hidden.is_empty() {
-            secrets.extend(documents.map(|(name, _)| format!("{} {name:?}", kind.word)));
+            secrets.extend(resources.map(|(name, _)| format!("{} {name:?}", kind.word)));
             continue;
         }
         let kind = kind.word.to_owned();
-        said.extend(documents.map(|(name, document)| {
+        said.extend(resources.map(|(name, resource)| {
             (
-                DocumentId {
+                ResourceId {
                     kind: kind.clone(),
                     name,
                 },
-                document,
+                resource,
             )
         }));
     }
@@ -181,7 +181,7 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
         policy: &policy.into(),
         agents: &agents.map(|row| (row.id, row.settings.into())).collect(),
         with_agents: true,
-        documents: &said,
+        resources: &said,
     };
     say(text.write().trim_end());
     if !secrets.is_empty() {
@@ -307,12 +307,12 @@ async fn apply(
         }
         tell(&what);
     }
-    load_documents(admin, (tenant, there), &plan, dry_run, &tell).await?;
+    load_resources(admin, (tenant, there), &plan, dry_run, &tell).await?;
     Ok((tenant, existing))
 }
 
 /// Those that say something else now. The others stay, and so do those that the file does not name.
-async fn load_documents(
+async fn load_resources(
     admin: &Admin,
     (tenant, there): (TenantId, bool),
     plan: &Plan,
@@ -320,34 +320,34 @@ async fn load_documents(
     tell: &impl Fn(&str),
 ) -> Result<(), CliError> {
     let kinds: BTreeSet<&str> = plan
-        .documents
+        .resources
         .iter()
-        .map(|(document, _)| document.kind.as_str())
+        .map(|(resource, _)| resource.kind.as_str())
         .collect();
     let mut known = BTreeMap::new();
     for kind in kinds.into_iter().filter(|_| there) {
-        for (name, said) in documents(admin, tenant, kind).await? {
+        for (name, said) in resources(admin, tenant, kind).await? {
             let kind = kind.to_owned();
-            known.insert(DocumentId { kind, name }, said);
+            known.insert(ResourceId { kind, name }, said);
         }
     }
-    let changed = plan.documents.iter();
+    let changed = plan.resources.iter();
     let changed: Vec<_> = changed
-        .filter(|(document, said)| known.get(document) != Some(said))
+        .filter(|(resource, said)| known.get(resource) != Some(said))
         .collect();
-    for some in changed.chunks(DOCUMENTS_AT_ONCE).filter(|_| !dry_run) {
-        let change = |(document, said): &&(DocumentId, Value)| json!({ "kind": document.kind, "name": document.name, "document": said });
+    for some in changed.chunks(RESOURCES_AT_ONCE).filter(|_| !dry_run) {
+        let change = |(resource, said): &&(ResourceId, Value)| json!({ "kind": resource.kind, "name": resource.name, "resource": said });
         let changes: Vec<Value> = some.iter().map(change).collect();
         let body = json!({ "changes": changes, "note": "kaiwa tenant load" });
-        let path = format!("/v1/admin/tenants/{tenant}/documents");
+        let path = format!("/v1/admin/tenants/{tenant}/resources");
         let saved = admin.call_until_done(Method::POST, &path, Some(&body)).await;
-        saved.map_err(|error| within("documents", error))?;
+        saved.map_err(|error| within("resources", error))?;
     }
-    changed.iter().for_each(|(document, _)| tell(&document.to_string()));
+    changed.iter().for_each(|(resource, _)| tell(&resource.to_string()));
     Ok(())
 }
 
-/// Refuses documents that name others which are nowhere: a mailbox whose password nobody has set up.
+/// Refuses resources that name others which are nowhere: a mailbox whose password nobody has set up.
 async fn has_all_it_names(
     admin: &Admin,
     tenant: Option<TenantId>,
@@ -359,18 +359,18 @@ async fn has_all_it_names(
         None => file.plan(&Existing::default()),
     };
     let plan = plan.map_err(|error| CliError::Failed(error.into()))?;
-    for (document, said) in &plan.documents {
-        let needs = Kind::named(&document.kind).map(|kind| (kind.needs)(said));
+    for (resource, said) in &plan.resources {
+        let needs = Kind::named(&resource.kind).map(|kind| (kind.needs)(said));
         for needed in needs.into_iter().flatten() {
-            let Needed::Document(needed) = needed else { continue };
-            let is_there = plan.documents.iter().any(|(other, _)| *other == needed)
+            let Needed::Resource(needed) = needed else { continue };
+            let is_there = plan.resources.iter().any(|(other, _)| *other == needed)
                 || match tenant {
-                    Some(tenant) => documents(admin, tenant, &needed.kind).await?.contains_key(&needed.name),
+                    Some(tenant) => resources(admin, tenant, &needed.kind).await?.contains_key(&needed.name),
                     None => false,
                 };
             if !is_there {
                 let what = format!(
-                    "{document} names {needed}, which is neither in the file nor in the cluster; nothing was done"
+                    "{resource} names {needed}, which is neither in the file nor in the cluster; nothing was done"
                 );
                 return Err(CliError::Failed(anyhow::anyhow!(what)));
             }
@@ -379,16 +379,16 @@ async fn has_all_it_names(
     Ok(())
 }
 
-/// What the documents of a kind say, by name.
-async fn documents(admin: &Admin, tenant: TenantId, kind: &str) -> Result<BTreeMap<String, Value>, CliError> {
+/// What the resources of a kind say, by name.
+async fn resources(admin: &Admin, tenant: TenantId, kind: &str) -> Result<BTreeMap<String, Value>, CliError> {
     #[derive(Deserialize)]
     struct Row {
         name: String,
-        document: Value,
+        resource: Value,
     }
-    let path = format!("/v1/admin/tenants/{tenant}/documents/{kind}");
-    let rows: Vec<Row> = listed(admin, &path, "documents").await?;
-    Ok(rows.into_iter().map(|row| (row.name, row.document)).collect())
+    let path = format!("/v1/admin/tenants/{tenant}/resources/{kind}");
+    let rows: Vec<Row> = listed(admin, &path, "resources").await?;
+    Ok(rows.into_iter().map(|row| (row.name, row.resource)).collect())
 }
 
 /// Refuses a file under which somebody who waits now could be served by nobody, and says what may have been meant.

@@ -9,7 +9,6 @@ use engine::rpc;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
 use routing::customers::{CustomerFact, Feedback};
-use routing::documents::{DocumentId, DocumentVersion};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::feed::FeedItem;
 use routing::files::FileHead;
@@ -17,6 +16,7 @@ use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
 use routing::keys::{CustomerNumber, Place};
 use routing::rejection::Rejection;
 use routing::report::{Figures, RowKey};
+use routing::resources::{ResourceId, ResourceVersion};
 use routing::state::State;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
@@ -75,7 +75,7 @@ fn add_frames(all: &mut Description) {
 fn add_row_values(all: &mut Description) {
     all.visit::<ConversationView>();
     all.visit::<CustomerFact>();
-    all.visit::<DocumentVersion>();
+    all.visit::<ResourceVersion>();
     all.visit::<Entry>();
     all.visit::<FeedItem>();
     all.visit::<Feedback>();
@@ -106,7 +106,7 @@ fn add_row_values(all: &mut Description) {
 fn add_row_keys(all: &mut Description) {
     let (conversation, customer, file) = (ConversationId(2), CustomerNumber(3), FileId(4));
     let channel = Channel("sms".to_owned());
-    let document = DocumentId {
+    let resource = ResourceId {
         kind: "macro".to_owned(),
         name: "hello".to_owned(),
     };
@@ -116,7 +116,7 @@ fn add_row_keys(all: &mut Description) {
         (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
         (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),
         (tables::CUSTOMERS, tables::visit_key(TENANT, customer, conversation)),
-        (tables::DOCUMENTS, tables::document_key(TENANT, &document, 5)),
+        (tables::RESOURCES, tables::resource_key(TENANT, &resource, 5)),
         (tables::ENTRIES, tables::entry_key(TENANT, conversation, 5)),
         (tables::FEED, tables::feed_key(TENANT, 5)),
         (tables::FEEDBACK, tables::feedback_key(TENANT, (conversation, 5))),

@@ -143,7 +143,7 @@ impl<'a> Node<'_, 'a> {
         visitor.visit_seq(Items(self, 0..length))
     }
 
-    /// Offers the frozen fields, as a stored document would, plus the new field that the plan asks for.
+    /// Offers the frozen fields, as stored JSON would, plus the new field that the plan asks for.
     fn fields<'de, V: Visitor<'de>>(mut self, all: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
         let (mut frozen, mut offered) = (Vec::new(), Vec::new());
         for &field in all {

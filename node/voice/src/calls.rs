@@ -10,7 +10,7 @@ use std::sync::Arc;
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
 use engine::{AppState, query};
-use policy::documents::VoiceLine;
+use policy::resources::VoiceLine;
 use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};

@@ -10,7 +10,7 @@ use engine::http::caller::bearer;
 use engine::http::input::{Asked, At, Given, deadline, whole};
 use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
-use policy::documents::{Secret, VoiceLine};
+use policy::resources::{Secret, VoiceLine};
 use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 use protocol::limits::PAGE_MAX;
 use routing::event::Phase;
@@ -54,8 +54,8 @@ impl FromRequestParts<AppState> for Line {
         if !state.backend.directory().tenants.contains_key(&tenant) {
             return Err(refused());
         }
-        let said: VoiceLine = state.document(tenant, &name).await?.ok_or_else(refused)?;
-        let secret: Secret = state.document(tenant, &said.secret).await?.ok_or_else(refused)?;
+        let said: VoiceLine = state.resource(tenant, &name).await?.ok_or_else(refused)?;
+        let secret: Secret = state.resource(tenant, &said.secret).await?.ok_or_else(refused)?;
         let state = state.clone();
         is_same_secret(&given, &secret.value)
             .then_some(Self {
@@ -71,7 +71,7 @@ impl FromRequestParts<AppState> for Line {
 /// For `kaiwa bridge`: tells how the lines of a call stand, and is told how they should. It may be repeated on any node.
 #[utoipa::path(
     post, path = "/v1/telephones/{tenant}/{telephone}/calls", tag = "channels", request_body = CallReport,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = CallPlan))
 )]
 pub async fn report(line: Line, Given(report): Given<CallReport>) -> Reply<CallPlan> {
@@ -81,7 +81,7 @@ pub async fn report(line: Line, Given(report): Given<CallReport>) -> Reply<CallP
 /// For `kaiwa bridge`, when it starts: the calls that are open.
 #[utoipa::path(
     get, path = "/v1/telephones/{tenant}/{telephone}/calls", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = OpenCalls))
 )]
 pub async fn open(line: Line) -> Reply<OpenCalls> {
@@ -122,7 +122,7 @@ pub struct PlanKnown {
 /// For `kaiwa bridge`: answers when the plan of a call has changed, and after a few seconds in any case.
 #[utoipa::path(
     get, path = "/v1/telephones/{tenant}/{telephone}/changes", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document"), PlanKnown),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource"), PlanKnown),
     responses((status = 204))
 )]
 pub async fn changes(line: Line, Asked(known): Asked<PlanKnown>) -> Result<StatusCode, Problem> {
@@ -156,7 +156,7 @@ pub struct RecordingPart {
 /// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `model_away` it is sent again.
 #[utoipa::path(
     post, path = "/v1/telephones/{tenant}/{telephone}/files", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document"), RecordingPart),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource"), RecordingPart),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204))
 )]

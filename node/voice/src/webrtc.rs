@@ -6,10 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{At, Given};
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::{AppState, Reply};
 use hmac::{Hmac, Mac};
-use policy::documents::{Document, Secret, VoiceLine, WebRtc};
+use policy::resources::{Resource, Secret, VoiceLine, WebRtc};
 use protocol::access::{Action, Identity, other_end};
 use protocol::bridge::DeskOffer;
 use routing::channels::TELEPHONE_LINE;
@@ -50,7 +50,7 @@ pub struct IceServer {
 /// How a browser takes part in a call.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CallSetup {
-    /// Of all documents of the kind `webrtc`.
+    /// Of all resources of the kind `webrtc`.
     pub ice_servers: Vec<IceServer>,
     /// Nothing goes past them.
     pub relay_only: bool,
@@ -101,7 +101,7 @@ pub async fn setup(
     if !softphone && !may_call {
         return Ok(axum::Json(setup));
     }
-    let all = documents_of(&*state.backend, identity.tenant, WebRtc::KIND).await?;
+    let all = resources_of(&*state.backend, identity.tenant, WebRtc::KIND).await?;
     let all: Vec<WebRtc> = all
         .iter()
         .filter_map(|one| serde_json::from_str(one.body.as_deref()?).ok())
@@ -111,7 +111,7 @@ pub async fn setup(
         let mut credential = String::new();
         if let Some(name) = &said.secret {
             let secret: Secret = state
-                .document(identity.tenant, name)
+                .resource(identity.tenant, name)
                 .await?
                 .ok_or_else(Problem::internal)?;
             let signer = Hmac::<Sha1>::new_from_slice(secret.value.as_bytes()).map_err(|_| Problem::internal())?;
@@ -150,10 +150,10 @@ pub async fn softphone(
         let detail = format!("the bridge of the telephone `{line}` did not connect the desk: {why}");
         Problem::new(StatusCode::BAD_GATEWAY, "bridge_away", detail)
     };
-    let said: Option<VoiceLine> = state.document(identity.tenant, line).await?;
-    let said = said.ok_or_else(|| away("its document was removed".to_owned()))?;
+    let said: Option<VoiceLine> = state.resource(identity.tenant, line).await?;
+    let said = said.ok_or_else(|| away("its resource was removed".to_owned()))?;
     let secret: Secret = state
-        .document(identity.tenant, &said.secret)
+        .resource(identity.tenant, &said.secret)
         .await?
         .ok_or_else(Problem::internal)?;
     let url = format!("{}/softphone", said.bridge_url.trim_end_matches('/'));

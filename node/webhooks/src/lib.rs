@@ -27,10 +27,10 @@ use engine::actors::sink::{PerTenant, Sink, Subscription};
 use engine::feed::wants;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use policy::documents::{Document, Secret, Webhook};
+use policy::resources::{Resource, Secret, Webhook};
 use routing::command::Command;
-use routing::documents::Checkpoint;
 use routing::ids::Millis;
+use routing::resources::Checkpoint;
 use runtime::clock::now_ms;
 use runtime::metrics;
 
@@ -137,13 +137,13 @@ impl Sink for Webhooks {
         let pages = self
             .pages
             .get_or_create(tenant, || Pages::new(&subscription.leader, tenant));
-        let webhook = pages.document::<Webhook>(&subscription.resource.name)?;
+        let webhook = pages.resource::<Webhook>(&subscription.resource.name)?;
         let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
             return Ok(());
         };
         let mut secrets = Vec::new();
         for name in &webhook.secrets {
-            secrets.extend(pages.document::<Secret>(name)?);
+            secrets.extend(pages.resource::<Secret>(name)?);
         }
         let endpoint = Endpoint {
             receiver: Receiver::new(&webhook, &secrets)?,
@@ -397,7 +397,7 @@ impl Delivery<'_> {
     async fn note(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.noted) = (false, Instant::now());
         let command = Command::Checkpoint {
-            document: self.subscription.resource.clone(),
+            resource: self.subscription.resource.clone(),
             expected: self.revision,
             content: self.deliveries.kept().write(),
         };

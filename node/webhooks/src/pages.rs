@@ -13,11 +13,11 @@ use engine::feed::Feed;
 use engine::query::{self, FileState, Query, Replica};
 use engine::store::state_machine::SharedState;
 use parking_lot::Mutex;
-use policy::documents::{Document, id_of};
-use routing::documents::DocumentId;
+use policy::resources::{Resource, id_of};
 use routing::feed::FeedItem;
 use routing::files::parts;
 use routing::ids::{FileId, Millis, TenantId};
+use routing::resources::ResourceId;
 use routing::state::State;
 
 use crate::Event;
@@ -36,7 +36,7 @@ pub struct Pages {
     feed: Feed,
     recent: Mutex<BTreeMap<u64, Page>>,
     /// For each destination, the time of its oldest undelivered event, and when it reported that.
-    undelivered: Mutex<BTreeMap<DocumentId, (Millis, Instant)>>,
+    undelivered: Mutex<BTreeMap<ResourceId, (Millis, Instant)>>,
 }
 
 impl Pages {
@@ -58,16 +58,16 @@ impl Pages {
             .map_err(io::Error::other)
     }
 
-    /// What a document says now.
-    pub(crate) fn document<T: Document>(&self, name: &str) -> io::Result<Option<T>> {
-        let document = id_of::<T>(name);
+    /// What a resource says now.
+    pub(crate) fn resource<T: Resource>(&self, name: &str) -> io::Result<Option<T>> {
+        let resource = id_of::<T>(name);
         let found = self.ask(query::Resource {
-            id: document,
+            id: resource,
             version: None,
         })?;
         let said = found.and_then(|version| version.body);
         // The state is ahead of the rows while an entry is applied. A secret must not seem to be missing then.
-        let exists = |state: &State| state.tenant(self.feed.tenant)?.document(&id_of::<T>(name));
+        let exists = |state: &State| state.tenant(self.feed.tenant)?.resource(&id_of::<T>(name));
         if said.is_none() && exists(&self.state.read()).is_some() {
             return Err(io::Error::other(format!("`{name}` is being changed")));
         }
@@ -76,7 +76,7 @@ impl Pages {
 
     /// Records the time of a destination's oldest undelivered event, and returns the oldest that any destination of the tenant
     /// has reported within `window`.
-    pub(crate) fn oldest_undelivered(&self, destination: &DocumentId, at_ms: Millis, window: Duration) -> Millis {
+    pub(crate) fn oldest_undelivered(&self, destination: &ResourceId, at_ms: Millis, window: Duration) -> Millis {
         let mut all = self.undelivered.lock();
         all.retain(|_, (_, reported)| reported.elapsed() < window);
         all.insert(destination.clone(), (at_ms, Instant::now()));

@@ -1,5 +1,5 @@
 //! How far the deliveries of a webhook have come. Pure: events and answers in, what to send next out; what it says is kept in the log as the
-//! checkpoint of the webhook's document, so that another leader goes on from there.
+//! checkpoint of the webhook's resource, so that another leader goes on from there.
 //!
 //! Events with one subject, a conversation for one, are sent one after another; others pass them. So an event that the receiver refuses
 //! holds up its own conversation, and a receiver that does not answer holds up itself.

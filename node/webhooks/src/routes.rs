@@ -6,15 +6,15 @@ use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{Asked, At, Given, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, FeedPage};
-use engine::service::commands::documents_of;
+use engine::service::commands::resources_of;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
-use policy::documents::{ChannelAccount, Document, Webhook, id_of};
 use policy::lint::{Shown, Thing};
+use policy::resources::{ChannelAccount, Resource, Webhook, id_of};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
-use routing::documents::{Checkpoint, DocumentVersion};
 use routing::ids::TenantId;
+use routing::resources::{Checkpoint, ResourceVersion};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -41,7 +41,7 @@ pub enum WebhookState {
     Running,
     /// The receiver answers nothing; it is tried again.
     Failing,
-    /// Its document says `paused`.
+    /// Its resource says `paused`.
     Paused,
     /// Nothing is sent until somebody asks for a replay: it said 410, or nothing for three days.
     Stopped,
@@ -166,13 +166,13 @@ struct Found {
 }
 
 impl Found {
-    async fn of(state: &AppState, tenant: TenantId, document: DocumentVersion) -> Result<Self, Problem> {
-        let question = query::Checkpoint(document.document.clone());
+    async fn of(state: &AppState, tenant: TenantId, resource: ResourceVersion) -> Result<Self, Problem> {
+        let question = query::Checkpoint(resource.resource.clone());
         let Some(checkpoint) = state.ask(tenant, question).await? else {
-            return Err(unknown(&document.document.name));
+            return Err(unknown(&resource.resource.name));
         };
-        let body = document.body.as_deref().unwrap_or_default();
-        let said = match document.document.kind == ChannelAccount::KIND {
+        let body = resource.body.as_deref().unwrap_or_default();
+        let said = match resource.resource.kind == ChannelAccount::KIND {
             true => serde_json::from_str(body).map(|said: ChannelAccount| (said.paused, Vec::new())),
             false => serde_json::from_str(body).map(|said: Webhook| (said.paused, said.types)),
         };
@@ -185,18 +185,18 @@ impl Found {
         })
     }
 
-    async fn named<T: Document>(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
+    async fn named<T: Resource>(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
         let id = id_of::<T>(name);
         let found = state.ask(tenant, query::Resource { id, version: None }).await?;
-        let document = found.ok_or_else(|| unknown(name))?;
-        Self::of(state, tenant, document).await
+        let resource = found.ok_or_else(|| unknown(name))?;
+        Self::of(state, tenant, resource).await
     }
 }
 
 fn unknown(name: &str) -> Problem {
     Problem::not_found(
-        "unknown_document",
-        format!("there is no document `{name}` of this kind"),
+        "unknown_resource",
+        format!("there is no resource `{name}` of this kind"),
     )
 }
 
@@ -206,7 +206,7 @@ fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` is the id of an event of this cluster's feed"))
 }
 
-/// Webhooks of a tenant, and how each goes. They are set as documents of the kind `webhook`.
+/// Webhooks of a tenant, and how each goes. They are set as resources of the kind `webhook`.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
@@ -217,7 +217,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
     Ok(axum::Json(WebhookStatuses { webhooks }))
 }
 
-/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as documents of the kind `channel`.
+/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as resources of the kind `channel`.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
     params(("tenant" = String, Path, description = "`ten_…`")),
@@ -255,11 +255,11 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
         )
         .await?;
     let mut webhooks = Vec::new();
-    for document in documents_of(&*state.backend, tenant, kind).await? {
-        let name = document.document.name.clone();
+    for resource in resources_of(&*state.backend, tenant, kind).await? {
+        let name = resource.resource.name.clone();
         let Found {
             is_paused, progress, ..
-        } = Found::of(state, tenant, document).await?;
+        } = Found::of(state, tenant, resource).await?;
         let state = match &progress {
             _ if is_paused => WebhookState::Paused,
             Progress { stopped: Some(_), .. } => WebhookState::Stopped,
@@ -376,7 +376,7 @@ pub async fn replay_channel(
     again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
 }
 
-async fn again<T: Document>(
+async fn again<T: Resource>(
     state: &AppState,
     (tenant, name): (TenantId, &str),
     admin: Administrator,
@@ -394,7 +394,7 @@ async fn again<T: Document>(
         } = Found::named::<T>(state, tenant, name).await?;
         progress.again(after);
         let command = Command::Checkpoint {
-            document: id_of::<T>(name),
+            resource: id_of::<T>(name),
             expected: checkpoint.revision,
             content: progress.write(),
         };

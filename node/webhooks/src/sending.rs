@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
-use policy::documents::{Secret, Webhook};
+use policy::resources::{Secret, Webhook};
 use reqwest::{Client, RequestBuilder, StatusCode, Url, header, redirect};
 use runtime::clock::now_ms;
 use runtime::limits::WEBHOOK_ANSWER_MAX;

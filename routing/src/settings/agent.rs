@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::command::Value;
-use crate::document::{self, PositiveDuration};
 use crate::ids::{Channel, QueueId, SkillName};
+use crate::json_encoding::{self, PositiveDuration};
 
 /// What one channel takes of an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -60,7 +60,7 @@ pub struct Capacity {
     pub channels: BTreeMap<Channel, ChannelCapacity>,
     /// Whether the agent also takes every text channel that `channels` does not list, including channels added later. Each such
     /// conversation costs one unit of `total`. `voice` must be listed.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub other_channels: bool,
 }
 

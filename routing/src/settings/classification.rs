@@ -8,8 +8,8 @@ use utoipa::ToSchema;
 
 use crate::command::Value;
 use crate::decimal::{Decimal, Number};
-use crate::document::Duration;
 use crate::ids::{AgentId, QueueId, SkillName};
+use crate::json_encoding::Duration;
 
 /// A skill that a conversation asks for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]

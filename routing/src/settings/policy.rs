@@ -9,8 +9,8 @@ use utoipa::ToSchema;
 use super::classification::{Classification, Rule};
 use super::queue::QueueSettings;
 use crate::command::Principal;
-use crate::document;
 use crate::ids::{CalendarId, Millis, QueueId, SkillName};
+use crate::json_encoding;
 use crate::state::Rules;
 
 /// Which queue an agent serves who is free for several.
@@ -50,10 +50,10 @@ pub struct RoutingSettings {
     /// First contact resolution: who does not come back within so long was helped (0: seven days).
     pub fcr_window_ms: u64,
     /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub open_per_channel: u16,
     /// Release of the time zone database that the days were made with (`2026f`); empty: not known.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub zones_release: String,
 }
 
@@ -84,7 +84,7 @@ pub struct Calendar {
     /// Up to when `hours` says anything. Later it counts as open.
     pub covered_until_ms: Millis,
     /// Release of the time zone database that `hours` were made with (`2026f`); empty: not known.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub zones_release: String,
 }
 

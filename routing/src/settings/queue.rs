@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::classification::Requirement;
-use crate::document::{self, Duration, PositiveDuration};
 use crate::ids::{CalendarId, QueueId, SkillName};
+use crate::json_encoding::{self, Duration, PositiveDuration};
 use crate::limits::{LAST_AGENT_WAIT_MS, PRIORITIES, RINGS_MAX, SKILL_LEVELS};
 
 /// In which order a queue's conversations are served. Ties go to the older, then to the earlier command.
@@ -412,17 +412,17 @@ pub struct QueueSettings {
     /// What the choice among queues knows of this one.
     pub cross_queue: CrossQueueTerms,
     /// Said to a customer whose conversation starts by waiting here; empty: nothing.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     #[schema(max_length = 32768)]
     pub greeting: String,
     /// What becomes of those who wait when it closes.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub at_closing: AtClosing,
     /// Who was told the `offline` text is done with; otherwise they are served once the queue opens or has room.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub close_when_offline: bool,
     /// Where a customer goes who has had a bot here and wants a person; none: they stay in this queue.
-    #[serde(default, skip_serializing_if = "document::is_default")]
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub handoff_queue: Option<QueueId>,
 }
 

@@ -73,17 +73,17 @@ impl Tenant {
                 None => _ = self.kept.calendars.remove(&id),
             }
         }
-        if !changes.documents.is_empty() {
-            self.kept.documents_version += 1;
+        if !changes.resources.is_empty() {
+            self.kept.resources_version += 1;
         }
-        for (id, row) in changes.documents {
+        for (id, row) in changes.resources {
             match row {
-                Some(row) => _ = self.kept.documents.put(id, row),
-                None => _ = self.kept.documents.remove(&id),
+                Some(row) => _ = self.kept.resources.put(id, row),
+                None => _ = self.kept.resources.remove(&id),
             }
         }
         if let Some((id, checkpoint)) = changes.checkpoint
-            && let Some(row) = self.kept.documents.get_mut(&id)
+            && let Some(row) = self.kept.resources.get_mut(&id)
         {
             row.checkpoint = checkpoint;
         }

@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::platform::erasure::KeyChange;
-use super::platform::resources::Document;
+use super::platform::resources::Resource;
 use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::rows::queue::Queue;
 use super::rows::tenant::{CalendarRow, Kept, OfferTurn, Rules, Tenant};
 use crate::command::Principal;
-use crate::documents::{Checkpoint, DocumentId};
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::files::Upload;
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, QueueId, Seq, SkillName};
 use crate::known_bugs;
 use crate::rejection::Rejection;
+use crate::resources::{Checkpoint, ResourceId};
 use crate::settings::{PolicyVersion, RoutingSettings};
 
 /// The log index and the timestamp of a command.
@@ -58,8 +58,8 @@ pub(crate) struct Changes {
     pub(super) rules: Option<Arc<Rules>>,
     pub(super) routing: Option<Arc<RoutingSettings>>,
     pub(super) calendars: BTreeMap<CalendarId, Option<Arc<CalendarRow>>>,
-    pub(super) documents: BTreeMap<DocumentId, Option<Arc<Document>>>,
-    pub(super) checkpoint: Option<(DocumentId, Checkpoint)>,
+    pub(super) resources: BTreeMap<ResourceId, Option<Arc<Resource>>>,
+    pub(super) checkpoint: Option<(ResourceId, Checkpoint)>,
     /// Files that are being uploaded; `None`: no longer.
     pub(super) uploads: Vec<(FileId, Option<Upload>)>,
     /// What all files have together, in bytes, where that changes.
@@ -233,23 +233,23 @@ impl<'a> Draft<'a> {
         self.changes.calendars.insert(id, row.map(Arc::new));
     }
 
-    pub(super) fn document(&self, id: &DocumentId) -> Option<&Document> {
-        match self.changes.documents.get(id) {
+    pub(super) fn resource(&self, id: &ResourceId) -> Option<&Resource> {
+        match self.changes.resources.get(id) {
             Some(changed) => changed.as_deref(),
-            None => self.base.kept.documents.get(id).map(|row| &**row),
+            None => self.base.kept.resources.get(id).map(|row| &**row),
         }
     }
 
     /// As they would be.
-    pub(super) fn documents(&self) -> impl Iterator<Item = (&DocumentId, &Document)> {
-        let kept = self.base.kept.documents.iter().map(|(id, row)| (id, &**row));
-        let unchanged = kept.filter(|(id, _)| !self.changes.documents.contains_key(id));
-        let changed = self.changes.documents.iter();
+    pub(super) fn resources(&self) -> impl Iterator<Item = (&ResourceId, &Resource)> {
+        let kept = self.base.kept.resources.iter().map(|(id, row)| (id, &**row));
+        let unchanged = kept.filter(|(id, _)| !self.changes.resources.contains_key(id));
+        let changed = self.changes.resources.iter();
         unchanged.chain(changed.filter_map(|(id, row)| Some((id, row.as_deref()?))))
     }
 
-    pub(super) fn put_document(&mut self, id: &DocumentId, row: Option<Document>) {
-        self.changes.documents.insert(id.clone(), row.map(Arc::new));
+    pub(super) fn put_resource(&mut self, id: &ResourceId, row: Option<Resource>) {
+        self.changes.resources.insert(id.clone(), row.map(Arc::new));
     }
 
     /// Who changes the policy, and what for.

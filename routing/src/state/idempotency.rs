@@ -8,9 +8,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::digest;
 use crate::command::{Author, Command, Due, Principal, TOKEN_ATTRIBUTES, Timer};
-use crate::document;
 use crate::event::Receipt;
 use crate::ids::{ConversationId, Epoch, Millis, Seq};
+use crate::json_encoding;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{Calendar, Classification};
@@ -80,8 +80,8 @@ impl Planned {
             _ => {
                 let said = as_said(command.clone());
                 match said.is_settings() {
-                    // Settings omit fields at their default, which only a document does unambiguously.
-                    true => xxh3_64_with_seed(&document::write(&said).unwrap_or_default(), 0),
+                    // Settings omit fields at their default, which only JSON does unambiguously.
+                    true => xxh3_64_with_seed(&json_encoding::write(&said).unwrap_or_default(), 0),
                     false => digest::chain(0, &said),
                 }
             }

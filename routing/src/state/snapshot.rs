@@ -1,6 +1,6 @@
 //! The state as bytes: a header, then one frame per row, then a hash of all before it.
 //!
-//! Rows are binary. Settings are JSON documents ([`crate::document`]) in frames of their own: skills, rules, calendars, policies, and
+//! Rows are binary. Settings are JSON ([`crate::json_encoding`]) in frames of their own: skills, rules, calendars, policies, and
 //! the settings of each queue and agent, which precede its row.
 //!
 //! Reading trusts nothing: lengths are bounded before they are believed, and whatever does not decode, or does not end in
@@ -23,10 +23,10 @@ use super::rows::queue::Queue;
 use super::rows::tenant::Kept;
 use crate::audit::AuditChain;
 use crate::command::VERSION;
-use crate::document;
 use crate::feed::FeedCount;
 use crate::files::Upload;
 use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
+use crate::json_encoding;
 use crate::keys::Keys;
 use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
 use crate::view::{Mention, Presence, QueueRates, Speeds, Turns};
@@ -59,7 +59,7 @@ struct TenantHeader {
     name: Arc<str>,
     arrivals: u64,
     forget_at_ms: Option<Millis>,
-    documents_version: u64,
+    resources_version: u64,
     turns: Arc<Turns>,
     feed: Arc<FeedCount>,
     audit: Arc<AuditChain>,
@@ -68,7 +68,7 @@ struct TenantHeader {
     mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
     // The number of frames of each kind that follow.
-    documents: u64,
+    resources: u64,
     seeds: u64,
     conversations: u64,
     agents: u64,
@@ -113,7 +113,7 @@ impl Captured {
                 name: kept.name.clone(),
                 arrivals: kept.arrivals,
                 forget_at_ms: kept.forget_at_ms,
-                documents_version: kept.documents_version,
+                resources_version: kept.resources_version,
                 turns: kept.turns.clone(),
                 feed: kept.feed.clone(),
                 audit: kept.audit.clone(),
@@ -121,7 +121,7 @@ impl Captured {
                 files_bytes: kept.files_bytes,
                 mentions: kept.mentions.clone(),
                 next_outbound_ms: kept.next_outbound_ms.clone(),
-                documents: kept.documents.len() as u64,
+                resources: kept.resources.len() as u64,
                 seeds: kept.keys.seeds.len() as u64,
                 conversations: kept.conversations.len() as u64,
                 agents: kept.agents.len() as u64,
@@ -136,7 +136,7 @@ impl Captured {
                     resolutions: kept.report.resolutions.rows().len() as u64,
                 },
             })?;
-            out.rows(&kept.documents)?;
+            out.rows(&kept.resources)?;
             out.frame(&kept.keys.times_forgotten)?;
             kept.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
             out.settings(&kept.skills)?;
@@ -200,7 +200,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<Captured> {
     })
 }
 
-/// A row in two parts: its settings, which are a document, and the rest, which changes often and stays binary.
+/// A row in two parts: its settings, which are JSON, and the rest, which changes often and stays binary.
 trait HasSettings: Sized {
     type Settings: Serialize + DeserializeOwned;
     type Rest: Serialize + DeserializeOwned;
@@ -301,7 +301,7 @@ impl Out<'_> {
     }
 
     fn settings<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
-        self.put(document::write(value).map_err(io::Error::other)?)
+        self.put(json_encoding::write(value).map_err(io::Error::other)?)
     }
 
     fn row_with_settings<K: Serialize, V: HasSettings>(&mut self, (key, row): (&K, &Arc<V>)) -> io::Result<()> {
@@ -356,7 +356,7 @@ impl In<'_> {
     }
 
     fn settings<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        let settings = document::read(&self.take()?);
+        let settings = json_encoding::read(&self.take()?);
         settings.map_err(|error| garbage(&format!("settings do not decode: {error}")))
     }
 
@@ -426,7 +426,7 @@ impl In<'_> {
 
     fn tenant(&mut self) -> io::Result<(TenantId, Kept)> {
         let header: TenantHeader = self.frame()?;
-        let (documents, keys) = (self.rows(header.documents)?, Arc::new(self.keys(header.seeds)?));
+        let (resources, keys) = (self.rows(header.resources)?, Arc::new(self.keys(header.seeds)?));
         let (skills, rules) = (self.settings()?, self.settings()?);
         let (routing, calendars, policies) = (self.settings()?, self.settings()?, self.policies()?);
         let mut queues = BTreeMap::new();
@@ -438,7 +438,7 @@ impl In<'_> {
             name: header.name,
             arrivals: header.arrivals,
             forget_at_ms: header.forget_at_ms,
-            documents_version: header.documents_version,
+            resources_version: header.resources_version,
             turns: header.turns,
             feed: header.feed,
             audit: header.audit,
@@ -446,7 +446,7 @@ impl In<'_> {
             files_bytes: header.files_bytes,
             mentions: header.mentions,
             next_outbound_ms: header.next_outbound_ms,
-            documents,
+            resources,
             keys,
             skills,
             rules,

@@ -6,12 +6,12 @@ use proptest::prelude::*;
 use routing::channels::{Fate, Reach, Sent};
 use routing::command::*;
 use routing::customers::Known;
-use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
 use routing::event::ConversationView;
 use routing::features::{BotState, PushSubscription};
 use routing::files::Blob;
 use routing::ids::*;
 use routing::keys::RuleNumber;
+use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 use routing::turn::{Moves, Then, Turn};
 
@@ -135,25 +135,25 @@ pub(super) fn with_hours(
 }
 
 /// Of a few, some of which name each other or a queue.
-fn documents() -> impl Strategy<Value = Command> {
-    let document = || ("[ab]", "[cde]").prop_map(|(kind, name)| DocumentId { kind, name });
-    let needed = prop_oneof![document().prop_map(Needed::Document), queue().prop_map(Needed::Queue)];
-    let content = proptest::collection::vec(needed, 0..2).prop_map(|needs| DocumentContent {
+fn resources() -> impl Strategy<Value = Command> {
+    let resource = || ("[ab]", "[cde]").prop_map(|(kind, name)| ResourceId { kind, name });
+    let needed = prop_oneof![resource().prop_map(Needed::Resource), queue().prop_map(Needed::Queue)];
+    let content = proptest::collection::vec(needed, 0..2).prop_map(|needs| ResourceContent {
         body: "{}".into(),
         needs,
     });
     let change = (
-        document(),
+        resource(),
         proptest::option::of(0u64..9),
         proptest::option::weighted(0.7, content),
     );
-    let change = change.prop_map(|(document, expected, content)| DocumentChange {
-        document,
+    let change = change.prop_map(|(resource, expected, content)| ResourceChange {
+        resource,
         expected,
         content,
     });
     let changes = proptest::collection::vec(change, 1..3);
-    changes.prop_map(|changes| Command::ChangeDocuments {
+    changes.prop_map(|changes| Command::ChangeResources {
         changes,
         by: Principal::Admin("root".to_owned()),
         note: String::new(),
@@ -168,7 +168,7 @@ fn platform() -> impl Strategy<Value = Command> {
     let bytes = || prop_oneof![Just(0u64), Just(3), Just(65_536), Just(65_540), Just(u64::MAX)];
     prop_oneof![
         ("[ab]", "[cde]", 0u64..3, "[a-z]{0,4}").prop_map(|(kind, name, expected, content)| Command::Checkpoint {
-            document: DocumentId { kind, name },
+            resource: ResourceId { kind, name },
             expected,
             content: content.into(),
         }),
@@ -290,7 +290,7 @@ pub(super) fn setting() -> impl Strategy<Value = Command> {
             Command::PutCalendar { calendar, given: Calendar { settings, hours, covered_until_ms, ..Calendar::default() } }
         }),
         1 => calendar().prop_map(|calendar| Command::RemoveCalendar { calendar }),
-        1 => documents(),
+        1 => resources(),
         3 => platform(),
         1 => (calendar(), 0u64..40, hours(), until()).prop_map(|(calendar, version, hours, covered_until_ms)| {
             Command::ExtendCalendar { calendar, version, hours, covered_until_ms }

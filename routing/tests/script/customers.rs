@@ -3,8 +3,8 @@
 use routing::channels::{ACCOUNT_KIND, Fate, Reach, Sent};
 use routing::command::{Command, Principal, Value};
 use routing::customers::Known;
-use routing::documents::{DocumentChange, DocumentContent, DocumentId};
 use routing::ids::{Channel, CustomerId};
+use routing::resources::{ResourceChange, ResourceContent, ResourceId};
 use routing::settings::Classification;
 use routing::turn::{Moves, Then, Turn};
 
@@ -42,18 +42,18 @@ pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comm
 
 /// `accounts chat email` creates these channel accounts.
 pub(super) fn accounts(words: &mut Words<'_>) -> Command {
-    let create = |name: &str| DocumentChange {
-        document: DocumentId {
+    let create = |name: &str| ResourceChange {
+        resource: ResourceId {
             kind: ACCOUNT_KIND.to_owned(),
             name: name.to_owned(),
         },
         expected: None,
-        content: Some(DocumentContent {
+        content: Some(ResourceContent {
             body: "{}".into(),
             needs: Vec::new(),
         }),
     };
-    Command::ChangeDocuments {
+    Command::ChangeResources {
         changes: std::iter::from_fn(|| words.more()).map(create).collect(),
         by: Principal::Admin("root".to_owned()),
         note: String::new(),

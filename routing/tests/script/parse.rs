@@ -6,10 +6,10 @@ use std::error::Error;
 use goldenscript::{Argument, Command as Line};
 use routing::command::{Author, Body, Explanation, Override, PresenceChange, Principal, Timer, TransferTarget, Value};
 use routing::command::{Command, Reader};
-use routing::documents::{DocumentChange, DocumentContent, DocumentId, Needed};
 use routing::files::Blob;
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, QueueId, SkillName};
 use routing::keys::RuleNumber;
+use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 
 use super::{customers, participants, settings};
@@ -391,11 +391,11 @@ fn rules(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     Ok(Command::PutRules { rules, fallback })
 }
 
-/// `documents put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`
-fn documents(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let document = |text| {
+/// `resources put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`
+fn resources(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+    let resource = |text| {
         let (kind, name) = pair(text, "kind@name")?;
-        Fallible::Ok(DocumentId {
+        Fallible::Ok(ResourceId {
             kind: kind.to_owned(),
             name: name.to_owned(),
         })
@@ -403,26 +403,26 @@ fn documents(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let needed = |text| {
         Fallible::Ok(match pair(text, "kind@name")? {
             ("queue", queue) => Needed::Queue(names.queue(queue)),
-            _ => Needed::Document(document(text)?),
+            _ => Needed::Resource(resource(text)?),
         })
     };
     let needs = parts(words.key("needs")).map(needed).collect::<Fallible<Vec<_>>>()?;
     let by = principal(names, words.key("by").unwrap_or("admin@root"));
     let expected = words.key("expected").map(str::parse).transpose()?;
-    let content = DocumentContent {
+    let content = ResourceContent {
         body: "{}".into(),
         needs,
     };
     let put = parts(words.key("put")).map(|text| (text, Some(content.clone())));
     let removed = parts(words.key("remove")).map(|text| (text, None));
     let change = |(text, content)| {
-        Fallible::Ok(DocumentChange {
-            document: document(text)?,
+        Fallible::Ok(ResourceChange {
+            resource: resource(text)?,
             expected,
             content,
         })
     };
-    Ok(Command::ChangeDocuments {
+    Ok(Command::ChangeResources {
         changes: put.chain(removed).map(change).collect::<Fallible<_>>()?,
         by,
         note: String::new(),
@@ -497,11 +497,11 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
             agent: names.agent(words.next("agent")?),
         },
         "rules" => rules(names, words)?,
-        "documents" => documents(names, words)?,
+        "resources" => resources(names, words)?,
         "checkpoint" => {
-            let (kind, name) = pair(words.next("document")?, "kind@name")?;
+            let (kind, name) = pair(words.next("resource")?, "kind@name")?;
             Command::Checkpoint {
-                document: DocumentId {
+                resource: ResourceId {
                     kind: kind.to_owned(),
                     name: name.to_owned(),
                 },

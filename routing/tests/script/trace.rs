@@ -538,11 +538,11 @@ impl Names {
                 let (c, q, a) = (self.c(*conversation), self.q(*queue), self.a(*agent));
                 format!("answered {c} of {q} by {a} waited={}", time(*waited_ms))
             }
-            Event::Document(said) => {
+            Event::Resource(said) => {
                 let did = if said.body.is_some() { "says more" } else { "is removed" };
                 format!(
                     "{} {did} version={} by {}",
-                    said.document,
+                    said.resource,
                     said.version,
                     self.principal(&said.by)
                 )

@@ -58,7 +58,7 @@ pub struct FeedAsked {
     #[param(minimum = 0, maximum = 60)]
     pub wait_s: u64,
     /// Only these types, with commas between them. `conversation` means all that begin so.
-    #[param(example = "conversation.message,document")]
+    #[param(example = "conversation.message,resource")]
     pub types: Option<String>,
 }
 

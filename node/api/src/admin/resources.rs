@@ -1,4 +1,4 @@
-//! Documents: what a tenant sets beside its routing. The routes are the same for all kinds (`node/policy/src/documents`); the API's
+//! Resources: what a tenant sets beside its routing. The routes are the same for all kinds (`node/policy/src/resources`); the API's
 //! description has them once for each, with its own type ([`per_kind`]).
 
 use axum::extract::State;
@@ -8,13 +8,13 @@ use engine::http::input::{Asked, At, Given, Tree, if_match, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::{AppState, Reply};
-use policy::document::{Fault, NoNames, json_tree};
-use policy::documents::{ChannelAccount, Document, KINDS, Kind};
+use policy::resources::{ChannelAccount, KINDS, Kind, Resource};
+use policy::schema_reader::{Fault, NoNames, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
-use routing::documents::{DocumentChange, DocumentContent, DocumentId, DocumentVersion};
 use routing::ids::TenantId;
+use routing::resources::{ResourceChange, ResourceContent, ResourceId, ResourceVersion};
 use runtime::limits::TENANT_MAX_BYTES;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -34,18 +34,18 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(versions))
 }
 
-/// What a document says, by the schema of its kind.
+/// What a resource says, by the schema of its kind.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(value_type = Object)]
-pub struct AnyDocument(pub Value);
+pub struct AnyResource(pub Value);
 
-/// A document in one of its versions.
+/// A resource in one of its versions.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct AnyDocumentVersion {
+pub struct AnyResourceVersion {
     /// Its name.
     pub name: String,
-    /// Give this in `If-Match` when it is changed. It grows with each change of any document of the tenant.
+    /// Give this in `If-Match` when it is changed. It grows with each change of any resource of the tenant.
     pub version: u64,
     /// Since when.
     pub at_ms: u64,
@@ -54,23 +54,23 @@ pub struct AnyDocumentVersion {
     /// What for.
     pub note: String,
     /// What it says; `null`: it was removed.
-    pub document: Option<AnyDocument>,
+    pub resource: Option<AnyResource>,
 }
 
-/// Documents of one kind.
+/// Resources of one kind.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct AnyDocumentPage {
+pub struct AnyResourcePage {
     /// By name.
-    pub documents: Vec<AnyDocumentVersion>,
+    pub resources: Vec<AnyResourceVersion>,
     /// `cursor` of the next page, if there may be one.
     pub next_cursor: Option<String>,
 }
 
-/// All that a document has said.
+/// All that a resource has said.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct AnyDocumentHistory {
+pub struct AnyResourceHistory {
     /// Oldest first.
-    pub versions: Vec<AnyDocumentVersion>,
+    pub versions: Vec<AnyResourceVersion>,
     /// `cursor` of the next page, if there may be one.
     pub next_cursor: Option<u64>,
 }
@@ -79,7 +79,7 @@ pub struct AnyDocumentHistory {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct DocumentsAsked {
+pub struct ResourcesAsked {
     /// `next_cursor` of the page before.
     pub cursor: Option<String>,
     /// Rows, 1–500; 100 unless given.
@@ -110,7 +110,7 @@ pub struct VersionAsked {
     pub version: Option<u64>,
 }
 
-/// How a document is changed.
+/// How a resource is changed.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
@@ -119,10 +119,10 @@ pub struct Noted {
     pub note: String,
 }
 
-/// A change of one document among several.
+/// A change of one resource among several.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DocumentChangeBody {
+pub struct ResourceChangeBody {
     /// Its kind.
     #[schema(example = "canned_response")]
     pub kind: String,
@@ -131,26 +131,26 @@ pub struct DocumentChangeBody {
     pub name: String,
     /// Refused (`stale_version`) when it has another version; 0: when it is there.
     pub expected_version: Option<u64>,
-    /// What it says from now on, by the schema of its kind; without it, the document is removed.
-    pub document: Option<AnyDocument>,
+    /// What it says from now on, by the schema of its kind; without it, the resource is removed.
+    pub resource: Option<AnyResource>,
 }
 
-/// Documents that change together.
+/// Resources that change together.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DocumentChanges {
+pub struct ResourceChanges {
     /// All of them are done, or none.
     #[schema(min_items = 1, max_items = 1000)]
-    pub changes: Vec<DocumentChangeBody>,
+    pub changes: Vec<ResourceChangeBody>,
     /// What they are for.
     #[serde(default)]
     #[schema(max_length = 512)]
     pub note: String,
 }
 
-impl From<DocumentVersion> for AnyDocumentVersion {
-    fn from(from: DocumentVersion) -> Self {
-        let hidden = Kind::named(&from.document.kind).map_or(&[][..], |kind| kind.hidden);
+impl From<ResourceVersion> for AnyResourceVersion {
+    fn from(from: ResourceVersion) -> Self {
+        let hidden = Kind::named(&from.resource.kind).map_or(&[][..], |kind| kind.hidden);
         let said = |body: std::sync::Arc<str>| {
             let mut said: Value = serde_json::from_str(&body).unwrap_or_default();
             if let Value::Object(fields) = &mut said {
@@ -159,12 +159,12 @@ impl From<DocumentVersion> for AnyDocumentVersion {
             said
         };
         Self {
-            name: from.document.name,
+            name: from.resource.name,
             version: from.version,
             at_ms: from.at_ms,
             by: by_whom(from.by),
             note: from.note,
-            document: from.body.map(said).map(AnyDocument),
+            resource: from.body.map(said).map(AnyResource),
         }
     }
 }
@@ -185,103 +185,103 @@ pub(in engine::service) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) ->
         let advice = advice.unwrap_or_else(|| format!("there are {}", words.join(", ")));
         Problem::not_found(
             "unknown_kind",
-            format!("there are no documents of the kind `{kind}`; {advice}"),
+            format!("there are no resources of the kind `{kind}`; {advice}"),
         )
     })
 }
 
-/// A page of the documents of a kind.
+/// A page of the resources of a kind.
 pub(in engine::service) async fn page(
     state: &AppState,
     tenant: TenantId,
     kind: String,
-    wanted: DocumentsAsked,
-) -> Reply<AnyDocumentPage> {
+    wanted: ResourcesAsked,
+) -> Reply<AnyResourcePage> {
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor.unwrap_or_default();
-    let documents = state.ask(tenant, query::Resources { kind, after, limit }).await?;
-    let next = documents.last().filter(|_| is_full(&documents, limit));
-    Ok(axum::Json(AnyDocumentPage {
-        next_cursor: next.map(|last| last.document.name.clone()),
-        documents: documents.into_iter().map(Into::into).collect(),
+    let resources = state.ask(tenant, query::Resources { kind, after, limit }).await?;
+    let next = resources.last().filter(|_| is_full(&resources, limit));
+    Ok(axum::Json(AnyResourcePage {
+        next_cursor: next.map(|last| last.resource.name.clone()),
+        resources: resources.into_iter().map(Into::into).collect(),
     }))
 }
 
-/// Documents of a kind, by name.
+/// Resources of a kind, by name.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/documents/{kind}", tag = "documents",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"), DocumentsAsked),
-    responses((status = 200, body = AnyDocumentPage))
+    get, path = "/v1/admin/tenants/{tenant}/resources/{kind}", tag = "resources",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"), ResourcesAsked),
+    responses((status = 200, body = AnyResourcePage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     At((tenant, kind)): At<(TenantId, String)>,
-    Asked(wanted): Asked<DocumentsAsked>,
-) -> Reply<AnyDocumentPage> {
+    Asked(wanted): Asked<ResourcesAsked>,
+) -> Reply<AnyResourcePage> {
     page(&state, tenant, kind, wanted).await
 }
 
-/// One document. Its version is in `ETag`, too.
+/// One resource. Its version is in `ETag`, too.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}", tag = "documents",
+    get, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), VersionAsked
     ),
-    responses((status = 200, body = AnyDocumentVersion))
+    responses((status = 200, body = AnyResourceVersion))
 )]
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
     At((tenant, kind, name)): At<(TenantId, String, String)>,
     Asked(VersionAsked { version }): Asked<VersionAsked>,
-) -> Result<([(HeaderName, String); 1], axum::Json<AnyDocumentVersion>), Problem> {
+) -> Result<([(HeaderName, String); 1], axum::Json<AnyResourceVersion>), Problem> {
     known(&kind)?;
-    let document = DocumentId { kind, name };
+    let resource = ResourceId { kind, name };
     let unknown = match version {
-        Some(version) => Problem::not_found("unknown_version", format!("{document} has had no version {version}")),
-        None => Problem::not_found("unknown_document", format!("there is no {document}")),
+        Some(version) => Problem::not_found("unknown_version", format!("{resource} has had no version {version}")),
+        None => Problem::not_found("unknown_resource", format!("there is no {resource}")),
     };
-    let found = state.ask(tenant, query::Resource { id: document, version }).await?;
-    let shown: AnyDocumentVersion = found.ok_or(unknown)?.into();
+    let found = state.ask(tenant, query::Resource { id: resource, version }).await?;
+    let shown: AnyResourceVersion = found.ok_or(unknown)?.into();
     let tag = format!("\"{}\"", shown.version);
     Ok(([(header::ETAG, tag)], axum::Json(shown)))
 }
 
-/// All that a document has said, oldest first; also of one that was removed. To go back to a version, put it again.
+/// All that a resource has said, oldest first; also of one that was removed. To go back to a version, put it again.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}/versions", tag = "documents",
+    get, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}/versions", tag = "resources",
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), VersionsAsked
     ),
-    responses((status = 200, body = AnyDocumentHistory))
+    responses((status = 200, body = AnyResourceHistory))
 )]
 pub async fn versions(
     State(state): State<AppState>,
     _: Administrator,
     At((tenant, kind, name)): At<(TenantId, String, String)>,
     Asked(wanted): Asked<VersionsAsked>,
-) -> Reply<AnyDocumentHistory> {
+) -> Reply<AnyResourceHistory> {
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let question = query::ResourceVersions {
-        id: DocumentId { kind, name },
+        id: ResourceId { kind, name },
         after: wanted.cursor.unwrap_or(0),
         limit,
     };
     let versions = state.ask(tenant, question).await?;
     let next = versions.last().filter(|_| is_full(&versions, limit));
-    Ok(axum::Json(AnyDocumentHistory {
+    Ok(axum::Json(AnyResourceHistory {
         next_cursor: next.map(|last| last.version),
         versions: versions.into_iter().map(Into::into).collect(),
     }))
 }
 
 /// What a tree says; faults are told with their place below `at`.
-fn read(state: &AppState, kind: Kind, tree: &Item, at: &str) -> Result<DocumentContent, Problem> {
+fn read(state: &AppState, kind: Kind, tree: &Item, at: &str) -> Result<ResourceContent, Problem> {
     let mut faults = Vec::new();
     let said = kind.read(tree, &NoNames, &mut faults);
     let placed = |fault: Fault| Fault {
@@ -301,20 +301,20 @@ async fn save(
     state: &AppState,
     (admin, tenant): (Administrator, TenantId),
     key: RequestKey,
-    changes: Vec<DocumentChange>,
+    changes: Vec<ResourceChange>,
     note: String,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let by = identity.principal();
     state
-        .act(&identity, key, Command::ChangeDocuments { changes, by, note })
+        .act(&identity, key, Command::ChangeResources { changes, by, note })
         .await
 }
 
-/// Makes a document, or replaces it. Refused (`stale_version`) when `If-Match` names another version than it has; `If-None-Match: *`
+/// Makes a resource, or replaces it. Refused (`stale_version`) when `If-Match` names another version than it has; `If-None-Match: *`
 /// only makes it.
 #[utoipa::path(
-    put, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}", tag = "documents", request_body = AnyDocument,
+    put, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources", request_body = AnyResource,
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), Noted
@@ -332,17 +332,17 @@ pub async fn put(
 ) -> Reply<ReceiptBody> {
     let content = Some(read(&state, known(&kind)?, &tree, "")?);
     let only_new = headers.get(header::IF_NONE_MATCH).is_some_and(|value| value == "*");
-    let change = DocumentChange {
-        document: DocumentId { kind, name },
+    let change = ResourceChange {
+        resource: ResourceId { kind, name },
         expected: if only_new { Some(0) } else { if_match(&headers)? },
         content,
     };
     save(&state, (admin, tenant), key, vec![change], note).await
 }
 
-/// Removes a document that no other names. What it said stays among its versions.
+/// Removes a resource that no other names. What it said stays among its versions.
 #[utoipa::path(
-    delete, path = "/v1/admin/tenants/{tenant}/documents/{kind}/{name}", tag = "documents",
+    delete, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
         ("name" = String, Path, description = "Its name"), Noted
@@ -358,17 +358,17 @@ pub async fn remove(
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     known(&kind)?;
-    let change = DocumentChange {
-        document: DocumentId { kind, name },
+    let change = ResourceChange {
+        resource: ResourceId { kind, name },
         expected: if_match(&headers)?,
         content: None,
     };
     save(&state, (admin, tenant), key, vec![change], note).await
 }
 
-/// Changes documents of any kinds at one index of the log: all of them, or none.
+/// Changes resources of any kinds at one index of the log: all of them, or none.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/documents", tag = "documents", request_body = DocumentChanges,
+    post, path = "/v1/admin/tenants/{tenant}/resources", tag = "resources", request_body = ResourceChanges,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -377,16 +377,16 @@ pub async fn change(
     admin: Administrator,
     At(tenant): At<TenantId>,
     key: RequestKey,
-    Given(body): Given<DocumentChanges, TENANT_MAX_BYTES>,
+    Given(body): Given<ResourceChanges, TENANT_MAX_BYTES>,
 ) -> Reply<ReceiptBody> {
-    let change = |(at, change): (usize, DocumentChangeBody)| {
+    let change = |(at, change): (usize, ResourceChangeBody)| {
         let kind = known(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
-        let content = change.document.map(|AnyDocument(said)| {
+        let content = change.resource.map(|AnyResource(said)| {
             let tree = json_tree(said.to_string().as_bytes()).map_err(|_| Problem::internal())?;
-            read(&state, kind, &tree, &format!("/changes/{at}/document"))
+            read(&state, kind, &tree, &format!("/changes/{at}/resource"))
         });
-        Ok::<_, Problem>(DocumentChange {
-            document: DocumentId {
+        Ok::<_, Problem>(ResourceChange {
+            resource: ResourceId {
                 kind: change.kind,
                 name: change.name,
             },
@@ -401,17 +401,17 @@ pub async fn change(
 
 /// Puts each kind's own routes into the API's description, in the place of those for any.
 pub(in engine::service) fn per_kind(mut description: Value) -> Value {
-    const ANY: &str = "#/components/schemas/AnyDocument";
+    const ANY: &str = "#/components/schemas/AnyResource";
     let Value::Object(all) = description["paths"].take() else {
         return description;
     };
-    let is_any = |path: &str| path.starts_with("/v1/admin/") && path.contains("/documents/{kind}");
+    let is_any = |path: &str| path.starts_with("/v1/admin/") && path.contains("/resources/{kind}");
     let (paths, others): (Map<_, _>, Map<_, _>) = all.into_iter().partition(|(path, _)| is_any(path));
     description["paths"] = others.into();
     let schemas = &description["components"]["schemas"];
     let schemas = schemas.as_object().into_iter().flatten();
     let schemas: Vec<(String, Value)> = schemas
-        .filter(|(name, _)| name.starts_with("AnyDocument") && *name != "AnyDocument")
+        .filter(|(name, _)| name.starts_with("AnyResource") && *name != "AnyResource")
         .map(|(name, schema)| (name.clone(), schema.clone()))
         .collect();
     for kind in KINDS {
@@ -436,7 +436,7 @@ pub(in engine::service) fn per_kind(mut description: Value) -> Value {
         let of_type = of_type.into_iter().map(|(name, schema)| (name, json!(schema)));
         let made = schemas
             .iter()
-            .map(|(any, schema)| (any.replace("AnyDocument", &name), own(schema)));
+            .map(|(any, schema)| (any.replace("AnyResource", &name), own(schema)));
         for (name, schema) in of_type.chain(made.collect::<Vec<_>>()) {
             description["components"]["schemas"][name] = schema;
         }

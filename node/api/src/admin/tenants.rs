@@ -86,8 +86,8 @@ pub struct DiskUse {
     pub presences: Kept,
     /// Figures of reports.
     pub reports: Kept,
-    /// All that documents have said.
-    pub documents: Kept,
+    /// All that resources have said.
+    pub resources: Kept,
     /// The feed.
     pub feed: Kept,
     /// What is known of customers, and what they began.
@@ -142,7 +142,7 @@ pub async fn disk(State(state): State<AppState>, _: Administrator, At(tenant): A
         conversations: kept(tables::CLOSED).await?,
         presences: kept(tables::PRESENCES).await?,
         reports: kept(tables::REPORTS).await?,
-        documents: kept(tables::DOCUMENTS).await?,
+        resources: kept(tables::RESOURCES).await?,
         feed: kept(tables::FEED).await?,
         customers: kept(tables::CUSTOMERS).await?,
         addresses: kept(tables::ADDRESSES).await?,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use policy::document::{complete, tag_of};
+use policy::schema_reader::{complete, tag_of};
 use serde_json::{Map, Value, json};
 
 /// Parameters that are ids, wherever they are.

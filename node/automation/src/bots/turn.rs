@@ -6,8 +6,8 @@ use std::time::Duration;
 use engine::service::commands::Core;
 use engine::service::message_text::{RICH, text_and_choices};
 use engine::{AppState, query};
-use policy::documents::{Bot, Flow, id_of};
 use policy::language::{detect, folded, is_code};
+use policy::resources::{Bot, Flow, id_of};
 use protocol::attribute::Attribute;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::Text;
@@ -221,7 +221,7 @@ async fn answer(
     view: &ConversationView,
 ) -> Result<Option<Duration>, Problem> {
     let name = state.backend.agent_name(tenant, agent).unwrap_or_default();
-    let bot: Bot = state.document(tenant, &name).await?.ok_or_else(Problem::internal)?;
+    let bot: Bot = state.resource(tenant, &name).await?.ok_or_else(Problem::internal)?;
     let entries = recent(&*state.backend, tenant, view).await?;
     let progress = resumed_state(view, agent, &entries);
     let said = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
@@ -281,9 +281,9 @@ async fn follow(
         Some(running) => (running.name, Some(running.version), Some(running.state)),
         None => (bot.flow.clone().unwrap_or_default(), None, None),
     };
-    let document = id_of::<Flow>(&name);
+    let resource = id_of::<Flow>(&name);
     let found = state
-        .ask(talk.tenant, query::Resource { id: document, version })
+        .ask(talk.tenant, query::Resource { id: resource, version })
         .await?;
     // The bot may be a member of the same queue, and must not count as its staff.
     let question = query::Availability {

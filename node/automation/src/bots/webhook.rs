@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable};
 use engine::{AppState, query};
-use policy::documents::{Bot, Flow, Secret};
+use policy::resources::{Bot, Flow, Secret};
 use reqwest::header::CONTENT_TYPE;
 use routing::event::{ConversationView, Entry};
 use routing::turn::Then;
@@ -54,7 +54,7 @@ pub(super) async fn ask(
 ) -> Result<Result<(), String>, Problem> {
     let (tenant, text, [attributes, trusted]) = (talk.tenant, talk.text(), talk.known());
     let secret: Option<Secret> = state
-        .document(tenant, bot.secret.as_deref().unwrap_or_default())
+        .resource(tenant, bot.secret.as_deref().unwrap_or_default())
         .await?;
     let articles = knowledge_base::search(state, tenant, (&text, &talk.language), false).await?;
     let line = |(theirs, text)| json!({ "role": if theirs { "customer" } else { "agent" }, "text": text });

@@ -9,10 +9,10 @@ use engine::service::classify::Labeler;
 use engine::service::commands::{Continues, Core, Start};
 use policy::language::detect;
 use protocol::attribute::origin::for_rules;
-use routing::documents::DocumentVersion;
 use routing::event::ConversationView;
 use routing::ids::{CustomerId, TenantId};
 use routing::limits::ATTRIBUTES_MAX;
+use routing::resources::ResourceVersion;
 use routing::settings::Classification;
 use routing::turn::{INTENT, LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
 use runtime::metrics;
@@ -208,7 +208,7 @@ impl Labeler for ModelLabeler {
         &self,
         core: &dyn Core,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
     ) -> Result<(), Problem> {
         match Helper::of(core, tenant, assistant) {
@@ -221,7 +221,7 @@ impl Labeler for ModelLabeler {
         &self,
         core: &dyn Core,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
         classification: &mut Classification,
     ) {

@@ -11,7 +11,7 @@ use engine::actors::sink::{Sink, Subscription};
 use engine::service::commands::Core;
 use engine::{counters, query};
 use futures::{StreamExt, stream};
-use policy::documents::{Assistant, Document, Tag};
+use policy::resources::{Assistant, Resource, Tag};
 use routing::command::{Author, Command, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{ConversationId, Millis};
@@ -268,7 +268,7 @@ impl Helper<'_> {
             if let Some(Tag {
                 description,
                 archived: false,
-            }) = self.document(Some(name)).await?
+            }) = self.resource(Some(name)).await?
             {
                 wanted.push((
                     name.as_str(),

@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testing::{OURS, Rig, agent, customer, supervisor};
 
-async fn put(rig: &Rig, kind: &str, name: &str, document: Value) {
-    let changes = json!({ "changes": [{ "kind": kind, "name": name, "document": document }] });
-    rig.admin("POST", &format!("/v1/admin/tenants/{OURS}/documents"), Some(changes))
+async fn put(rig: &Rig, kind: &str, name: &str, resource: Value) {
+    let changes = json!({ "changes": [{ "kind": kind, "name": name, "resource": resource }] });
+    rig.admin("POST", &format!("/v1/admin/tenants/{OURS}/resources"), Some(changes))
         .await
         .ok();
 }

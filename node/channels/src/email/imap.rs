@@ -11,7 +11,7 @@ use async_imap::Client;
 use engine::{AppState, Engine};
 use futures::{FutureExt, TryStreamExt};
 use mail_parser::DateTime;
-use policy::documents::{ChannelAccount, Document, Secret};
+use policy::resources::{ChannelAccount, Resource, Secret};
 use runtime::clock::now_ms;
 use runtime::limits::MAIL_MAX_BYTES;
 use rustls::pki_types::ServerName;
@@ -39,7 +39,7 @@ pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
     loop {
         sleep(LOOK_EVERY).await;
         // Most clusters have none: their tenants are not asked for it every time.
-        if !engine.has_documents(ChannelAccount::KIND) {
+        if !engine.has_resources(ChannelAccount::KIND) {
             continue;
         }
         let status = state.backend.status();
@@ -107,7 +107,7 @@ where
     let mut client = Client::new(socket);
     client.read_response().await?.context("the server says nothing")?;
     let password = match &one.said.password {
-        Some(name) => state.document::<Secret>(one.tenant, name).await,
+        Some(name) => state.resource::<Secret>(one.tenant, name).await,
         None => Ok(None),
     };
     let password = password.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;

@@ -5,8 +5,8 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use engine::AppState;
-use engine::service::commands::documents_of;
-use policy::documents::{ChannelAccount, Document, EmailService};
+use engine::service::commands::resources_of;
+use policy::resources::{ChannelAccount, EmailService, Resource};
 use routing::channels::{Fate, Sent};
 use routing::ids::TenantId;
 use runtime::cache::TtlCache;
@@ -20,7 +20,7 @@ use crate::{is_hopeless, note_fate, receive};
 #[derive(Clone, Debug)]
 pub(crate) struct TenantMailbox {
     pub tenant: TenantId,
-    /// The name of its document.
+    /// The name of its resource.
     pub account: String,
     pub channel: String,
     pub said: EmailService,
@@ -55,8 +55,8 @@ impl MailboxCache {
         let mut tenants: Vec<TenantId> = state.backend.directory().tenants.keys().copied().collect();
         tenants.sort_unstable();
         for tenant in tenants {
-            for document in documents_of(&*state.backend, tenant, ChannelAccount::KIND).await? {
-                let said = document
+            for resource in resources_of(&*state.backend, tenant, ChannelAccount::KIND).await? {
+                let said = resource
                     .body
                     .as_deref()
                     .and_then(|said| serde_json::from_str::<ChannelAccount>(said).ok());
@@ -64,7 +64,7 @@ impl MailboxCache {
                     let address = mail.address.to_lowercase();
                     let one = TenantMailbox {
                         tenant,
-                        account: document.document.name,
+                        account: resource.resource.name,
                         channel: said,
                         said: mail,
                     };
@@ -73,7 +73,7 @@ impl MailboxCache {
                         Entry::Vacant(free) => _ = free.insert(one),
                         Entry::Occupied(taken) => tracing::warn!(
                             address = taken.key(), tenant = %taken.get().tenant, other = %tenant,
-                            "two documents have this address of a mailbox: the first one gets its mail"
+                            "two resources have this address of a mailbox: the first one gets its mail"
                         ),
                     }
                 }

@@ -153,7 +153,7 @@ impl Session {
                 self.to.push((known.clone(), address.to_owned()));
                 "250 2.1.5 known".to_owned()
             }
-            None => "550 5.1.1 no document of the kind `channel` has this address".to_owned(),
+            None => "550 5.1.1 no resource of the kind `channel` has this address".to_owned(),
         }
     }
 

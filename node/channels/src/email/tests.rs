@@ -1,4 +1,4 @@
-use policy::documents::ChannelAccount;
+use policy::resources::ChannelAccount;
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The documents in `ops/channels`, with calls as the services make them (their references, and their own libraries, in 2026).
+//! The resources in `ops/channels`, with calls as the services make them (their references, and their own libraries, in 2026).
 
 use axum::http::HeaderValue;
 use routing::ids::FileId;
@@ -8,15 +8,15 @@ use super::*;
 use crate::message::OutboundFile;
 use crate::registry::ActiveChannel;
 
-/// The account of a shipped document; every secret is its own name.
+/// The account of a shipped resource; every secret is its own name.
 fn account(name: &str) -> Account {
     let (_, text) = shipped().into_iter().find(|(known, _)| *known == name).unwrap();
     let file: toml::Value = toml::from_str(text).unwrap();
     let mut said = file["channel"][0].clone();
     let called = said.as_table_mut().unwrap().remove("name").unwrap();
     assert_eq!(called.as_str(), Some(name));
-    let said: policy::documents::ChannelAccount = said.try_into().unwrap();
-    assert_eq!(policy::documents::Document::mistake(&said), None, "{name}");
+    let said: policy::resources::ChannelAccount = said.try_into().unwrap();
+    assert_eq!(policy::resources::Resource::mistake(&said), None, "{name}");
     let secrets = said.secrets().map(|name| (name.to_owned(), name.to_owned())).collect();
     Account {
         name: name.to_owned(),
@@ -94,13 +94,13 @@ fn texts(said: &WebhookPayload) -> Vec<(&str, &str)> {
 }
 
 #[test]
-fn every_shipped_document_can_be_used() {
+fn every_shipped_resource_can_be_used() {
     for (name, _) in shipped() {
         ActiveChannel::build(&account(name)).unwrap();
     }
 }
 
-/// Each is made of the document's own expressions.
+/// Each is made of the resource's own expressions.
 #[test]
 fn a_file_goes_out_as_each_service_takes_it() {
     let picture = json!({ "name": "cat.png", "media_type": "image/png", "url": "https://x/1" });

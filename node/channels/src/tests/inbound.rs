@@ -20,17 +20,17 @@ async fn get(rig: &Rig, rest: &str) -> Value {
 /// Returns a tenant with an SMS account and a mailbox. Its only agent takes `web_chat` alone.
 async fn with_accounts() -> Rig {
     let rig = crate::tests::rig().await;
-    put(&rig, "documents/secret/key", json!({"value": "ours"})).await;
+    put(&rig, "resources/secret/key", json!({"value": "ours"})).await;
     let sms = json!({"channel": "sms", "http": {
         "secrets": {"key": "key"},
         "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
         "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
         "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
     }});
-    put(&rig, "documents/channel/texts", sms).await;
+    put(&rig, "resources/channel/texts", sms).await;
     put(
         &rig,
-        "documents/channel/mailbox",
+        "resources/channel/mailbox",
         json!({"channel": "email", "email": mailbox()}),
     )
     .await;
@@ -46,7 +46,7 @@ async fn a_new_mailbox_is_known_at_once() {
     let (rig, boxes) = (crate::tests::rig().await, MailboxCache::default());
     assert!(boxes.all(&rig.state).await.unwrap().is_empty());
     let account = json!({"channel": "email", "email": mailbox()});
-    put(&rig, "documents/channel/mailbox", account).await;
+    put(&rig, "resources/channel/mailbox", account).await;
     let known = boxes.including(&rig.state, "support@shop.example").await.unwrap();
     assert!(known.contains_key("support@shop.example"));
 }

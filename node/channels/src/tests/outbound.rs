@@ -5,13 +5,13 @@ use routing::command::Command;
 use serde_json::{Value, json};
 use testing::{AIKO, Got, OURS, Rig, agent, customer, supervisor};
 
-async fn put(rig: &Rig, document: &str, body: Value) {
-    let path = format!("/v1/admin/tenants/{OURS}/documents/{document}");
+async fn put(rig: &Rig, resource: &str, body: Value) {
+    let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
     rig.admin("PUT", &path, Some(body)).await.ok();
 }
 
-async fn delete(rig: &Rig, document: &str) {
-    let path = format!("/v1/admin/tenants/{OURS}/documents/{document}");
+async fn delete(rig: &Rig, resource: &str) {
+    let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
     rig.admin("DELETE", &path, None).await.ok();
 }
 
@@ -216,8 +216,8 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
 async fn a_reply_keeps_its_route_when_the_customer_changes_accounts() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;
-    let path = format!("/v1/admin/tenants/{OURS}/documents/channel/gateway");
-    let copy = rig.admin("GET", &path, None).await.ok()["document"].clone();
+    let path = format!("/v1/admin/tenants/{OURS}/resources/channel/gateway");
+    let copy = rig.admin("GET", &path, None).await.ok()["resource"].clone();
     put(&rig, "channel/second", copy).await;
     let to = json!({"to": {"account": "second", "address": "090-1234-5678"}});
     let id = id_of(start(&rig, "sms", "kai", to).await);

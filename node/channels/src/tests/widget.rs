@@ -23,8 +23,8 @@ async fn ask(rig: &Rig, method: &str, name: &str, origin: &str, body: Value) -> 
 #[tokio::test]
 async fn pages_of_the_tenant_have_it_and_their_visitors_are_known_again() {
     let rig = crate::tests::rig().await;
-    let widget = json!({ "kind": "widget", "name": "shop", "document": { "origins": [SHOP], "color": "#1f6f5c" } });
-    let path = format!("/v1/admin/tenants/{OURS}/documents");
+    let widget = json!({ "kind": "widget", "name": "shop", "resource": { "origins": [SHOP], "color": "#1f6f5c" } });
+    let path = format!("/v1/admin/tenants/{OURS}/resources");
     let changes = json!({ "changes": [widget] });
     rig.admin("POST", &path, Some(changes)).await.ok();
 

@@ -15,7 +15,7 @@ use engine::actors::sink::{Sink, Subscription};
 use engine::feedback::{self, SURVEY_INVITATION};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::query::{self, is_full};
-use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyDelay, id_of};
+use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -85,7 +85,7 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
             read = item.number;
             if end.is_some() || read >= noted + CHECKPOINT_EVERY {
                 let command = Command::Checkpoint {
-                    document: id_of::<Survey>(&name),
+                    resource: id_of::<Survey>(&name),
                     expected: revision,
                     content: read.to_string().into(),
                 };
@@ -183,12 +183,12 @@ struct Sender {
 impl Sender {
     /// Returns `None` if the survey is gone or is asked in the chat.
     async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<Self>, Problem> {
-        let survey: Option<Survey> = state.document(tenant, name).await?;
+        let survey: Option<Survey> = state.resource(tenant, name).await?;
         let Some((later, survey)) = survey.and_then(|survey| Some((survey.delayed.clone()?, survey))) else {
             return Ok(None);
         };
         let mut campaign: Campaign = state
-            .document(tenant, &later.campaign)
+            .resource(tenant, &later.campaign)
             .await?
             .ok_or_else(Problem::internal)?;
         if !Template::parse(&campaign.text).is_ok_and(|template| template.uses("link")) {
@@ -229,7 +229,7 @@ impl Sender {
             return Ok(None);
         }
         let account = &self.campaign.account;
-        let account: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
+        let account: ChannelAccount = state.resource(tenant, account).await?.ok_or_else(Problem::internal)?;
         let (customer, _) = integrations::customer(state, tenant, &view).await?;
         let is_email = registry::capabilities(&account).address_kind == AddressKind::Email;
         let by_mail = customer["email"].as_str().filter(|_| is_email);

@@ -10,20 +10,20 @@ use serde_json::{Value, json};
 use testing::{Got, OURS, QUEUE, Rig, agent, customer, supervisor};
 
 impl Rig {
-    async fn document(&self, kind: &str, name: &str, said: Value) -> Got {
-        let path = format!("/v1/admin/tenants/{OURS}/documents/{kind}/{name}");
+    async fn resource(&self, kind: &str, name: &str, said: Value) -> Got {
+        let path = format!("/v1/admin/tenants/{OURS}/resources/{kind}/{name}");
         self.admin("PUT", &path, Some(said)).await
     }
 
     pub(super) async fn with_pigeons(&self) {
-        self.document("secret", "key", json!({"value": "ours"})).await.ok();
+        self.resource("secret", "key", json!({"value": "ours"})).await.ok();
         let pigeon = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"}, "country": "81",
             "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
             "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
             "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
         }});
-        self.document("channel", "pigeon", pigeon).await.ok();
+        self.resource("channel", "pigeon", pigeon).await.ok();
     }
 
     pub(super) async fn writes(&self, id: u32, from: &str, text: &str) {
@@ -104,12 +104,12 @@ async fn a_shop_shows_orders_and_takes_notes() {
             "notes": {"url": format!("'{address}/notes'"), "body": "{'to': answer.id, 'note': agent + ': ' + text}"},
         })
     };
-    rig.document("integration", "shop", system(&address)).await.ok();
-    rig.document("integration", "away", system("http://127.0.0.1:1"))
+    rig.resource("integration", "shop", system(&address)).await.ok();
+    rig.resource("integration", "away", system("http://127.0.0.1:1"))
         .await
         .ok();
     let wrong = json!({"lookup": {"url": "'x'", "cards": "anser.orders"}});
-    assert_eq!(rig.document("integration", "wrong", wrong).await.status, 422);
+    assert_eq!(rig.resource("integration", "wrong", wrong).await.status, 422);
 
     let (id, _) = rig.anns_with_aiko().await;
     let path = format!("/v1/conversations/{id}/system");
@@ -155,14 +155,14 @@ async fn a_shop_shows_orders_and_takes_notes() {
 async fn nobody_is_written_to_who_does_not_want_it() {
     let rig = crate::tests::rig().await;
     rig.with_pigeons().await;
-    rig.document("customer_field", "offers", json!({"type": "bool"}))
+    rig.resource("customer_field", "offers", json!({"type": "bool"}))
         .await
         .ok();
     let campaign = json!({
         "account": "pigeon", "text": "Good day, {{ name }}.", "consent_field": "offers", "time_zone": "UTC", "start_time": "00:00", "end_time": "23:59",
         "queue": QUEUE, "per_minute_max": 60000,
     });
-    rig.document("campaign", "october", campaign).await.ok();
+    rig.resource("campaign", "october", campaign).await.ok();
     let path = format!("/v1/admin/tenants/{OURS}/campaigns/october/messages");
     let send = async |values: Value| {
         let body = json!({"address": "090-1111-2222", "values": values});
@@ -219,7 +219,7 @@ async fn a_conversation_is_mailed_to_its_customer() {
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "no_mailbox"));
     let mail = json!({"channel": "web_chat", "email": {"address": "support@shop.example", "name": "The shop", "smtp": "smtp://127.0.0.1:9"}});
-    rig.document("channel", "mail", mail).await.ok();
+    rig.resource("channel", "mail", mail).await.ok();
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "invalid_value"), "nobody knows where to");
     let to = json!({"address": "ann@example.org"});

@@ -14,7 +14,7 @@ async fn served(ago_ms: u64) -> (Rig, String, String) {
     rig.node.began_ms.store(now_ms() - ago_ms, Ordering::Relaxed);
     let questions =
         json!([{"name": "recommend", "type": "nps"}, {"name": "why"}, {"name": "solved", "choices": ["yes"]}]);
-    let path = format!("/v1/admin/tenants/{OURS}/documents/survey/after");
+    let path = format!("/v1/admin/tenants/{OURS}/resources/survey/after");
     rig.admin("PUT", &path, Some(json!({"questions": questions})))
         .await
         .ok();

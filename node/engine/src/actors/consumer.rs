@@ -11,9 +11,9 @@ use std::time::Instant;
 
 use futures::FutureExt;
 use parking_lot::Mutex;
-use routing::documents::DocumentId;
 use routing::event::{Event, TenantEvent};
 use routing::ids::{ConversationId, TenantId};
+use routing::resources::ResourceId;
 use runtime::keyed_mutex::OneAtATime;
 use runtime::metrics;
 use runtime::workers::RestartPolicy;
@@ -42,12 +42,12 @@ pub struct Consumer {
     /// Tenants with a running subscription. Events of other tenants never reach the consumer, except changes to resources.
     subscribed: Mutex<BTreeSet<TenantId>>,
     /// Makes a subscription wait for its predecessor, which may still be finishing a delivery.
-    exclusive: OneAtATime<(TenantId, DocumentId)>,
+    exclusive: OneAtATime<(TenantId, ResourceId)>,
 }
 
 /// The subscriptions of one tenant.
 struct Subscriptions {
-    running: HashMap<DocumentId, Running>,
+    running: HashMap<ResourceId, Running>,
     changes: broadcast::Sender<Changes>,
 }
 
@@ -88,7 +88,7 @@ impl Consumer {
     pub fn offer(&self, batches: &[Arc<EventBatch>]) {
         let subscribed = self.subscribed.lock();
         let is_relevant =
-            |one: &TenantEvent| matches!(one.event, Event::Document(_)) || subscribed.contains(&one.tenant);
+            |one: &TenantEvent| matches!(one.event, Event::Resource(_)) || subscribed.contains(&one.tenant);
         for batch in batches.iter().filter(|batch| batch.events.iter().any(is_relevant)) {
             // There is no receiver while the consumer restarts, and it then reads the state.
             let _ = self.batches.send(batch.clone());
@@ -146,7 +146,7 @@ impl Consumer {
         let mut reconfigured = BTreeSet::new();
         let mut changed: HashMap<TenantId, Changes> = HashMap::new();
         for TenantEvent { tenant, event } in &batch.events {
-            if matches!(event, Event::Document(_)) {
+            if matches!(event, Event::Resource(_)) {
                 reconfigured.insert(*tenant);
             }
             let changes = changed.entry(*tenant).or_default();
@@ -215,15 +215,15 @@ impl Consumer {
     }
 
     /// Returns each resource that needs a subscription, with its sink and the versions that the subscription depends on.
-    fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, DocumentId, Vec<u64>)> {
+    fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, ResourceId, Vec<u64>)> {
         let state = self.leader.state.read();
         let mut found = Vec::new();
         let Some(tenant) = state.tenant(tenant) else {
             return found;
         };
         for sink in self.sinks.iter() {
-            for (resource, version) in tenant.documents(sink.kind(), "") {
-                let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.documents(kind, ""));
+            for (resource, version) in tenant.resources(sink.kind(), "") {
+                let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.resources(kind, ""));
                 let versions = dependencies.map(|(_, version)| version).chain([version]).collect();
                 found.push((sink.clone(), resource.clone(), versions));
             }

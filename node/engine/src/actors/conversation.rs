@@ -12,8 +12,8 @@ use std::time::Duration;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, Reader};
-use routing::documents::DocumentId;
 use routing::ids::{ConversationId, TenantId};
+use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::effect::Effect;
@@ -47,7 +47,7 @@ pub enum ConversationMessage {
     /// A side effect to run.
     Effect(Effect),
     /// The running effect for this destination has ended.
-    EffectDone(Arc<DocumentId>),
+    EffectDone(Arc<ResourceId>),
     /// No effect has arrived for a while.
     LingerOver,
 }
@@ -68,7 +68,7 @@ pub struct ConversationState {
     nodes: BTreeMap<NodeId, Listeners>,
     absences: u64,
     /// For each destination with a running effect, the effects that wait behind it.
-    effects: BTreeMap<Arc<DocumentId>, VecDeque<Effect>>,
+    effects: BTreeMap<Arc<ResourceId>, VecDeque<Effect>>,
     linger: Option<AbortOnDropHandle<()>>,
 }
 
@@ -175,7 +175,7 @@ impl Conversation {
     }
 
     fn effect_done(
-        destination: &DocumentId,
+        destination: &ResourceId,
         myself: &ActorRef<Posted<ConversationMessage>>,
         state: &mut ConversationState,
     ) {

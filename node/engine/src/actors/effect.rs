@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use routing::documents::DocumentId;
 use routing::ids::{ConversationId, TenantId};
+use routing::resources::ResourceId;
 use runtime::metrics;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -36,7 +36,7 @@ pub enum EffectError {
 /// An effect on its way through the conversation's actor. Dropping it tells the sink to submit it again.
 pub struct Effect {
     /// The resource that the effect belongs to. Effects of one conversation and destination run one at a time, in order.
-    pub(super) destination: Arc<DocumentId>,
+    pub(super) destination: Arc<ResourceId>,
     /// Performs the effect and sends the result to the sink. It catches the effect's panics.
     pub(super) work: BoxFuture<'static, ()>,
 }
@@ -48,7 +48,7 @@ pub struct Effects {
     pub(super) term_ended: CancellationToken,
     pub(super) tenant: TenantId,
     pub(super) kind: &'static str,
-    pub(super) destination: Arc<DocumentId>,
+    pub(super) destination: Arc<ResourceId>,
 }
 
 impl Effects {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::shards::Lane;
-use policy::documents::RetentionRule;
+use policy::resources::RetentionRule;
 use routing::command::Command;
 use routing::ids::{ConversationId, Millis, TenantId};
 use runtime::error::EngineError;
@@ -67,10 +67,10 @@ fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
     let mut old = Vec::new();
     for (tenant, keys) in tenants {
         let rules = Replica::new(&leader.state, &*leader.shards.rows(), leader.shard, tenant)?.retention_rules()?;
-        for document in rules {
-            let said = document.body.as_deref().map(serde_json::from_str::<RetentionRule>);
+        for resource in rules {
+            let said = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>);
             let Some(Ok(said)) = said else { continue };
-            let rule = said.number(&document.document.name);
+            let rule = said.number(&resource.resource.name);
             let before_ms = now_ms.saturating_sub(Millis::from(said.retention_days) * DAY_MS) / STEP_MS * STEP_MS;
             // The newest that there can be among them.
             let Some(newest_ms) = before_ms.checked_sub(1) else {

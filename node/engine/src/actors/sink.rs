@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use routing::documents::DocumentId;
 use routing::ids::{ConversationId, TenantId};
+use routing::resources::ResourceId;
 use runtime::error::EngineError;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -58,7 +58,7 @@ pub struct Subscription {
     /// The tenant that owns the resource.
     pub tenant: TenantId,
     /// The resource.
-    pub resource: DocumentId,
+    pub resource: ResourceId,
     /// Hands effects to conversation actors.
     pub effects: Effects,
     /// Whether this run follows a change to the resource or its dependencies, as opposed to a failure or a new term.

@@ -16,7 +16,7 @@ use cluster::transport::NodeId;
 use foldhash::HashMap;
 use futures::future::join_all;
 use parking_lot::RwLock;
-use policy::documents::{Document, RedactionRule, Redactor};
+use policy::resources::{RedactionRule, Redactor, Resource};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
 use routing::customers::{Known as Told, Verdict};
 use routing::ids::TenantId;
@@ -26,7 +26,7 @@ use runtime::error::EngineError;
 use super::Engine;
 use crate::feedback::SURVEY_INVITATION;
 use crate::rpc::MASKS;
-use crate::service::commands::documents_of;
+use crate::service::commands::resources_of;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
 const KEPT: Duration = Duration::from_secs(1);
@@ -44,17 +44,17 @@ struct Known {
     masks: Arc<Redactor>,
     mark: Mark,
     asked: Instant,
-    /// The version of all documents at which this node's replica last had that mark.
+    /// The version of all resources at which this node's replica last had that mark.
     held_at: AtomicU64,
 }
 
 impl Known {
     fn holds_in(&self, tenant: &Tenant) -> bool {
-        let version = tenant.documents_version();
+        let version = tenant.resources_version();
         if self.held_at.load(Ordering::Relaxed) == version {
             return true;
         }
-        let holds = self.mark == mark(tenant.documents(RedactionRule::KIND, "").map(|(_, version)| version));
+        let holds = self.mark == mark(tenant.resources(RedactionRule::KIND, "").map(|(_, version)| version));
         if holds {
             self.held_at.store(version, Ordering::Relaxed);
         }
@@ -127,10 +127,10 @@ fn answers(told: &mut Told) -> Vec<&mut String> {
 
 /// Whether it changes masks.
 pub(super) fn are_set(command: &Command) -> bool {
-    let Command::ChangeDocuments { changes, .. } = command else {
+    let Command::ChangeResources { changes, .. } = command else {
         return false;
     };
-    changes.iter().any(|change| change.document.kind == RedactionRule::KIND)
+    changes.iter().any(|change| change.resource.kind == RedactionRule::KIND)
 }
 
 impl Engine {
@@ -168,9 +168,9 @@ impl Engine {
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
     async fn read_masks(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
-        let documents = documents_of(self, tenant, RedactionRule::KIND).await?;
-        let mark = mark(documents.iter().map(|document| document.version));
-        let said = documents.iter().filter_map(|document| document.body.as_deref());
+        let resources = resources_of(self, tenant, RedactionRule::KIND).await?;
+        let mark = mark(resources.iter().map(|resource| resource.version));
+        let said = resources.iter().filter_map(|resource| resource.body.as_deref());
         let masks: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
         let masks = Arc::new(masks.map_err(|error| EngineError::Internal(error.to_string()))?);
         let mut known = self.inner.masks.0.write();

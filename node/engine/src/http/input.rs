@@ -7,7 +7,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
-use policy::document::{self, Fault, NoNames, json_tree};
+use policy::schema_reader::{self, Fault, NoNames, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::JSON_WHOLE_MAX;
 use runtime::limits::{BODY_DEADLINE, REQUEST_MAX_BYTES};
@@ -157,7 +157,7 @@ fn is_json(headers: &HeaderMap) -> bool {
 /// Reads JSON by the schema of its type, which is what the API's description says; everything that is wrong is told, with its place.
 pub fn parse<T: ToSchema + DeserializeOwned + 'static>(bytes: &[u8]) -> Result<T, Problem> {
     let mut faults = Vec::new();
-    let read = document::read(&tree_of(bytes)?, &NoNames, &mut faults);
+    let read = schema_reader::read(&tree_of(bytes)?, &NoNames, &mut faults);
     read.ok_or_else(|| faults.into_iter().collect())
 }
 

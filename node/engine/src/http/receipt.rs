@@ -14,7 +14,7 @@ pub struct ReceiptBody {
     pub at_ms: u64,
     /// The conversation that it made or touched.
     pub conversation: Option<ConversationId>,
-    /// The entry that it made; of documents, their version.
+    /// The entry that it made; of resources, their version.
     pub seq: Option<u64>,
     /// The epoch that it made or confirmed.
     pub epoch: Option<u64>,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use routing::command::Value;
-use routing::documents::DocumentVersion;
 use routing::event::{ConversationView, Entry, EntryKind};
+use routing::resources::ResourceVersion;
 use runtime::limits::PAGE_TEXT_BYTES;
 
 /// A row of a paginated output.
@@ -63,7 +63,7 @@ impl Paged for String {
     }
 }
 
-impl Paged for DocumentVersion {
+impl Paged for ResourceVersion {
     fn text_bytes(&self) -> usize {
         self.body.as_deref().map_or(0, str::len)
     }

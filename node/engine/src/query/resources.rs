@@ -1,27 +1,27 @@
 //! Queries for configuration resources.
 
-use policy::documents::{Document as _, RetentionRule};
+use policy::resources::{Resource as _, RetentionRule};
 use protocol::limits::PAGE_MAX;
-use routing::documents::{DocumentId, DocumentVersion};
+use routing::resources::{ResourceId, ResourceVersion};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
 use super::page::page_read;
 use super::replica::{Replica, internal};
-use crate::store::tables::{DOCUMENTS, document_key, open_plain};
+use crate::store::tables::{RESOURCES, open_plain, resource_key};
 
 /// Returns one version of a resource.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Resource {
     /// The resource's kind and name.
-    pub id: DocumentId,
+    pub id: ResourceId,
     /// The version, or `None` for the current one.
     pub version: Option<u64>,
 }
 
 impl Resource {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<DocumentVersion>, EngineError> {
-        let current = replica.with_tenant(|tenant| tenant.document(&self.id))?;
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<ResourceVersion>, EngineError> {
+        let current = replica.with_tenant(|tenant| tenant.resource(&self.id))?;
         match self.version.or(current) {
             Some(version) => replica.resource(&self.id, version),
             None => Ok(None),
@@ -41,7 +41,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<DocumentVersion>, EngineError> {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ResourceVersion>, EngineError> {
         replica.resources(&self.kind, &self.after, self.limit.clamp(1, PAGE_MAX))
     }
 }
@@ -50,7 +50,7 @@ impl Resources {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ResourceVersions {
     /// The resource's kind and name.
-    pub id: DocumentId,
+    pub id: ResourceId,
     /// The last version of the previous page, or 0.
     pub after: u64,
     /// The maximum page size.
@@ -58,33 +58,33 @@ pub struct ResourceVersions {
 }
 
 impl ResourceVersions {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<DocumentVersion>, EngineError> {
-        let key = |version| document_key(replica.tenant, &self.id, version);
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ResourceVersion>, EngineError> {
+        let key = |version| resource_key(replica.tenant, &self.id, version);
         let (from, until) = (key(self.after.saturating_add(1)), key(u64::MAX));
-        let found = replica.scan(DOCUMENTS, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
+        let found = replica.scan(RESOURCES, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
         page_read(found.iter().map(|(_, row)| open_plain(row)), self.limit).map_err(internal)
     }
 }
 
 /// Returns the checkpoint of a resource, such as a webhook's position in the feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Checkpoint(pub DocumentId);
+pub struct Checkpoint(pub ResourceId);
 
 impl Checkpoint {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<routing::documents::Checkpoint>, EngineError> {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<routing::resources::Checkpoint>, EngineError> {
         replica.with_tenant(|tenant| tenant.checkpoint(&self.0).cloned())
     }
 }
 
 impl Replica<'_> {
     /// Returns the tenant's retention rules, ordered by name.
-    pub(crate) fn retention_rules(&self) -> Result<Vec<DocumentVersion>, EngineError> {
+    pub(crate) fn retention_rules(&self) -> Result<Vec<ResourceVersion>, EngineError> {
         self.resources(RetentionRule::KIND, "", PAGE_MAX)
     }
 
-    pub(super) fn resources(&self, kind: &str, after: &str, limit: usize) -> Result<Vec<DocumentVersion>, EngineError> {
+    pub(super) fn resources(&self, kind: &str, after: &str, limit: usize) -> Result<Vec<ResourceVersion>, EngineError> {
         let current = self.with_tenant(|tenant| {
-            let page = tenant.documents(kind, after).take(limit);
+            let page = tenant.resources(kind, after).take(limit);
             page.map(|(id, version)| (id.clone(), version)).collect::<Vec<_>>()
         })?;
         let rows = current
@@ -93,8 +93,8 @@ impl Replica<'_> {
         page_read(rows, limit)
     }
 
-    fn resource(&self, id: &DocumentId, version: u64) -> Result<Option<DocumentVersion>, EngineError> {
-        let row = self.get(DOCUMENTS, &document_key(self.tenant, id, version))?;
+    fn resource(&self, id: &ResourceId, version: u64) -> Result<Option<ResourceVersion>, EngineError> {
+        let row = self.get(RESOURCES, &resource_key(self.tenant, id, version))?;
         row.map(|row| open_plain(&row)).transpose().map_err(internal)
     }
 }

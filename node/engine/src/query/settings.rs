@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use policy::documents::{Assistant, Document as _};
+use policy::resources::{Assistant, Resource as _};
 use policy::rules::fallback;
 use routing::command::Principal;
-use routing::documents::DocumentVersion;
 use routing::ids::{AgentId, CalendarId, Millis, QueueId, SkillName};
+use routing::resources::ResourceVersion;
 use routing::settings::{AgentSettings, Classification, PolicyVersion, QueueSettings, Rule};
 use routing::state::Tenant;
 use routing::view::QueueView;
@@ -69,9 +69,9 @@ pub struct RuleSet {
     /// The classification to use if no rule matches.
     pub fallback: Option<Classification>,
     /// The retention rules, ordered by name.
-    pub retention: Vec<DocumentVersion>,
+    pub retention: Vec<ResourceVersion>,
     /// The first assistant by name.
-    pub assistant: Option<DocumentVersion>,
+    pub assistant: Option<ResourceVersion>,
 }
 
 impl Rules {

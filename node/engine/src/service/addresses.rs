@@ -1,7 +1,7 @@
 //! Customer addresses on channels.
 
 use async_trait::async_trait;
-use policy::documents::ChannelAccount;
+use policy::resources::ChannelAccount;
 use protocol::access::Identity;
 use routing::channels::{Reach, provider_id};
 use routing::ids::{CustomerId, TenantId};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use policy::documents::RetentionRule;
+use policy::resources::RetentionRule;
 use policy::rules::{Classified, ClassifyError, Wishes, split_draw};
-use routing::documents::DocumentVersion;
 use routing::ids::TenantId;
 use routing::keys::RuleNumber;
+use routing::resources::ResourceVersion;
 use routing::settings::Classification;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -30,7 +30,7 @@ pub trait Labeler: Send + Sync {
         &self,
         core: &dyn Core,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
     ) -> Result<(), Problem>;
 
@@ -39,7 +39,7 @@ pub trait Labeler: Send + Sync {
         &self,
         core: &dyn Core,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
         classification: &mut Classification,
     );
@@ -81,7 +81,7 @@ pub async fn classify(
     let queue = classification.queues.first();
     let kept_by = retention.iter().find_map(|rule| {
         let said: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
-        let number = said.number(&rule.document.name);
+        let number = said.number(&rule.resource.name);
         (number != RuleNumber::default() && said.fits(queue, &start.channel)).then_some(number)
     });
     start.conversation = kept_by.unwrap_or_default().keeps(start.conversation);

@@ -15,10 +15,10 @@ use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use protocol::limits::PAGE_MAX;
 use routing::channels::OutboundStart;
 use routing::command::{Command, IdempotencyKey};
-use routing::documents::DocumentVersion;
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, TenantId};
 use routing::rejection::Rejection;
+use routing::resources::ResourceVersion;
 use routing::settings::{AgentSettings, Classification};
 use runtime::clock;
 use runtime::error::EngineError;
@@ -186,12 +186,12 @@ pub async fn view(
     Ok(view)
 }
 
-/// All documents of a kind, by name.
-pub async fn documents_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Result<Vec<DocumentVersion>, EngineError> {
-    let mut all: Vec<DocumentVersion> = Vec::new();
+/// All resources of a kind, by name.
+pub async fn resources_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Result<Vec<ResourceVersion>, EngineError> {
+    let mut all: Vec<ResourceVersion> = Vec::new();
     loop {
         let (kind, limit) = (kind.to_owned(), PAGE_MAX);
-        let after = all.last().map_or_else(String::new, |last| last.document.name.clone());
+        let after = all.last().map_or_else(String::new, |last| last.resource.name.clone());
         let found = core.query(tenant, query::Resources { kind, after, limit }).await?;
         let is_last = !is_full(&found, limit);
         all.extend(found);

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use policy::documents::{ChannelAccount, Secret};
 use policy::lint::{Agents, Finding, lint_channels};
+use policy::resources::{ChannelAccount, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
 use routing::event::{Entry, EntryKind};
@@ -13,10 +13,10 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::documents_of;
+use super::commands::resources_of;
 use crate::query::{self, is_full};
 
-/// What these documents of the kind `secret` say, by their names.
+/// What these resources of the kind `secret` say, by their names.
 pub async fn secrets_of(
     state: &AppState,
     tenant: TenantId,
@@ -24,7 +24,7 @@ pub async fn secrets_of(
 ) -> Result<HashMap<String, Secret>, Problem> {
     let mut secrets = HashMap::new();
     for name in names {
-        if let Some(found) = state.document(tenant, name).await? {
+        if let Some(found) = state.resource(tenant, name).await? {
             secrets.insert(name.to_owned(), found);
         }
     }
@@ -45,9 +45,9 @@ pub async fn channel_findings(
     policy: &Policy,
     agents: &Agents,
 ) -> Result<Vec<Finding>, Problem> {
-    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
-    let accounts: Vec<_> = (documents.into_iter())
-        .filter_map(|one| Some((one.document.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
+    let resources = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts: Vec<_> = (resources.into_iter())
+        .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
         .collect();
     Ok(lint_channels(policy, agents, &accounts))
 }

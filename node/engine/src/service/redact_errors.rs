@@ -147,7 +147,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RemoveCalendar { .. }
         | Command::ExtendCalendar { .. }
         | Command::ExtendDays { .. }
-        | Command::ChangeDocuments { .. }
+        | Command::ChangeResources { .. }
         | Command::Checkpoint { .. }
         | Command::LearnOfCustomers { .. }
         | Command::Identify { .. }

@@ -3,31 +3,31 @@
 //! | First byte | What follows |
 //! |---|---|
 //! | 2 | the [`Envelope`] in binary |
-//! | 3 | for settings: the tenant, the key, and the command as a deflated document ([`routing::document`]) |
+//! | 3 | for settings: the tenant, the key, and the command as deflated JSON ([`routing::json_encoding`]) |
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::limits::COMMAND_MAX_BYTES;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
-use routing::document;
 use routing::ids::TenantId;
-use runtime::limits::DOCUMENT_MAX_BYTES;
+use routing::json_encoding;
+use runtime::limits::JSON_COMMAND_MAX_BYTES;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-const DOCUMENT_SCHEMA: u16 = 3;
+const JSON_COMMAND_SCHEMA: u16 = 3;
 /// Of deflate, 0–10: half a megabyte of queues in some milliseconds, and most of what more would save.
 const EFFORT: u8 = 6;
 /// Most commands are shorter. To find a command's size costs half as much as to write it.
 const COMMAND_USUAL_BYTES: usize = 512;
 
-/// What stands for a command that is a document.
+/// What stands for a command that is encoded as JSON.
 type Sealed = (u16, TenantId, Option<IdempotencyKey>, Bytes);
 
 /// Encodes a command for the log.
 ///
 /// # Errors
-/// The document is larger than [`DOCUMENT_MAX_BYTES`]: its size.
+/// The JSON is larger than [`JSON_COMMAND_MAX_BYTES`]: its size.
 pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Bytes, usize> {
     if !command.is_settings() {
         let envelope = Envelope {
@@ -40,20 +40,25 @@ pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -
         codec::encode_into(&mut bytes, &envelope);
         return Ok(bytes.into());
     }
-    let sealed: Sealed = (DOCUMENT_SCHEMA, tenant, key, pack(&command, DOCUMENT_MAX_BYTES)?);
+    let sealed: Sealed = (
+        JSON_COMMAND_SCHEMA,
+        tenant,
+        key,
+        pack(&command, JSON_COMMAND_MAX_BYTES)?,
+    );
     Ok(codec::encode(&sealed))
 }
 
-/// A deflated document.
+/// Deflated JSON.
 ///
 /// # Errors
 /// It is larger than `most`, before it is deflated: its size.
 pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
     // A type without a form in JSON would be a mistake in the type, and would show in the first test.
-    let document = document::write(value).unwrap_or_default();
-    match document.len() > most {
-        true => Err(document.len()),
-        false => Ok(miniz_oxide::deflate::compress_to_vec(&document, EFFORT).into()),
+    let json = json_encoding::write(value).unwrap_or_default();
+    match json.len() > most {
+        true => Err(json.len()),
+        false => Ok(miniz_oxide::deflate::compress_to_vec(&json, EFFORT).into()),
     }
 }
 
@@ -61,17 +66,17 @@ pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
 /// only because a reply never changes replicated state.
 ///
 /// # Errors
-/// The bytes are not a deflated document of this type, or inflate to more than `most` bytes.
+/// The bytes are not deflated JSON of this type, or inflate to more than `most` bytes.
 pub fn unpack<T: DeserializeOwned>(packed: &[u8], most: usize) -> Result<T, CodecError> {
-    serde_json::from_slice(&inflate(packed, most)?).map_err(malformed_document)
+    serde_json::from_slice(&inflate(packed, most)?).map_err(malformed_json)
 }
 
 fn inflate(packed: &[u8], most: usize) -> Result<Vec<u8>, CodecError> {
-    miniz_oxide::inflate::decompress_to_vec_with_limit(packed, most).map_err(malformed_document)
+    miniz_oxide::inflate::decompress_to_vec_with_limit(packed, most).map_err(malformed_json)
 }
 
-fn malformed_document(error: impl std::fmt::Display) -> CodecError {
-    CodecError::Malformed(format!("a document: {error}"))
+fn malformed_json(error: impl std::fmt::Display) -> CodecError {
+    CodecError::Malformed(format!("JSON: {error}"))
 }
 
 /// Decodes the output of [`encode`].
@@ -82,15 +87,15 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
     // The codec writes a small number in one byte.
     match bytes.first().copied().map(u16::from) {
         Some(COMMAND_SCHEMA) => codec::decode(bytes, COMMAND_MAX_BYTES),
-        Some(DOCUMENT_SCHEMA) => of_document(bytes),
+        Some(JSON_COMMAND_SCHEMA) => decode_json(bytes),
         Some(schema) => Err(CodecError::Malformed(format!("unknown command schema {schema}"))),
         None => Err(CodecError::Malformed("empty command".to_owned())),
     }
 }
 
-fn of_document(bytes: &[u8]) -> Result<Envelope, CodecError> {
+fn decode_json(bytes: &[u8]) -> Result<Envelope, CodecError> {
     let (_, tenant, key, packed): Sealed = codec::decode(bytes, COMMAND_MAX_BYTES)?;
-    let command = document::read(&inflate(&packed, DOCUMENT_MAX_BYTES)?).map_err(malformed_document)?;
+    let command = json_encoding::read(&inflate(&packed, JSON_COMMAND_MAX_BYTES)?).map_err(malformed_json)?;
     Ok(Envelope {
         schema: COMMAND_SCHEMA,
         tenant,
@@ -121,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_documents_and_everything_is_read_back() {
+    fn settings_are_json_and_everything_is_read_back() {
         let put = |name: &str| Command::PutTenant { name: name.to_owned() };
         for (command, begins_with) in [(policy(3), 3), (put("acme"), 2)] {
             let key = Some(IdempotencyKey {
@@ -149,12 +154,12 @@ mod tests {
     }
 
     #[test]
-    fn a_document_that_unpacks_to_too_much_is_refused() {
+    fn json_that_unpacks_to_too_much_is_refused() {
         let deflated = Bytes::from(miniz_oxide::deflate::compress_to_vec(
-            &vec![b' '; DOCUMENT_MAX_BYTES + 1],
+            &vec![b' '; JSON_COMMAND_MAX_BYTES + 1],
             EFFORT,
         ));
-        let sealed: Sealed = (DOCUMENT_SCHEMA, TenantId(1), None, deflated);
+        let sealed: Sealed = (JSON_COMMAND_SCHEMA, TenantId(1), None, deflated);
         assert!(decode(&codec::encode(&sealed)).is_err());
     }
 }

@@ -27,9 +27,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::codec;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
-    Sealer, address_key, conversation_key, document_key, entry_key, fact_key, feed_key, feedback_key, file_key,
-    part_key, plain, presence_key, report_key, visit_key,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS, RESOURCES,
+    Sealer, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
+    presence_key, report_key, resource_key, visit_key,
 };
 use crate::actors::applied_events::EventFeed;
 
@@ -183,9 +183,9 @@ impl Writing<'_> {
                     self.put(REPORTS, row, Some(plain(&(key, figures))));
                     reported += 1;
                 }
-                Event::Document(version) => {
-                    let key = document_key(tenant, &version.document, version.version);
-                    self.put(DOCUMENTS, key, Some(plain(version)));
+                Event::Resource(version) => {
+                    let key = resource_key(tenant, &version.resource, version.version);
+                    self.put(RESOURCES, key, Some(plain(version)));
                 }
                 Event::FilePart {
                     file,

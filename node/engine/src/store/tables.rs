@@ -22,9 +22,9 @@ use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
 use foldhash::HashMap;
-use routing::documents::DocumentId;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
 use routing::keys::{CustomerNumber, Keys, Place, Seed};
+use routing::resources::ResourceId;
 use runtime::limits::ROW_KEYS_READY_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -40,8 +40,8 @@ pub const PRESENCES: u8 = 3;
 pub const REPORTS: u8 = 4;
 /// The table of feeds: (tenant, number) → when, and what it refers to. A table of runs.
 pub const FEED: u8 = RUN_TABLES_FROM + 1;
-/// The table of documents: (tenant, document, version) → what it said from then on.
-pub const DOCUMENTS: u8 = 5;
+/// The table of resources: (tenant, resource, version) → what it said from then on.
+pub const RESOURCES: u8 = 5;
 /// The table of customers: (tenant, their number, fact or visit, …) → what was told of them, or who began that conversation.
 pub const CUSTOMERS: u8 = 6;
 /// The table of addresses: (tenant, number of channel and address, index, place) → whose it is from then on, or is no longer.
@@ -92,10 +92,10 @@ pub fn feed_key(tenant: TenantId, number: u64) -> Vec<u8> {
     key
 }
 
-/// Key of a version of a document.
-pub fn document_key(tenant: TenantId, document: &DocumentId, version: u64) -> Vec<u8> {
+/// Key of a version of a resource.
+pub fn resource_key(tenant: TenantId, resource: &ResourceId, version: u64) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
-    for part in [&document.kind, &document.name] {
+    for part in [&resource.kind, &resource.name] {
         // No control character is in them.
         key.extend_from_slice(part.as_bytes());
         key.push(0);

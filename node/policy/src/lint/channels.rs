@@ -6,10 +6,10 @@ use routing::ids::{Channel, CustomerId, QueueId};
 use routing::settings::{EscalateAction, Policy};
 
 use super::{Agents, Finding, Look, Thing, spot};
-use crate::documents::ChannelAccount;
+use crate::resources::ChannelAccount;
 use crate::rules::{Classifier, Situation, Wishes, fallback_of};
 
-/// A channel account: the name of its document, and its settings.
+/// A channel account: the name of its resource, and its settings.
 pub type Account = (String, ChannelAccount);
 
 /// Returns the warning `channel_without_agents` for each account whose messages no agent would be offered, in the order of

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use routing::document::{Duration, SkillLevel};
 use routing::ids::{Channel, QueueId, SkillName};
+use routing::json_encoding::{Duration, SkillLevel};
 use routing::settings::{AgentSettings, AssignmentRate, Capacity, ChannelCapacity, Membership};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use routing::document::Duration;
 use routing::ids::{CalendarId, QueueId, SkillName};
+use routing::json_encoding::Duration;
 use routing::settings::{
     Calendar, CalendarException, CalendarSettings, CrossQueue, Policy, QueueSettings, RoutingSettings, WeeklyHours,
 };
@@ -28,7 +28,7 @@ pub struct RoutingBody {
     #[schema(value_type = Duration)]
     pub fcr_window_ms: u64,
     /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
-    #[serde(skip_serializing_if = "routing::document::is_default")]
+    #[serde(skip_serializing_if = "routing::json_encoding::is_default")]
     #[schema(maximum = 65535)]
     pub open_per_channel: u16,
 }

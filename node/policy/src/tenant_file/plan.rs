@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use routing::documents::DocumentId;
 use routing::ids::{AgentId, CalendarId, QueueId};
+use routing::resources::ResourceId;
 use routing::settings::{
     AgentSettings, Calendar, Classification, ClosingAction, EscalateAction, Policy, QueueSettings, Rule, WhenClosed,
 };
 use serde_json::Value;
 
 use super::TenantFile;
-use crate::document::{Kind, Names};
-use crate::documents::{self, ChannelAccount, Document};
 use crate::lint::Account;
+use crate::resources::{self, ChannelAccount, Resource};
+use crate::schema_reader::{Kind, Names};
 use protocol::login::Login;
 use protocol::token::TenantKey;
 
@@ -40,14 +40,14 @@ pub struct Plan {
     pub keys: Vec<TenantKey>,
     /// How staff signs in, if the file says it.
     pub login: Option<Login>,
-    /// What each document says, as JSON.
-    pub documents: Vec<(DocumentId, Value)>,
+    /// What each resource says, as JSON.
+    pub resources: Vec<(ResourceId, Value)>,
 }
 
 impl Plan {
-    /// Returns the channel accounts among the documents, in the order of the file.
+    /// Returns the channel accounts among the resources, in the order of the file.
     pub fn channel_accounts(&self) -> Vec<Account> {
-        let accounts = self.documents.iter().filter(|(id, _)| id.kind == ChannelAccount::KIND);
+        let accounts = self.resources.iter().filter(|(id, _)| id.kind == ChannelAccount::KIND);
         accounts
             .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
             .collect()
@@ -59,7 +59,7 @@ impl Plan {
 #[error("the file prefers the agent {0:?}, who is neither in it nor in the tenant")]
 pub struct PlanError(pub String);
 
-/// Ids of what documents name.
+/// Ids of what resources name.
 struct Known<'a>(&'a TenantFile, Ids<'a>);
 
 impl Names for Known<'_> {
@@ -206,14 +206,14 @@ impl TenantFile {
             agents: ids.agents.iter().copied().zip(self.agents.iter().map(agent)).collect(),
             keys: self.keys.clone(),
             login: self.login.clone(),
-            documents: self
-                .documents
+            resources: self
+                .resources
                 .iter()
                 .filter_map(|written| {
-                    let kind = documents::Kind::named(&written.document.kind)?;
+                    let kind = resources::Kind::named(&written.resource.kind)?;
                     // It has been read before, with other ids.
                     let said = kind.read(&written.item, &Known(self, ids), &mut Vec::new())?;
-                    Some((written.document.clone(), serde_json::from_str(&said.body).ok()?))
+                    Some((written.resource.clone(), serde_json::from_str(&said.body).ok()?))
                 })
                 .collect(),
         }

@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use routing::documents::DocumentId;
 use routing::ids::{AgentId, CalendarId, QueueId, SkillName};
-use routing::limits::{AGENTS_MAX, CALENDARS_MAX, DOCUMENTS_MAX, QUEUES_MAX, RULES_MAX, SKILLS_MAX};
+use routing::limits::{AGENTS_MAX, CALENDARS_MAX, QUEUES_MAX, RESOURCES_MAX, RULES_MAX, SKILLS_MAX};
 use routing::rejection::Rejection;
+use routing::resources::ResourceId;
 use routing::settings::{CalendarSettings, QueueSettings, RoutingSettings, Rule};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -14,9 +14,9 @@ use utoipa::ToSchema;
 
 use super::{Places, TenantFile, Were, Written, short};
 use crate::calendars::{self, CalendarError};
-use crate::document::{self, Fault, Kind, Names};
-use crate::documents::KINDS;
+use crate::resources::KINDS;
 use crate::rules::{RuleError, check_expression};
+use crate::schema_reader::{self, Fault, Kind, Names};
 use crate::settings::{AgentBody, CalendarBody, ClassificationBody, RoutingBody, RuleBody};
 use crate::toml_input::{Item, Mistakes, Place, Raw, Table, suggestion};
 use protocol::login::Login;
@@ -184,7 +184,7 @@ impl<'a> Reading<'a> {
     /// A part that is there once.
     fn one<T: ToSchema + DeserializeOwned + 'static>(&mut self, key: &str) -> Option<(&'a Item, T)> {
         let (_, item) = self.file.get(key)?;
-        Some((item, document::read(item, self.names, &mut self.faults)?))
+        Some((item, schema_reader::read(item, self.names, &mut self.faults)?))
     }
 
     /// Those that can be read, of a list.
@@ -192,7 +192,7 @@ impl<'a> Reading<'a> {
         let mut seen: Vec<String> = Vec::new();
         let mut read = Vec::new();
         for item in items(self.file, key) {
-            let one = document::read(item, self.names, &mut self.faults);
+            let one = schema_reader::read(item, self.names, &mut self.faults);
             read.extend(one.map(|one| (item, one)));
             let Some(name) = name_of(item) else { continue };
             if seen.contains(&name) {
@@ -211,12 +211,12 @@ impl<'a> Reading<'a> {
 
     fn parts(&mut self) {
         for (key, (_, item)) in self.file {
-            let parts = || PARTS.into_iter().chain(KINDS.map(|kind| (kind.word, DOCUMENTS_MAX)));
+            let parts = || PARTS.into_iter().chain(KINDS.map(|kind| (kind.word, RESOURCES_MAX)));
             let known = parts().find(|(part, _)| part == key);
             match (known, &item.value) {
                 (None, _) => {
                     let names: Vec<&str> = parts().map(|(part, _)| part).collect();
-                    let right = document::correction(key, &names);
+                    let right = schema_reader::correction(key, &names);
                     self.faults
                         .push(item.fault("unknown_field", format!("unknown field `{key}`"), right));
                 }
@@ -339,7 +339,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Read here for their mistakes alone.
-    fn documents(&mut self) -> Vec<Written> {
+    fn resources(&mut self) -> Vec<Written> {
         let mut written = Vec::new();
         for kind in KINDS {
             let mut seen: Vec<String> = Vec::new();
@@ -360,7 +360,7 @@ impl<'a> Reading<'a> {
                 seen.push(name.clone());
                 let kind = kind.word.to_owned();
                 written.push(Written {
-                    document: DocumentId { kind, name },
+                    resource: ResourceId { kind, name },
                     item,
                 });
             }
@@ -497,7 +497,7 @@ pub(super) fn read(mut file: Table, environment: &BTreeMap<String, String>, mist
         login: reading.login(),
         calendars: reading.calendars(),
         routing: reading.routing(),
-        documents: reading.documents(),
+        resources: reading.resources(),
         were,
         agents_elsewhere: Vec::new(),
         places,

@@ -6,7 +6,7 @@
 use routing::limits::PRIORITIES;
 
 use crate::calendars::{DAY_MINUTES, WEEKDAYS};
-use crate::document::Fault;
+use crate::schema_reader::Fault;
 use crate::toml_input::{Item, Raw, Table};
 
 type Forms = &'static [(&'static str, &'static str)];

@@ -39,8 +39,8 @@ impl fmt::Display for TenantFile {
         for rule in &self.rules {
             writeln!(f, "  rule    {:<20} {}", rule.name, rule.when)?;
         }
-        for written in &self.documents {
-            writeln!(f, "  {:<7} {}", written.document.kind, written.document.name)?;
+        for written in &self.resources {
+            writeln!(f, "  {:<7} {}", written.resource.kind, written.resource.name)?;
         }
         writeln!(
             f,

@@ -216,7 +216,7 @@ fn everything_that_can_be_said_is_read_and_written_back() {
         policy: &plan.policy,
         agents: &agents,
         with_agents: true,
-        documents: &plan.documents,
+        resources: &plan.resources,
     }
     .write();
     let again = TenantFile::parse("written", &written, NONE).unwrap_or_else(|errors| panic!("{errors}\n{written}"));

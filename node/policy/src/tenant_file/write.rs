@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use routing::documents::DocumentId;
 use routing::ids::AgentId;
+use routing::resources::ResourceId;
 use routing::settings::{AgentSettings, CalendarSettings, Policy, QueueSettings, WeeklyHours};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -26,8 +26,8 @@ pub struct Named<'a> {
     pub agents: &'a BTreeMap<AgentId, AgentSettings>,
     /// Whether agents are written down: without them it is a policy file.
     pub with_agents: bool,
-    /// What documents say.
-    pub documents: &'a [(DocumentId, Value)],
+    /// What resources say.
+    pub resources: &'a [(ResourceId, Value)],
 }
 
 fn fields(of: &impl Serialize) -> Map<String, Value> {
@@ -90,10 +90,10 @@ impl Named<'_> {
                 &Map::new(),
             );
         }
-        for (document, said) in self.documents {
+        for (resource, said) in self.resources {
             let mut said = fields(said);
-            said.insert("name".to_owned(), json!(document.name));
-            out.section(&format!("[[{}]]", document.kind), &said, &Map::new());
+            said.insert("name".to_owned(), json!(resource.name));
+            out.section(&format!("[[{}]]", resource.kind), &said, &Map::new());
         }
         out.text.trim_start().to_owned()
     }

@@ -79,7 +79,7 @@ PATCH /v1/customers/{customer}  .    -         +      +
 GET /v1/customers/{customer}/conversations  .  -  +   +
 POST /v1/customers/{customer}/merge    .  -    +      +
 POST /v1/customers/{customer}/unmerge  .  -    +      +
-GET /v1/documents/{kind}  .          -         +      +
+GET /v1/resources/{kind}  .          -         +      +
 GET /v1/me                .          +         +      +
 POST /v1/me/identify      .          +         -      -
 POST /v1/me/orders        .          +         -      -

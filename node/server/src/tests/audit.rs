@@ -58,7 +58,7 @@ async fn whoever_changes_settings_is_in_it() {
     let last = before.len() as u64;
     let tenant = format!("/v1/admin/tenants/{OURS}");
     let hello = json!({ "text": "my secret words" });
-    rig.admin("PUT", &format!("{tenant}/documents/canned_response/hello"), Some(hello))
+    rig.admin("PUT", &format!("{tenant}/resources/canned_response/hello"), Some(hello))
         .await
         .ok();
     rig.admin(
@@ -72,7 +72,7 @@ async fn whoever_changes_settings_is_in_it() {
     assert!(refused.status.is_client_error(), "{refused:?}");
     let now = records(&rig, last).await;
     let expected = [
-        json!({ "by": "admin ops", "did": "change_documents", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
+        json!({ "by": "admin ops", "did": "change_resources", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
         json!({ "by": "admin ops", "did": "put_skill", "skill": "billing", "policy_version": now[1]["policy_version"] }),
     ];
     assert_eq!(now, expected);

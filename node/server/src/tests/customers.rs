@@ -7,10 +7,10 @@ use testing::{OURS, Rig, THEIRS, agent, customer, supervisor, token};
 async fn rig() -> Rig {
     let rig = crate::tests::rig().await;
     let fields = json!({ "changes": [
-        { "kind": "customer_field", "name": "plan", "document": { "choices": ["free", "gold"] } },
-        { "kind": "customer_field", "name": "orders", "document": { "type": "number" } },
+        { "kind": "customer_field", "name": "plan", "resource": { "choices": ["free", "gold"] } },
+        { "kind": "customer_field", "name": "orders", "resource": { "type": "number" } },
     ]});
-    let path = format!("/v1/admin/tenants/{OURS}/documents");
+    let path = format!("/v1/admin/tenants/{OURS}/resources");
     rig.admin("POST", &path, Some(fields)).await.ok();
     rig
 }

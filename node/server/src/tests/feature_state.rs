@@ -12,7 +12,7 @@ async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
         ("tag/press", json!({})),
         ("channel/push", json!({ "channel": "web_chat", "push": push })),
     ] {
-        let path = format!("/v1/admin/tenants/{OURS}/documents/{resource}");
+        let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
         rig.admin("PUT", &path, Some(body)).await.ok();
     }
     let (id, _) = rig.anns_with_aiko().await;

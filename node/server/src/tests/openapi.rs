@@ -56,11 +56,11 @@ fn concrete(path: &str) -> String {
 async fn documented_paths_are_the_routed_ones() {
     let rig = crate::tests::rig().await;
     let document = document();
-    // One route serves documents of all kinds, which are described one by one.
+    // One route serves resources of all kinds, which are described one by one.
     let of_any_kind = |path: &String| {
-        let kinds = policy::documents::KINDS.iter();
+        let kinds = policy::resources::KINDS.iter();
         kinds.fold(path.clone(), |path, kind| {
-            path.replace(&format!("/documents/{}", kind.word), "/documents/{kind}")
+            path.replace(&format!("/resources/{}", kind.word), "/resources/{kind}")
         })
     };
     let paths = document["paths"].as_object().unwrap().keys();

@@ -1,15 +1,15 @@
-//! Documents: written by administrators, read by staff; and whole conversations.
+//! Resources: written by administrators, read by staff; and whole conversations.
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use testing::{API_KEY, OURS, QUEUE, Rig, agent, customer, supervisor};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/documents{rest}")
+    format!("/v1/admin/tenants/{OURS}/resources{rest}")
 }
 
 #[tokio::test]
-async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
+async fn a_resource_is_made_changed_and_removed_by_who_has_seen_it() {
     let rig = crate::tests::rig().await;
     let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
     let greeting = path("/canned_response/good%20day");
@@ -36,10 +36,10 @@ async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
     let found = rig.admin("GET", &greeting, None).await;
     assert_eq!(found.headers["etag"], "\"2\"");
     let found = found.ok();
-    assert_eq!((&found["document"], &found["version"]), (&other, &json!(2)));
+    assert_eq!((&found["resource"], &found["version"]), (&other, &json!(2)));
     assert_eq!(found["by"], "admin ops");
     let before = rig.admin("GET", &format!("{greeting}?version=1"), None).await.ok();
-    assert_eq!(before["document"], said);
+    assert_eq!(before["resource"], said);
 
     assert_eq!(
         with("DELETE", ("if-match", "1"), None).await.problem(),
@@ -48,42 +48,42 @@ async fn a_document_is_made_changed_and_removed_by_who_has_seen_it() {
     rig.admin("DELETE", &format!("{greeting}?note=old"), None).await.ok();
     assert_eq!(
         rig.admin("GET", &greeting, None).await.problem(),
-        (404, "unknown_document")
+        (404, "unknown_resource")
     );
     let all = rig.admin("GET", &format!("{greeting}/versions"), None).await.ok();
     let all: Vec<_> = all["versions"].as_array().unwrap().iter().collect();
     assert_eq!(all.len(), 3);
-    assert_eq!((&all[2]["document"], &all[2]["note"]), (&Value::Null, &json!("old")));
+    assert_eq!((&all[2]["resource"], &all[2]["note"]), (&Value::Null, &json!("old")));
 }
 
 #[tokio::test]
-async fn several_documents_change_together_or_not_at_all() {
+async fn several_resources_change_together_or_not_at_all() {
     let rig = crate::tests::rig().await;
-    let macros = |text: Value| json!({ "kind": "canned_response", "name": "hello", "document": { "text": text } });
-    let refunded = json!({ "kind": "disposition", "name": "refunded", "document": {} });
+    let macros = |text: Value| json!({ "kind": "canned_response", "name": "hello", "resource": { "text": text } });
+    let refunded = json!({ "kind": "disposition", "name": "refunded", "resource": {} });
     let wrong = json!({ "changes": [refunded, macros(json!(5))] });
     let refused = rig.admin("POST", &path(""), Some(wrong)).await;
     assert_eq!(refused.problem(), (422, "wrong_type"));
-    assert_eq!(refused.json["errors"][0]["pointer"], "/changes/1/document/text");
+    assert_eq!(refused.json["errors"][0]["pointer"], "/changes/1/resource/text");
 
     let nowhere = "que_00000000000000000000000000000099";
-    let lost = json!({ "kind": "canned_response", "name": "lost", "document": { "text": "x", "queues": [nowhere] } });
+    let lost = json!({ "kind": "canned_response", "name": "lost", "resource": { "text": "x", "queues": [nowhere] } });
     let refused = rig
         .admin("POST", &path(""), Some(json!({ "changes": [refunded, lost] })))
         .await;
     assert_eq!(refused.problem(), (404, "unknown_queue"));
     let page = |kind: &str| path(&format!("/{kind}?limit=1"));
     let none = rig.admin("GET", &page("disposition"), None).await.ok();
-    assert_eq!(none["documents"], json!([]));
+    assert_eq!(none["resources"], json!([]));
 
     let both = json!({ "changes": [refunded, macros(json!("Hello."))], "note": "the first" });
     rig.admin("POST", &path(""), Some(both)).await.ok();
     for kind in ["canned_response", "disposition"] {
         let page = rig.admin("GET", &page(kind), None).await.ok();
-        assert_eq!(page["documents"][0]["version"], 1, "{kind}");
+        assert_eq!(page["resources"][0]["version"], 1, "{kind}");
         for who in [agent("aiko"), supervisor()] {
-            let seen = rig.get(&format!("/v1/documents/{kind}"), &who).await.ok();
-            assert_eq!(seen["documents"], page["documents"]);
+            let seen = rig.get(&format!("/v1/resources/{kind}"), &who).await.ok();
+            assert_eq!(seen["resources"], page["resources"]);
         }
     }
     let unknown = rig.admin("GET", &path("/makro"), None).await;
@@ -100,7 +100,7 @@ async fn several_documents_change_together_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn a_queue_that_a_document_names_stays() {
+async fn a_queue_that_a_resource_names_stays() {
     let rig = crate::tests::rig().await;
     let other = format!("/v1/admin/tenants/{OURS}/queues/que_00000000000000000000000000000021");
     rig.admin("PUT", &other, Some(json!({ "name": "other" }))).await.ok();

@@ -18,7 +18,7 @@ async fn staff_puts_on_conversations_what_there_is() {
         ("vip", json!({})),
         ("old", json!({ "archived": true })),
     ] {
-        let path = format!("/v1/admin/tenants/{OURS}/documents/tag/{name}");
+        let path = format!("/v1/admin/tenants/{OURS}/resources/tag/{name}");
         rig.admin("PUT", &path, Some(said)).await.ok();
     }
     for unknown in ["pres", "old"] {
@@ -46,7 +46,7 @@ async fn rules_see_the_tags_that_a_conversation_begins_with() {
     rig.admin("PUT", &format!("{admin}/queues/{other}"), Some(queue))
         .await
         .ok();
-    rig.admin("PUT", &format!("{admin}/documents/tag/press"), Some(json!({})))
+    rig.admin("PUT", &format!("{admin}/resources/tag/press"), Some(json!({})))
         .await
         .ok();
     let rule = json!({ "name": "press", "when": "'tag.press' in trusted", "parts": [{ "classification": { "queues": [other] } }] });

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use axum::http::{StatusCode, header};
 use bytes::Bytes;
 use engine::query::{self, is_full};
-use policy::documents::{LlmProvider, Secret};
+use policy::resources::{LlmProvider, Secret};
 use protocol::frames::Text;
 use routing::command::{Author, Command};
 use routing::event::EntryKind;
@@ -28,7 +28,7 @@ impl Line {
         self.call(conversation).await?;
         if !self.said.record {
             return Err(Problem::forbidden(
-                "this telephone does not record: its document lacks `record = true`",
+                "this telephone does not record: its resource lacks `record = true`",
             ));
         }
         let (identity, name) = (self.identity(&conversation.to_string()), format!("call-{at_ms}.wav"));
@@ -40,11 +40,11 @@ impl Line {
         };
         let model: LlmProvider = self
             .state
-            .document(self.tenant, named)
+            .resource(self.tenant, named)
             .await?
             .ok_or_else(Problem::internal)?;
         let key = match &model.key {
-            Some(key) => self.state.document(self.tenant, key).await?,
+            Some(key) => self.state.resource(self.tenant, key).await?,
             None => None,
         };
         let text = transcribe(&model, key, &wav).await.map_err(|error| {

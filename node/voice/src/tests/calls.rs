@@ -21,8 +21,8 @@ fn line(secret: &str) -> Value {
 async fn rig() -> Rig {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {
-        set(&rig, &format!("documents/secret/{name}"), json!({"value": name})).await;
-        set(&rig, &format!("documents/voice_line/{name}"), line(name)).await;
+        set(&rig, &format!("resources/secret/{name}"), json!({"value": name})).await;
+        set(&rig, &format!("resources/voice_line/{name}"), line(name)).await;
     }
     let mut aiko = rig.get("/v1/me", &agent("aiko")).await.ok()["agent"]["settings"].take();
     aiko["capacity"]["channels"]["voice"] = aiko["capacity"]["channels"]["web_chat"].clone();
@@ -57,7 +57,7 @@ async fn answered(rig: &Rig) -> (String, u64) {
 #[tokio::test]
 async fn a_line_needs_a_known_country() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OURS}/documents/voice_line/main");
+    let path = format!("/v1/admin/tenants/{OURS}/resources/voice_line/main");
     for (country, status) in [("JP", 200), ("UK", 422)] {
         let mut settings = line("main");
         settings["country"] = json!(country);
@@ -190,15 +190,15 @@ async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
     let rig = rig().await;
     set(
         &rig,
-        "documents/llm_provider/speech",
+        "resources/llm_provider/speech",
         json!({"url": url, "model": "m", "timeout_ms": 60_000}),
     )
     .await;
     let mut records = line("main");
     (records["record"], records["transcribe_with"]) = (json!(true), json!("speech"));
-    set(&rig, "documents/voice_line/main", records).await;
+    set(&rig, "resources/voice_line/main", records).await;
     let mail = json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
-    set(&rig, "documents/channel/mail", mail).await;
+    set(&rig, "resources/channel/mail", mail).await;
     let (id, turn) = answered(&rig).await;
     leg(&rig, &id, turn, "hung_up").await;
     for _ in 0..2 {
@@ -227,7 +227,7 @@ async fn relays_and_lines_are_for_those_in_the_call() {
     let rig = rig().await;
     set(
         &rig,
-        "documents/webrtc/turn",
+        "resources/webrtc/turn",
         json!({"servers": ["turn:turn.example"], "secret": "other"}),
     )
     .await;

@@ -1,6 +1,6 @@
-//! Webhooks: set as documents, whose secrets never come out, and sent again when asked.
+//! Webhooks: set as resources, whose secrets never come out, and sent again when asked.
 
-use policy::documents::{Webhook, id_of};
+use policy::resources::{Webhook, id_of};
 use routing::command::Command;
 use serde_json::json;
 use testing::{OURS, Rig, agent};
@@ -10,13 +10,13 @@ const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 #[tokio::test]
 async fn a_secret_goes_in_and_never_comes_out() {
     let rig = crate::tests::rig().await;
-    let documents = format!("/v1/admin/tenants/{OURS}/documents");
+    let resources = format!("/v1/admin/tenants/{OURS}/resources");
     let hook = |secrets: &[&str], url: &str| json!({ "url": url, "secrets": secrets });
-    let put = async |path: &str, said| rig.admin("PUT", &format!("{documents}/{path}"), Some(said)).await;
+    let put = async |path: &str, said| rig.admin("PUT", &format!("{resources}/{path}"), Some(said)).await;
     let url = "https://crm.example.org/kaiwa";
     assert_eq!(
         put("webhook/crm", hook(&["crm"], url)).await.problem(),
-        (404, "unknown_document")
+        (404, "unknown_resource")
     );
     assert_eq!(
         put("secret/crm", json!({ "value": SECRET.replace("whsec_", "whsec_?") }))
@@ -39,14 +39,14 @@ async fn a_secret_goes_in_and_never_comes_out() {
     }
     put("webhook/crm", hook(&["crm"], url)).await.ok();
     for path in ["secret", "secret/crm", "secret/crm/versions", "secret/crm?version=1"] {
-        let got = rig.admin("GET", &format!("{documents}/{path}"), None).await;
+        let got = rig.admin("GET", &format!("{resources}/{path}"), None).await;
         assert!(got.status.is_success() && !got.text.contains("MfKQ"), "{path}: {got:?}");
     }
     assert_eq!(
-        rig.get("/v1/documents/secret", &agent("aiko")).await.problem(),
+        rig.get("/v1/resources/secret", &agent("aiko")).await.problem(),
         (404, "unknown_kind")
     );
-    let gone = rig.admin("DELETE", &format!("{documents}/secret/crm"), None).await;
+    let gone = rig.admin("DELETE", &format!("{resources}/secret/crm"), None).await;
     assert_eq!(gone.problem(), (409, "in_use"));
 }
 
@@ -54,11 +54,11 @@ async fn a_secret_goes_in_and_never_comes_out() {
 async fn what_was_parked_and_what_came_after_is_sent_again() {
     let rig = crate::tests::rig().await;
     let path = |rest: &str| format!("/v1/admin/tenants/{OURS}/{rest}");
-    rig.admin("PUT", &path("documents/secret/crm"), Some(json!({ "value": SECRET })))
+    rig.admin("PUT", &path("resources/secret/crm"), Some(json!({ "value": SECRET })))
         .await
         .ok();
     let hook = json!({ "url": "https://crm.example.org", "secrets": ["crm"], "types": ["conversation.started"] });
-    rig.admin("PUT", &path("documents/webhook/crm"), Some(hook)).await.ok();
+    rig.admin("PUT", &path("resources/webhook/crm"), Some(hook)).await.ok();
     rig.anns().await;
     let feed = rig.admin("GET", &path("feed"), None).await.ok();
     let events = feed["events"].as_array().unwrap();
@@ -79,7 +79,7 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
         "read": started, "parked": { started.to_string(): { "at_ms": 5, "answer": "500" } }, "stopped": { "at_ms": 6, "answer": "410" },
     });
     let checkpoint = Command::Checkpoint {
-        document: id_of::<Webhook>("crm"),
+        resource: id_of::<Webhook>("crm"),
         expected: 0,
         content: stopped.to_string().into(),
     };
@@ -111,6 +111,6 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
     assert_eq!(wrong.problem(), (400, "bad_cursor"));
     assert_eq!(
         rig.admin("POST", &path("webhooks/x/replay"), None).await.problem(),
-        (404, "unknown_document")
+        (404, "unknown_resource")
     );
 }

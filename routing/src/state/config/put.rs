@@ -6,11 +6,11 @@ use std::sync::Arc;
 use super::calendar;
 use super::queue_settings;
 use crate::command::Principal;
-use crate::documents::Needed;
 use crate::event::Receipt;
 use crate::ids::{AgentId, QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::resources::Needed;
 use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement, Rule};
 use crate::state::conversation::{participants, relax};
 use crate::state::draft::Draft;
@@ -93,7 +93,7 @@ fn queue_in_use(id: QueueId, by: &str) -> Rejection {
     }
 }
 
-/// Nothing is in it, nobody serves it, and no document names it.
+/// Nothing is in it, nobody serves it, and no resource names it.
 pub(crate) fn queue_is_empty(d: &Draft<'_>, id: QueueId) -> Result<(), Rejection> {
     if d.base().queue_counts(id).open() > 0 {
         return Err(queue_in_use(id, "conversations"));
@@ -103,7 +103,7 @@ pub(crate) fn queue_is_empty(d: &Draft<'_>, id: QueueId) -> Result<(), Rejection
         return Err(queue_in_use(id, "agents"));
     }
     match resources::who_needs(d, &Needed::Queue(id)) {
-        Some(document) => Err(queue_in_use(id, &document.to_string())),
+        Some(resource) => Err(queue_in_use(id, &resource.to_string())),
         None => Ok(()),
     }
 }

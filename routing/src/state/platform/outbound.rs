@@ -84,8 +84,8 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
     validate::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
     start.message.as_ref().map(validate::body).transpose()?;
     let account = outbox::account_of(&start.to);
-    if d.document(&account).is_none() {
-        return Err(Rejection::UnknownDocument(account.to_string()));
+    if d.resource(&account).is_none() {
+        return Err(Rejection::UnknownResource(account.to_string()));
     }
     // Nobody is waiting on a page, so a closed or full queue is no reason to refuse it.
     d.asynchronous = true;

@@ -10,11 +10,11 @@ use super::inbound::keep_last;
 use super::mentions;
 use crate::channels::{ACCOUNT_KIND, AUTOMATIC, Reach, Route};
 use crate::command::{Author, Principal, Value};
-use crate::documents::DocumentId;
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::resources::ResourceId;
 use crate::state::Tenant;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation};
@@ -51,9 +51,9 @@ pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
     for (id, seq, author) in written.collect::<Vec<_>>() {
         enqueue(d, id, seq, &author)?;
     }
-    let deleted = d.changes.documents.iter();
-    let deleted = deleted.filter(|(document, row)| document.kind == ACCOUNT_KIND && row.is_none());
-    for account in deleted.map(|(document, _)| document.name.clone()).collect::<Vec<_>>() {
+    let deleted = d.changes.resources.iter();
+    let deleted = deleted.filter(|(resource, row)| resource.kind == ACCOUNT_KIND && row.is_none());
+    for account in deleted.map(|(resource, _)| resource.name.clone()).collect::<Vec<_>>() {
         let uses_account = |message: &Unsent| *message.to.account == *account;
         let why = format!("the channel account `{account}` was deleted before sending was confirmed");
         for (id, row) in d.kept().conversations.iter() {
@@ -193,11 +193,11 @@ fn is_bot(d: &Draft<'_>, agent: AgentId) -> bool {
 }
 
 fn account_exists(d: &Draft<'_>, reach: &Reach) -> bool {
-    d.document(&account_of(reach)).is_some()
+    d.resource(&account_of(reach)).is_some()
 }
 
-pub(crate) fn account_of(reach: &Reach) -> DocumentId {
-    DocumentId {
+pub(crate) fn account_of(reach: &Reach) -> ResourceId {
+    ResourceId {
         kind: ACCOUNT_KIND.to_owned(),
         name: reach.account.to_string(),
     }

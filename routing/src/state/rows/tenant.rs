@@ -10,16 +10,16 @@ use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use crate::audit::AuditChain;
 use crate::command::Principal;
-use crate::documents::{BOT_KIND, Checkpoint, DocumentId};
 use crate::event::{AgentItem, ConversationView};
 use crate::feed::FeedCount;
 use crate::files::Upload;
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
 use crate::keys::Keys;
 use crate::known_bugs;
+use crate::resources::{BOT_KIND, Checkpoint, ResourceId};
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
 use crate::state::idempotency::{Window, WindowKey};
-use crate::state::platform::resources::Document;
+use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
 use crate::view::{Mention, Presence, QueueRates, QueueView, Turns, Views, stride};
 
@@ -64,9 +64,9 @@ pub(crate) struct Kept {
     pub arrivals: u64,
     /// When unused idempotency windows are looked through next.
     pub forget_at_ms: Option<Millis>,
-    pub documents: Rows<DocumentId, Document>,
-    /// The number of document changes so far.
-    pub documents_version: u64,
+    pub resources: Rows<ResourceId, Resource>,
+    /// The number of resource changes so far.
+    pub resources_version: u64,
     pub keys: Arc<Keys>,
     /// The state of round robin and weighted scheduling, so that a new leader continues where the last one stopped.
     pub turns: Arc<Turns>,
@@ -243,7 +243,7 @@ impl Tenant {
         let bot = self.agent(agent).filter(|view| view.settings.is_bot());
         bot.is_some_and(|view| {
             let (kind, name) = (BOT_KIND.to_owned(), view.settings.name.clone());
-            self.document(&DocumentId { kind, name }).is_some()
+            self.resource(&ResourceId { kind, name }).is_some()
         })
     }
 
@@ -295,14 +295,14 @@ impl Tenant {
         (count.first(), count.last)
     }
 
-    /// The version of a document that is there.
-    pub fn document(&self, id: &DocumentId) -> Option<u64> {
-        self.kept.documents.get(id).map(|row| row.version)
+    /// The version of a resource that is there.
+    pub fn resource(&self, id: &ResourceId) -> Option<u64> {
+        self.kept.resources.get(id).map(|row| row.version)
     }
 
-    /// How far somebody has come who reads the feed for this document.
-    pub fn checkpoint(&self, id: &DocumentId) -> Option<&Checkpoint> {
-        self.kept.documents.get(id).map(|row| &row.checkpoint)
+    /// How far somebody has come who reads the feed for this resource.
+    pub fn checkpoint(&self, id: &ResourceId) -> Option<&Checkpoint> {
+        self.kept.resources.get(id).map(|row| &row.checkpoint)
     }
 
     /// What is kept of people is sealed with these.
@@ -320,16 +320,16 @@ impl Tenant {
         self.kept.uploads.iter()
     }
 
-    /// Grows with each change of any document.
-    pub fn documents_version(&self) -> u64 {
-        self.kept.documents_version
+    /// Grows with each change of any resource.
+    pub fn resources_version(&self) -> u64 {
+        self.kept.resources_version
     }
 
-    /// Documents of a kind by name, from the one after `after`, with their versions.
-    pub fn documents(&self, kind: &str, after: &str) -> impl Iterator<Item = (&DocumentId, u64)> {
+    /// Resources of a kind by name, from the one after `after`, with their versions.
+    pub fn resources(&self, kind: &str, after: &str) -> impl Iterator<Item = (&ResourceId, u64)> {
         let (kind, name) = (kind.to_owned(), after.to_owned());
-        let from = DocumentId { kind, name };
-        let rows = self.kept.documents.iter_after(from.clone());
+        let from = ResourceId { kind, name };
+        let rows = self.kept.resources.iter_after(from.clone());
         rows.take_while(move |(id, _)| id.kind == from.kind)
             .map(|(id, row)| (id, row.version))
     }

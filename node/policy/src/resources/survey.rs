@@ -1,11 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use routing::documents::Needed;
 use routing::ids::QueueId;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Campaign, Document, id_of};
+use super::{Campaign, Resource, id_of};
 
 /// Questions to customers whom somebody has answered: in the chat when it has ended, or later by a link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -63,7 +63,7 @@ pub struct SurveyDelay {
     // The feed, which tells of ends, is kept for seven.
     #[schema(minimum = 0, maximum = 432_000_000)]
     pub after_ms: u64,
-    /// A document of the kind `campaign`, whose text may have `{{ link }}` and `{{ name }}`. Its consent, hours and pace hold.
+    /// A resource of the kind `campaign`, whose text may have `{{ link }}` and `{{ name }}`. Its consent, hours and pace hold.
     #[schema(min_length = 1, max_length = 64, example = "how was it")]
     pub campaign: String,
     /// Where customers reach the cluster; the first node's `api_advertise` unless given.
@@ -72,13 +72,13 @@ pub struct SurveyDelay {
     pub base_url: Option<String>,
 }
 
-impl Document for Survey {
+impl Resource for Survey {
     const KIND: &'static str = "survey";
 
     fn needs(&self) -> Vec<Needed> {
         let campaign = self.delayed.iter().map(|delay| id_of::<Campaign>(&delay.campaign));
         let queues = self.queues.iter().copied().map(Needed::Queue);
-        campaign.map(Needed::Document).chain(queues).collect()
+        campaign.map(Needed::Resource).chain(queues).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

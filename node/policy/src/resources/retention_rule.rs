@@ -1,10 +1,10 @@
-use routing::documents::Needed;
 use routing::ids::{Channel, QueueId};
 use routing::keys::RuleNumber;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// How long what people say in conversations is kept, from when these began. A conversation is kept by the first rule, by name, that fits it
 /// when it begins; the rule that names neither queues nor channels keeps all others, those from before it included.
@@ -40,7 +40,7 @@ impl RetentionRule {
     }
 }
 
-impl Document for RetentionRule {
+impl Resource for RetentionRule {
     const KIND: &'static str = "retention_rule";
 
     fn needs(&self) -> Vec<Needed> {

@@ -1,9 +1,9 @@
-use routing::documents::Needed;
 use routing::ids::QueueId;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// One of the ways in which a conversation can end, for agents to choose from when they close it or finish their wrap-up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -19,7 +19,7 @@ pub struct Disposition {
     pub queues: Vec<QueueId>,
 }
 
-impl Document for Disposition {
+impl Resource for Disposition {
     const KIND: &'static str = "disposition";
     const FOR_STAFF: bool = true;
 

@@ -1,10 +1,10 @@
 use std::collections::BTreeMap;
 
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, RequestEncoding, Secret, id_of};
+use super::{RequestEncoding, Resource, Secret, id_of};
 use crate::mapping::Mapping;
 
 /// An integration with an external system, such as a shop or a CRM. Its records about the customer appear beside the conversation, and agents can
@@ -12,7 +12,7 @@ use crate::mapping::Mapping;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Integration {
-    /// Documents of the kind `secret`, by the names that expressions know: `secrets.token`.
+    /// Resources of the kind `secret`, by the names that expressions know: `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
     /// The request that is sent when an agent opens a conversation.
@@ -84,14 +84,14 @@ pub mod over {
     pub const NOTE: [&str; 6] = ["customer", "secrets", "answer", "text", "agent", "conversation"];
 }
 
-impl Document for Integration {
+impl Resource for Integration {
     const KIND: &'static str = "integration";
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         let secrets = self.secrets.values();
         secrets
-            .map(|secret| Needed::Document(id_of::<Secret>(secret)))
+            .map(|secret| Needed::Resource(id_of::<Secret>(secret)))
             .collect()
     }
 

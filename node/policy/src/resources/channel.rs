@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
 
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{Document, Secret, id_of};
+use super::{Resource, Secret, id_of};
 use crate::mapping::Mapping;
 
 /// An account by which customers write who are not connected: with a messaging service, a gateway for text messages, or a mail server. Its name is
@@ -54,7 +54,7 @@ pub struct ChannelDriver {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpService {
-    /// Documents of the kind `secret`, by the names that expressions know: `secrets.token`.
+    /// Resources of the kind `secret`, by the names that expressions know: `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
     /// How it proves that a call is its own.
@@ -285,7 +285,7 @@ pub struct EmailService {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 254)]
     pub user: Option<String>,
-    /// With which document of the kind `secret`.
+    /// With which resource of the kind `secret`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// Chats go on by mail: who has left the page, and an address (attribute `email`), is answered from here.
@@ -300,7 +300,7 @@ pub struct EmailService {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PushService {
-    /// The document of the kind `secret` with the private key, as `npx web-push generate-vapid-keys` writes it. Another one ends all notifications that
+    /// The resource of the kind `secret` with the private key, as `npx web-push generate-vapid-keys` writes it. Another one ends all notifications that
     /// customers have agreed to.
     pub key: String,
     /// Where makers of browsers reach you if something is wrong.
@@ -347,7 +347,7 @@ pub struct Dkim {
     /// Below `_domainkey` of the domain.
     #[schema(min_length = 1, max_length = 64)]
     pub selector: String,
-    /// The document of the kind `secret` with the private key: Ed25519, 32 bytes in Base64.
+    /// The resource of the kind `secret` with the private key: Ed25519, 32 bytes in Base64.
     pub secret: String,
 }
 
@@ -430,7 +430,7 @@ impl HttpService {
 }
 
 impl ChannelAccount {
-    /// Documents of the kind `secret` that it names.
+    /// Resources of the kind `secret` that it names.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let http = self.http.iter().flat_map(|http| http.secrets.values());
         let mail = self.email.iter();
@@ -452,11 +452,11 @@ impl ChannelAccount {
     }
 }
 
-impl Document for ChannelAccount {
+impl Resource for ChannelAccount {
     const KIND: &'static str = routing::channels::ACCOUNT_KIND;
 
     fn needs(&self) -> Vec<Needed> {
-        let needed = |name| Needed::Document(id_of::<Secret>(name));
+        let needed = |name| Needed::Resource(id_of::<Secret>(name));
         self.secrets().map(needed).collect()
     }
 

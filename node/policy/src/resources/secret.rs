@@ -3,7 +3,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// Something that two sides know and nobody else: webhooks are signed with it, and channels sign in. Others name it; what it is never comes out again.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -27,7 +27,7 @@ impl Secret {
     }
 }
 
-impl Document for Secret {
+impl Resource for Secret {
     const KIND: &'static str = "secret";
     const HIDDEN: &'static [&'static str] = &["value"];
 

@@ -1,14 +1,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use routing::documents::Needed;
 use routing::ids::{AgentId, QueueId};
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use text::template::Template;
 use utoipa::ToSchema;
 
 use super::redaction_rule::{compiled, wrong};
-use super::{Document, RequestEncoding, Secret, id_of};
+use super::{RequestEncoding, Resource, Secret, id_of};
 use crate::language::{folded, is_unspaced, narrowed};
 use crate::mapping::Mapping;
 
@@ -21,7 +21,7 @@ pub struct Flow {
     /// It begins with the first. After the last it hands over.
     #[schema(min_items = 1, max_items = 200)]
     pub steps: Vec<FlowStep>,
-    /// Documents of the kind `secret`, by the names that look-ups know: `secrets.token`.
+    /// Resources of the kind `secret`, by the names that look-ups know: `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
 }
@@ -279,7 +279,7 @@ impl Flow {
     }
 }
 
-impl Document for Flow {
+impl Resource for Flow {
     const KIND: &'static str = "flow";
 
     fn needs(&self) -> Vec<Needed> {
@@ -287,7 +287,7 @@ impl Document for Flow {
         let secrets = self
             .secrets
             .values()
-            .map(|name| Needed::Document(id_of::<Secret>(name)));
+            .map(|name| Needed::Resource(id_of::<Secret>(name)));
         let all: BTreeSet<Needed> = queues.map(Needed::Queue).chain(secrets).collect();
         all.into_iter().collect()
     }

@@ -1,8 +1,8 @@
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Secret, id_of};
+use super::{Resource, Secret, id_of};
 
 /// How browsers reach each other. Where a tenant has one, agents can turn a chat into a call, a video call or a shared screen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -21,13 +21,13 @@ pub struct WebRtc {
     pub relay_only: bool,
 }
 
-impl Document for WebRtc {
+impl Resource for WebRtc {
     const KIND: &'static str = "webrtc";
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         let secret = self.secret.as_deref().map(id_of::<Secret>);
-        secret.map(Needed::Document).into_iter().collect()
+        secret.map(Needed::Resource).into_iter().collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

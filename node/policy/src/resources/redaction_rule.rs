@@ -2,7 +2,7 @@ use regex::{NoExpand, Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// Of a pattern, when it is ready for use. It bounds the time as well: the worst that fits needs 1.7 s for the longest message, if that was
 /// written for it; usual ones need microseconds.
@@ -64,7 +64,7 @@ pub(super) fn wrong(error: &regex::Error) -> String {
     }
 }
 
-impl Document for RedactionRule {
+impl Resource for RedactionRule {
     const KIND: &'static str = "redaction_rule";
 
     fn mistake(&self) -> Option<(&'static str, String)> {

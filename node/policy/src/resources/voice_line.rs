@@ -1,9 +1,9 @@
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{Document, LlmProvider, Secret, id_of};
+use super::{LlmProvider, Resource, Secret, id_of};
 
 /// A voice line: the calls that one `kaiwa bridge` holds. They are conversations of the channel `voice`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -39,13 +39,13 @@ fn announce_every_ms() -> u64 {
     45_000
 }
 
-impl Document for VoiceLine {
+impl Resource for VoiceLine {
     const KIND: &'static str = "voice_line";
 
     fn needs(&self) -> Vec<Needed> {
         let model = self.transcribe_with.as_deref().map(id_of::<LlmProvider>);
         let all = model.into_iter().chain([id_of::<Secret>(&self.secret)]);
-        all.map(Needed::Document).collect()
+        all.map(Needed::Resource).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

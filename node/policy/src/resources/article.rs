@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// So that it fits into one message.
 const TEXT_MAX_BYTES: usize = 24_000;
@@ -27,7 +27,7 @@ pub struct Article {
     pub internal: bool,
 }
 
-impl Document for Article {
+impl Resource for Article {
     const KIND: &'static str = "article";
     const FOR_STAFF: bool = true;
 

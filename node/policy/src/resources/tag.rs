@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// A word that staff puts on conversations, to find and to count them by.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -16,7 +16,7 @@ pub struct Tag {
     pub archived: bool,
 }
 
-impl Document for Tag {
+impl Resource for Tag {
     const KIND: &'static str = "tag";
     const FOR_STAFF: bool = true;
 }

@@ -1,9 +1,9 @@
-use routing::documents::{BOT_KIND, Needed};
 use routing::ids::QueueId;
+use routing::resources::{BOT_KIND, Needed};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Flow, Secret, id_of};
+use super::{Flow, Resource, Secret, id_of};
 
 /// A bot that the cluster runs: a flow, or a program of yours that is called by webhook. It works as the agent of the same name, who needs the
 /// attribute `bot = true` and has its queues and capacity.
@@ -42,7 +42,7 @@ fn close_after_ms() -> u64 {
     3 * 24 * 3_600_000
 }
 
-impl Document for Bot {
+impl Resource for Bot {
     const KIND: &'static str = BOT_KIND;
 
     fn needs(&self) -> Vec<Needed> {
@@ -50,7 +50,7 @@ impl Document for Bot {
             self.flow.as_deref().map(id_of::<Flow>),
             self.secret.as_deref().map(id_of::<Secret>),
         ];
-        let named = named.into_iter().flatten().map(Needed::Document);
+        let named = named.into_iter().flatten().map(Needed::Resource);
         named.chain([Needed::Queue(self.handoff_queue)]).collect()
     }
 

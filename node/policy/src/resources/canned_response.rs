@@ -2,13 +2,13 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use routing::documents::Needed;
 use routing::ids::QueueId;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// The placeholders that the agent workspace fills in. It has no template engine, so this must match `answers` in `desk.js`.
 static PLACEHOLDER: LazyLock<Regex> =
@@ -43,7 +43,7 @@ pub struct CannedResponse {
     pub queues: Vec<QueueId>,
 }
 
-impl Document for CannedResponse {
+impl Resource for CannedResponse {
     const KIND: &'static str = "canned_response";
     const FOR_STAFF: bool = true;
 

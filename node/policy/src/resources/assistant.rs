@@ -1,11 +1,11 @@
 use std::collections::BTreeMap;
 
-use routing::documents::Needed;
 use routing::limits::NAME_MAX_BYTES;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, LlmProvider, RedactionRule, Tag, id_of};
+use super::{LlmProvider, RedactionRule, Resource, Tag, id_of};
 
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
@@ -67,14 +67,14 @@ fn requests_per_day() -> u32 {
     10_000
 }
 
-impl Document for Assistant {
+impl Resource for Assistant {
     const KIND: &'static str = "assistant";
     const FOR_STAFF: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         let model = self.llm_provider.as_deref().map(id_of::<LlmProvider>);
         let tags = self.tags.iter().map(|name| id_of::<Tag>(name));
-        tags.chain(model).map(Needed::Document).collect()
+        tags.chain(model).map(Needed::Resource).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

@@ -1,8 +1,8 @@
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Secret, id_of};
+use super::{Resource, Secret, id_of};
 
 /// Where what happens in the tenant is sent to: its feed, event by event, signed by the rules of Standard Webhooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -23,12 +23,12 @@ pub struct Webhook {
     pub paused: bool,
 }
 
-impl Document for Webhook {
+impl Resource for Webhook {
     const KIND: &'static str = "webhook";
 
     fn needs(&self) -> Vec<Needed> {
         let secrets = self.secrets.iter();
-        secrets.map(|name| Needed::Document(id_of::<Secret>(name))).collect()
+        secrets.map(|name| Needed::Resource(id_of::<Secret>(name))).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

@@ -1,8 +1,8 @@
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Document, Secret, id_of};
+use super::{Resource, Secret, id_of};
 
 /// A language model behind an OpenAI-compatible API. It is called only for features that name it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -35,12 +35,12 @@ impl LlmProvider {
     }
 }
 
-impl Document for LlmProvider {
+impl Resource for LlmProvider {
     const KIND: &'static str = "llm_provider";
 
     fn needs(&self) -> Vec<Needed> {
         let key = self.key.as_deref().map(id_of::<Secret>);
-        key.map(Needed::Document).into_iter().collect()
+        key.map(Needed::Resource).into_iter().collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

@@ -1,10 +1,10 @@
 use std::collections::BTreeMap;
 
-use routing::documents::Needed;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ChannelAccount, Document, id_of};
+use super::{ChannelAccount, Resource, id_of};
 
 /// A chat window on pages of yours, by one script tag. Its texts are by language: `{ en = "Ask us", ja = "お問い合わせ" }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -40,7 +40,7 @@ pub struct Widget {
     /// In which corner it is.
     #[serde(default)]
     pub position: WidgetPosition,
-    /// The account (a document of the kind `channel`, with `push`) that tells customers of answers when they have left the page, if they want it.
+    /// The account (a resource of the kind `channel`, with `push`) that tells customers of answers when they have left the page, if they want it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub push_channel: Option<String>,
@@ -130,12 +130,12 @@ pub struct ProactiveMessage {
     pub cart: u32,
 }
 
-impl Document for Widget {
+impl Resource for Widget {
     const KIND: &'static str = "widget";
 
     fn needs(&self) -> Vec<Needed> {
         let account = self.push_channel.as_deref().map(id_of::<ChannelAccount>);
-        account.map(Needed::Document).into_iter().collect()
+        account.map(Needed::Resource).into_iter().collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

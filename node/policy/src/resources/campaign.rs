@@ -2,13 +2,13 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use jiff::civil::Time;
-use routing::documents::Needed;
 use routing::ids::QueueId;
+use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::template::{self, Template, TemplateError};
 use utoipa::ToSchema;
 
-use super::{ChannelAccount, CustomerField, Document, id_of};
+use super::{ChannelAccount, CustomerField, Resource, id_of};
 use crate::time_zones::current;
 
 /// Messages to customers who have not written first: reminders, offers, a question after a purchase. To whom they go is said with each
@@ -16,7 +16,7 @@ use crate::time_zones::current;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Campaign {
-    /// The account that sends them: a document of the kind `channel`.
+    /// The account that sends them: a resource of the kind `channel`.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
     /// The message template. `{{ name }}` inserts the value that is supplied under that name with each recipient.
@@ -78,14 +78,14 @@ fn day() -> u16 {
     24
 }
 
-impl Document for Campaign {
+impl Resource for Campaign {
     const KIND: &'static str = "campaign";
 
     fn needs(&self) -> Vec<Needed> {
         let consent = self.consent_field.as_deref().map(id_of::<CustomerField>);
         let account = id_of::<ChannelAccount>(&self.account);
-        let documents = consent.into_iter().chain([account]).map(Needed::Document);
-        documents.chain([Needed::Queue(self.queue)]).collect()
+        let resources = consent.into_iter().chain([account]).map(Needed::Resource);
+        resources.chain([Needed::Queue(self.queue)]).collect()
     }
 
     fn mistake(&self) -> Option<(&'static str, String)> {

@@ -2,7 +2,7 @@ use routing::command::Value;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Document;
+use super::Resource;
 
 /// Something that may be known of customers, under its name: `plan`, `customer since`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -56,7 +56,7 @@ impl CustomerField {
     }
 }
 
-impl Document for CustomerField {
+impl Resource for CustomerField {
     const KIND: &'static str = "customer_field";
     const FOR_STAFF: bool = true;
 

@@ -1,16 +1,16 @@
-//! What documents say, kind by kind. A kind is a file of its own here and a line in [`KINDS`]: its routes, its place in the API's
+//! What resources say, kind by kind. A kind is a file of its own here and a line in [`KINDS`]: its routes, its place in the API's
 //! description and in tenant files follow from its type.
 
 use std::borrow::Cow;
 
-use routing::documents::{DocumentContent, DocumentId, Needed};
+use routing::resources::{Needed, ResourceContent, ResourceId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
-use crate::document::{self, Fault, Names};
+use crate::schema_reader::{self, Fault, Names};
 use crate::toml_input::Item;
 
 mod article;
@@ -84,8 +84,8 @@ pub const KINDS: [Kind; 20] = [
     Kind::of::<Widget>(),
 ];
 
-/// A type that documents of one kind have.
-pub trait Document: ToSchema + Serialize + DeserializeOwned + 'static {
+/// A type that resources of one kind have.
+pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
     /// In URLs and in files: `[[canned_response]]`.
     const KIND: &'static str;
 
@@ -106,15 +106,15 @@ pub trait Document: ToSchema + Serialize + DeserializeOwned + 'static {
     }
 }
 
-/// The document of this type and name.
-pub fn id_of<T: Document>(name: &str) -> DocumentId {
-    DocumentId {
+/// The resource of this type and name.
+pub fn id_of<T: Resource>(name: &str) -> ResourceId {
+    ResourceId {
         kind: T::KIND.to_owned(),
         name: name.to_owned(),
     }
 }
 
-/// A kind of document.
+/// A kind of resource.
 #[derive(Clone, Copy)]
 pub struct Kind {
     /// In URLs and in files.
@@ -127,13 +127,13 @@ pub struct Kind {
     pub for_staff: bool,
     /// Fields that go in and never come out.
     pub hidden: &'static [&'static str],
-    /// What a document names: that must be there.
+    /// What a resource names: that must be there.
     pub needs: fn(&Value) -> Vec<Needed>,
-    read: fn(&Item, &dyn Names, &mut Vec<Fault>) -> Option<DocumentContent>,
+    read: fn(&Item, &dyn Names, &mut Vec<Fault>) -> Option<ResourceContent>,
 }
 
 impl Kind {
-    const fn of<T: Document>() -> Self {
+    const fn of<T: Resource>() -> Self {
         Self {
             word: T::KIND,
             type_name: T::name,
@@ -145,12 +145,12 @@ impl Kind {
             hidden: T::HIDDEN,
             needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
             read: |item, names, faults| {
-                let said: T = document::read(item, names, faults)?;
+                let said: T = schema_reader::read(item, names, faults)?;
                 if let Some((field, wrong)) = said.mistake() {
                     faults.push(item.at([field]).fault("invalid_value", wrong, ""));
                     return None;
                 }
-                Some(DocumentContent {
+                Some(ResourceContent {
                     body: serde_json::to_string(&said).ok()?.into(),
                     needs: said.needs(),
                 })
@@ -163,8 +163,8 @@ impl Kind {
         KINDS.into_iter().find(|kind| kind.word == word)
     }
 
-    /// Reads a document. What is `None` has at least one new fault.
-    pub fn read(&self, item: &Item, names: &dyn Names, faults: &mut Vec<Fault>) -> Option<DocumentContent> {
+    /// Reads a resource. What is `None` has at least one new fault.
+    pub fn read(&self, item: &Item, names: &dyn Names, faults: &mut Vec<Fault>) -> Option<ResourceContent> {
         (self.read)(item, names, faults)
     }
 }
@@ -175,10 +175,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::document::{NoNames, json_tree};
+    use crate::schema_reader::{NoNames, json_tree};
 
     #[test]
-    fn a_document_says_what_it_names() {
+    fn a_resource_says_what_it_names() {
         let queue = QueueId(5);
         let said = json!({"text": "Good day, {{ customer }}.", "queues": [queue]});
         let mut faults = Vec::new();

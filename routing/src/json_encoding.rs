@@ -1,20 +1,20 @@
-//! Settings are stored as documents: JSON with field names, so that a field can be added with a default.
+//! The JSON encoding of stored settings. It includes field names, so that a field can be added with a default.
 //!
 //! A missing field has its default. An unknown field is an error, because a replica that dropped it would diverge from the replicas
 //! that know it.
 //!
 //! ```
-//! # use routing::document;
+//! # use routing::json_encoding;
 //! #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 //! struct Settings {
 //!     name: String,
-//!     #[serde(default, skip_serializing_if = "document::is_default")]
+//!     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
 //!     limit: u64,
 //! }
 //! let settings = Settings { name: "support".to_owned(), limit: 0 };
-//! assert_eq!(document::write(&settings).unwrap(), br#"{"name":"support"}"#);
-//! assert_eq!(document::read::<Settings>(br#"{"name":"support"}"#).unwrap(), settings);
-//! assert!(document::read::<Settings>(br#"{"name":"support","unknown":true}"#).is_err());
+//! assert_eq!(json_encoding::write(&settings).unwrap(), br#"{"name":"support"}"#);
+//! assert_eq!(json_encoding::read::<Settings>(br#"{"name":"support"}"#).unwrap(), settings);
+//! assert!(json_encoding::read::<Settings>(br#"{"name":"support","unknown":true}"#).is_err());
 //! ```
 //!
 //! Never send or store settings with bincode. It cannot decode a struct that omits fields.
@@ -26,7 +26,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::limits::{DURATION_MAX_MS, SKILL_LEVELS};
 
-/// Omits a field at its default: `#[serde(skip_serializing_if = "document::is_default")]`.
+/// Omits a field at its default: `#[serde(skip_serializing_if = "json_encoding::is_default")]`.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -71,7 +71,7 @@ whole_number!(
     "How well somebody can do it."
 );
 
-/// As a document. Equal values give equal bytes.
+/// Encodes a value as JSON. Equal values give equal bytes.
 ///
 /// # Errors
 /// A type that JSON cannot hold; none of this crate's.
@@ -79,12 +79,12 @@ pub fn write<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
     serde_json::to_vec(value)
 }
 
-/// From a document.
+/// Decodes a value from JSON.
 ///
 /// # Errors
-/// The document is not JSON, does not match the type, or has a field that the type lacks. The error says where.
-pub fn read<T: DeserializeOwned>(document: &[u8]) -> Result<T, serde_json::Error> {
-    let mut json = serde_json::Deserializer::from_slice(document);
+/// The input is not JSON, does not match the type, or has a field that the type lacks. The error says where.
+pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, serde_json::Error> {
+    let mut json = serde_json::Deserializer::from_slice(bytes);
     let mut unknown = None;
     let value = serde_ignored::deserialize(&mut json, |path| {
         unknown.get_or_insert_with(|| path.to_string());

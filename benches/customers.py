@@ -56,8 +56,8 @@ def main():
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, Node(given.kaiwa, folder).running() as node:
         tenant = f"/v1/admin/tenants/{node.with_the_demo()}"
-        field = {"kind": "customer_field", "name": "plan", "document": {}}
-        node.ask("POST", f"{tenant}/documents", {"changes": [field]})
+        field = {"kind": "customer_field", "name": "plan", "resource": {}}
+        node.ask("POST", f"{tenant}/resources", {"changes": [field]})
         process = subprocess.run(["pgrep", "-f", str(node.file)], capture_output=True, text=True).stdout.split()[0]
         known = 0
         for count in given.counts:

@@ -156,7 +156,7 @@ await play("administrator", async (scene) => {
     await ada.has("the preview", `${preview}.textContent.includes("Ask the potters") && getComputedStyle(${preview}.lastChild).backgroundColor === "rgb(102, 51, 153)"`);
     await saves();
   });
-  assert.equal((await api("/documents/widget/site")).document.color, "#663399");
+  assert.equal((await api("/resources/widget/site")).resource.color, "#663399");
   await ada.look(shot("widget-preview"));
 
   const events = [];

@@ -46,16 +46,16 @@ try {
   await new Promise((done) => site.listen(0, "127.0.0.1", done));
   const origin = `http://127.0.0.1:${site.address().port}`;
 
-  const document = async (kind, name, said) => {
+  const putResource = async (kind, name, said) => {
     const { url, key, tenant } = cluster.admin;
     const headers = { authorization: `Bearer ${key}`, "content-type": "application/json" };
-    const put = await fetch(`${url}/v1/admin/tenants/${tenant}/documents/${kind}/${name}`, { method: "PUT", headers, body: JSON.stringify(said) });
+    const put = await fetch(`${url}/v1/admin/tenants/${tenant}/resources/${kind}/${name}`, { method: "PUT", headers, body: JSON.stringify(said) });
     if (!put.ok) throw new Error(await put.text());
   };
-  await document("secret", "vapid", { value: randomBytes(32).toString("base64url") });
+  await putResource("secret", "vapid", { value: randomBytes(32).toString("base64url") });
   const account = { key: "vapid", contact: "mailto:web@mugs.example", title: "Mugs", allowed_endpoints: [`${push}/notify/`] };
-  await document("channel", "push", { channel: "web_chat", push: account });
-  await document("widget", "mugs", { origins: [origin], push_channel: "push" });
+  await putResource("channel", "push", { channel: "web_chat", push: account });
+  await putResource("widget", "mugs", { origins: [origin], push_channel: "push" });
 
   chrome = await Chrome.start(options.browser);
   const registrations = [];

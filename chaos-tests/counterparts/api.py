@@ -52,7 +52,7 @@ RULES = [
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
-RESOURCE_PATHS = r"/(documents|flows/try)"
+RESOURCE_PATHS = r"/(resources|flows/try)"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
 # Schemathesis forgets the pattern of a header that may be left out; and a key that is used twice gets the first answer again.

@@ -108,7 +108,7 @@ class Bots:
         self.shop = ThreadingHTTPServer(("127.0.0.1", 0), Shop)
         threading.Thread(target=self.shop.serve_forever, daemon=True).start()
 
-    def document(self, cluster):
+    def resources(self, cluster):
         cluster.file = cluster.file.replace('when = "true"', "when = \"attributes.to == 'support'\"")
         shop = f"http://127.0.0.1:{self.shop.server_port}"
         printed = "".join(re.findall(r"```toml\n(.*?)```", PAGE, re.S)).replace("whsec_…", self.secret).replace(":8700", f":{self.port}")
@@ -190,7 +190,7 @@ def by_webhook(cluster, bots, say):
     cluster.ask("POST", "/v1/me/sign-out", {})
     chat.hears("What can I help you with?")
     bots.stop()
-    cluster.load(bots.document(cluster).replace('timeout = "20s"', 'timeout = "1s"'))
+    cluster.load(bots.resources(cluster).replace('timeout = "20s"', 'timeout = "1s"'))
     chat.says("refund pls").comes_to("support")
     assert "did not answer within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
     say("the agent asks it back; it dies for good, and people have the conversation after its deadline")
@@ -274,9 +274,9 @@ def by_messenger(cluster, say):
         until("the answers have left", lambda: len(Shop.sent) == answers)
     assert "30日以内" in Shop.sent[0]["text"] and Shop.sent[1]["reply_markup"]["keyboard"][0] == [{"text": "はい"}], Shop.sent
     say("a message by a messenger is routed by its language, and a flow answers it with buttons")
-    cluster.up[0].ask("DELETE", f"/v1/admin/tenants/{cluster.tenant}/documents/bot/puppet")
+    cluster.up[0].ask("DELETE", f"/v1/admin/tenants/{cluster.tenant}/resources/bot/puppet")
     puppet = cluster.token("agent", "puppet")
-    until("a bot whose document is gone is signed out", lambda: cluster.ask("GET", "/v1/me", token=puppet)["agent"]["presence"] == "offline")
+    until("a bot whose resource is gone is signed out", lambda: cluster.ask("GET", "/v1/me", token=puppet)["agent"]["presence"] == "offline")
 
 
 def failures(cluster, bots, say):
@@ -300,7 +300,7 @@ def failures(cluster, bots, say):
 
     lead = Chat(cluster, "lead", "Hello").hears("company").says("Acme").hears("How many")
     until("it rests", lambda: lead.view()["phase"] == "paused")
-    cluster.load(bots.document(cluster).replace("When would you like to start?", "Another question"))
+    cluster.load(bots.resources(cluster).replace("When would you like to start?", "Another question"))
     for process in cluster.processes.values():
         process.kill()
         process.wait()

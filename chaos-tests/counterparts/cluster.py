@@ -132,13 +132,13 @@ class Cluster:
         return self.nodes[0].run("token", "issue", "--tenant", self.tenant, *signed).strip()
 
     def load(self, more):
-        """The tenant, with these documents beside."""
+        """The tenant, with these resources beside."""
         shop = self.folder / "shop.toml"
         shop.write_text(self.file + more)
         self.up[0].run("tenant", "load", shop)
 
     def shipped(self, name, **secrets):
-        """A document of `ops/channels` as an operator fills it in, with these secrets."""
+        """A resource of `ops/channels` as an operator fills it in, with these secrets."""
         text = (ROOT / f"ops/channels/{name}.toml").read_text().replace("https://YOUR-ADDRESS", self.address).replace("ten_…", self.tenant)
         for known, value in secrets.items():
             name = known.replace("_", " ")

@@ -97,7 +97,7 @@ class Servers:
         self.smtp, self.imap, self.boxes = free_ports(3)
         self.key = subprocess.check_output(["openssl", "genrsa", "-traditional", "2048"])
 
-    def document(self, _):
+    def resources(self, _):
         return f"""
 [[secret]]
 name = "dkim"
@@ -260,7 +260,7 @@ def story(cluster, servers, say):
 
 
 def late(cluster, servers, conversation):
-    document = servers.document(cluster)
+    resources = servers.resources(cluster)
     cluster.load(document.replace('channel = "email"', 'channel = "email"\npaused = true'))
     time.sleep(1)  # the account finishes what it has begun
     before = len(servers.raw())
@@ -268,7 +268,7 @@ def late(cluster, servers, conversation):
     cluster.ask("POST", f"/v1/conversations/{conversation}/close", {})
     time.sleep(3)  # the queue's `reopen_window` passes
     assert len(servers.raw()) == before
-    cluster.load(document)
+    cluster.load(resources)
     until("the answer leaves", lambda: b"Nobody is nobody." in servers.raw()[-1])
 
 

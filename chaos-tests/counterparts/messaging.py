@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""LINE, WhatsApp, Messenger, Slack and Telegram, with the documents that come with kaiwa. `services.py` says which library stands for each.
+"""LINE, WhatsApp, Messenger, Slack and Telegram, with the resources that come with kaiwa. `services.py` says which library stands for each.
 
 Needs PyPI's line-bot-sdk, slack_sdk, pywa and fbmessenger, and npm's telegram-test-api (NODE_PATH). `cargo xtask suite channels messaging` builds the nodes and runs it.
 """
@@ -39,7 +39,7 @@ class Services:
         importlib.import_module("linebot.v3.messaging")  # it takes seconds, which no call should wait for
         (self.telegram,) = free_ports(1)
 
-    def document(self, cluster):
+    def resources(self, cluster):
         text = (
             cluster.shipped("line", line_channel_secret=SECRET, line_access_token="token")
             + cluster.shipped("whatsapp", whatsapp_app_secret=SECRET, whatsapp_access_token="token", whatsapp_verify="v", whatsapp_phone_number_id="110")

@@ -90,7 +90,7 @@ class Llama:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
         wait_for(f"http://127.0.0.1:{self.port}/health", 120)
 
-    def document(self, cluster):
+    def resources(self, cluster):
         # A summary needs a conversation that is still in the state.
         cluster.file = cluster.file.replace('reopen_window = "1s"', 'reopen_window = "1h"')
         return (ROOT / "ops/bots/articles.toml").read_text() + f"""

@@ -33,7 +33,7 @@ class Shop:
         # Among its warnings.
         self.told = next(json.loads(line) for line in self.process.stdout if line.startswith(b"{"))
 
-    def document(self, cluster):
+    def resources(self, cluster):
         text = (ROOT / "ops/integrations/vendure.toml").read_text().replace("https://YOUR-SHOP", f"http://127.0.0.1:{self.port}")
         return text.replace('value = "…"', f'value = "{self.told["key"]}"')
 

@@ -107,7 +107,7 @@ class Gateway:
         names = ("admin", "smsbox", "sendsms", "carrier")
         self.ports = dict(zip(names, free_ports(len(names))))
 
-    def document(self, cluster):
+    def resources(self, cluster):
         shipped = cluster.shipped("sms", sms_key="ours", kannel_password="geheim")
         return shipped.replace("127.0.0.1:13013", f"127.0.0.1:{self.ports['sendsms']}")
 
@@ -221,7 +221,7 @@ per_minute_max = 6000
 
 def campaign(cluster, gateway, say):
     """Three are on the list, and two want it."""
-    cluster.load(gateway.document(cluster) + CAMPAIGN)
+    cluster.load(gateway.resources(cluster) + CAMPAIGN)
     numbers = [f"+81900000010{number}" for number in range(3)]
     known = [{"customer": f"sms:{number}", "known": {"fields": {"offers": at < 2}, "add_addresses": [{"channel": "sms", "address": number}]}}
              for at, number in enumerate(numbers)]

@@ -28,7 +28,7 @@ def run(about, channels, counterparts, story):
             say("three nodes are up")
             try:
                 others.start(cluster)
-                cluster.load(others.document(cluster))
+                cluster.load(others.resources(cluster))
                 say("the counterparts are up")
                 story(cluster, others, say)
             except Exception:

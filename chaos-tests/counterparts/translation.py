@@ -16,7 +16,7 @@ class Translator:
     def __init__(self, _):
         self.process = None
 
-    def document(self, _):
+    def resources(self, _):
         return '[[agent]]\nname = "translator"\nsupervisor = true\nchannels = { web_chat = { concurrent_max = 1 } }\n'
 
     def start(self, cluster):

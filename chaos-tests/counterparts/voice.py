@@ -70,7 +70,7 @@ class Line(Edge):
     phones = ("mia", "noa", "sue", "crowd", *(f"no{status}" for status in REFUSALS))
     site, smtp = free_port(), free_port()
 
-    def document(self, cluster, more=""):
+    def resources(self, cluster, more=""):
         staff = [agent("aiko", ["support"]), agent("mia", ["support"]), agent("noa", ["support", "sales"]), agent("crowd", ["crowd"], CROWD)]
         staff += [agent("sue", [], more="supervisor = true"), *(agent(f"no{status}", ["sales"]) for status in REFUSALS)]
         cluster.file = TENANT + "".join(staff)
@@ -326,7 +326,7 @@ class Story:
 
     def recording(self):
         hana, mia, cluster = self.hana, self.mia, self.cluster
-        cluster.load(self.edge.document(cluster, 'record = true\ntranscribe_with = "speech"'))
+        cluster.load(self.edge.resources(cluster, 'record = true\ntranscribe_with = "speech"'))
         self.sign("in", "mia")
         call = self.calls(hana, 100)
         mia.picks_up()
@@ -346,7 +346,7 @@ class Story:
         self.mails(call)
         self.wraps_up("mia", call)
         self.sign("out", "mia")
-        cluster.load(self.edge.document(cluster))
+        cluster.load(self.edge.resources(cluster))
 
     def mails(self, call):
         self.edge.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{self.edge.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "mails")

@@ -58,13 +58,13 @@ def main():
         tenant = node.with_the_demo()
         hook = {"url": f"http://127.0.0.1:{port}/hook", "secrets": ["ours"]}
         changes = [
-            {"kind": "secret", "name": "ours", "document": {"value": secret}},
-            {"kind": "webhook", "name": "ours", "document": hook},
+            {"kind": "secret", "name": "ours", "resource": {"value": secret}},
+            {"kind": "webhook", "name": "ours", "resource": hook},
         ]
-        node.ask("POST", f"/v1/admin/tenants/{tenant}/documents", {"changes": changes})
+        node.ask("POST", f"/v1/admin/tenants/{tenant}/resources", {"changes": changes})
         for number in range(5):
-            said = {"kind": "canned_response", "name": f"number {number}", "document": {"text": "Grüße, 会話"}}
-            node.ask("POST", f"/v1/admin/tenants/{tenant}/documents", {"changes": [said]})
+            said = {"kind": "canned_response", "name": f"number {number}", "resource": {"text": "Grüße, 会話"}}
+            node.ask("POST", f"/v1/admin/tenants/{tenant}/resources", {"changes": [said]})
         if not enough.wait(30):
             sys.exit(f"only {len(came)} events have come")
     wrong = 0

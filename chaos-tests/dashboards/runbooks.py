@@ -472,16 +472,16 @@ def decisions_slow(cluster):
 
 def webhook_behind(cluster):
     [port] = free_ports(1)
-    documents = f"/v1/admin/tenants/{cluster.tenant}/documents"
+    resources = f"/v1/admin/tenants/{cluster.tenant}/resources"
     secret = {"value": "whsec_" + "A" * 43 + "="}
     hook = {"url": f"http://127.0.0.1:{port}/", "secrets": ["crm"]}
-    changes = [{"kind": "secret", "name": "crm", "document": secret}, {"kind": "webhook", "name": "crm", "document": hook}]
-    cluster.nodes[0].ask("POST", documents, {"changes": changes})
+    changes = [{"kind": "secret", "name": "crm", "resource": secret}, {"kind": "webhook", "name": "crm", "resource": hook}]
+    cluster.nodes[0].ask("POST", resources, {"changes": changes})
     change_skills(cluster, 2)
     yield
     webhooks = cluster.nodes[0].ask("GET", f"/v1/admin/tenants/{cluster.tenant}/webhooks")["webhooks"]
     assert webhooks[0]["state"] == "failing" and "refused" in webhooks[0]["answer"], webhooks
-    cluster.nodes[0].ask("DELETE", f"{documents}/webhook/crm")
+    cluster.nodes[0].ask("DELETE", f"{resources}/webhook/crm")
 
 
 WALKS = {

@@ -1,4 +1,4 @@
-// Articles that fit what a customer is writing, before there is a chat. The widget loads this only where its document asks for it.
+// Articles that fit what a customer is writing, before there is a chat. The widget loads this only where its resource asks for it.
 
 import { element, make, spoken } from "/web/parts.js";
 

@@ -45,8 +45,8 @@ export class Assist {
   }
 
   async learn() {
-    const { documents } = await this.ask("/v1/documents/article?limit=1");
-    if (documents) this.pane.hidden = !documents.length;
+    const { resources } = await this.ask("/v1/resources/article?limit=1");
+    if (resources) this.pane.hidden = !resources.length;
     this.on.changed();
   }
 

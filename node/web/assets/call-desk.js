@@ -81,7 +81,7 @@ export class Calls {
     call?.take(said).catch(() => call.end("failed"));
   }
 
-  /** As the desk has its own: [whether it can be done, its name, doing it]. `inChats`: the tenant has a document of the kind `webrtc`. */
+  /** As the desk has its own: [whether it can be done, its name, doing it]. `inChats`: the tenant has a resource of the kind `webrtc`. */
   actions(conversation, known, inChats) {
     const { words } = this;
     if (isTelephone(known)) {

@@ -41,7 +41,7 @@ const lookedUp = new Set(); // ids whose names were asked for
 let search = "";
 let found = { queues: [], agents: [] }; // what may be chosen: the first that the search means
 let deskParts = []; // of the desk that comes next
-const documents = { canned_response: [], disposition: [], tag: [], customer_field: [], integration: [], assistant: [], webrtc: [] }; // what the tenant has set: [{ name, document }]
+const resources = { canned_response: [], disposition: [], tag: [], customer_field: [], integration: [], assistant: [], webrtc: [] }; // what the tenant has set: [{ name, resource }]
 const refused = [];
 const NEWS_MAX = 20;
 const news = []; // what became of this agent and their work without them, until they say that they have read it
@@ -55,7 +55,7 @@ const transcript = new Transcript($("entries"), {
   make: (entry) => assist.make(entry, (one) => entries.make(one, chats.get(chosen))),
 });
 const composer = new Composer($("compose"), say, (insert) => palette.open(say.whom, colleagues((agent, name) => insert({ agent, name })), findTargets));
-const assist = new Assist(say, composer, { api: () => api, settings: () => documents.assistant[0]?.document, changed: show, failed: notice });
+const assist = new Assist(say, composer, { api: () => api, settings: () => resources.assistant[0]?.resource, changed: show, failed: notice });
 const columns = new Columns($("columns"), say, {
   look(conversation) {
     const [known, said] = [chats.get(conversation), connection.entriesOf(conversation)];
@@ -84,8 +84,8 @@ function begin({ token }) {
   sendsFiles($("file"), $("talk"), api, () => chosen, (name, why = say.no_connection) => notice(name ? say.file_not_sent(name, why) : ""));
   beside = new Beside(api, say, notice);
   countParts = beside.counts($("text"), () => chats.get(chosen)?.channel);
-  const panes = (conversation, who) => [...beside.panes(conversation, who, documents.integration), assist.pane];
-  person = new Person($("person"), past, say, { fields: () => documents.customer_field, panes });
+  const panes = (conversation, who) => [...beside.panes(conversation, who, resources.integration), assist.pane];
+  person = new Person($("person"), past, say, { fields: () => resources.customer_field, panes });
   Object.assign(person, { changed: show, failed: notice });
   $("page").hidden = false;
   banner(say.connecting);
@@ -103,7 +103,7 @@ function begin({ token }) {
       deskParts = [];
       lookedUp.clear();
       findTargets("");
-      findDocuments();
+      findResources();
       assist.learn();
       findMentions();
       beside.learn().then(show);
@@ -497,7 +497,7 @@ function showTalk() {
   $("summary").className = speaks ? "" : "primary";
   $("text").placeholder = $("text").ariaLabel = speaks || !sums ? say.write : say.sum_up;
   $("file").hidden = !speaks;
-  $("canned").hidden = !speaks || !documents.canned_response.length;
+  $("canned").hidden = !speaks || !resources.canned_response.length;
   $("note").hidden = !whispers;
   $("whisper").hidden = !whispers || (!known.role && !known.participants.length);
   showParticipants(known);
@@ -520,24 +520,24 @@ async function findMentions() {
 const answerTo = ({ conversation: { conversation }, by, by_name }, note) =>
   api.tell("POST", `/v1/conversations/${conversation}/notes`, { body: { text: `@${by_name ?? ""} ${note}` }, mentions: [by] });
 
-async function findDocuments() {
-  for (const kind of Object.keys(documents)) {
+async function findResources() {
+  for (const kind of Object.keys(resources)) {
     const all = [];
     let cursor = "";
     do {
-      const answer = await api.ask(`/v1/documents/${kind}?limit=500${cursor && `&cursor=${encodeURIComponent(cursor)}`}`);
+      const answer = await api.ask(`/v1/resources/${kind}?limit=500${cursor && `&cursor=${encodeURIComponent(cursor)}`}`);
       if (!answer?.ok) return;
       const page = await answer.json();
-      all.push(...page.documents);
+      all.push(...page.resources);
       cursor = page.next_cursor;
     } while (cursor);
-    documents[kind] = all;
+    resources[kind] = all;
   }
   show();
 }
 
 /** Those that are for this conversation's queue. */
-const forQueue = (kind, { queue }) => documents[kind].filter(({ document: { queues: only } }) => !only?.length || only.includes(queue));
+const forQueue = (kind, { queue }) => resources[kind].filter(({ resource: { queues: only } }) => !only?.length || only.includes(queue));
 
 const SPEAKS = ["conference", "barge"];
 const WHISPERS = ["consult", "conference", "whisper", "barge"];
@@ -662,18 +662,18 @@ function actions(known) {
   const puts = (text, minutes, until = {}) =>
     ({ text, does: () => about("schedule", { schedule: { at_ms: Math.round(connection.now()) + minutes * 60000, keep_age: true, ...until } }) });
   const times = () => [...Object.entries(say.later).map(([minutes, text]) => puts(text, Number(minutes))), puts(say.when_back, 24 * 60, { agent: me })];
-  const tags = documents.tag.filter(({ name, document }) => !document.archived || known.tags.includes(name));
-  const tagged = () => tags.map(({ name, document }) =>
-    ({ text: name, hint: known.tags.includes(name) ? say.on_it : (document.description ?? ""), does: () => tag(name) }));
+  const tags = resources.tag.filter(({ name, resource }) => !resource.archived || known.tags.includes(name));
+  const tagged = () => tags.map(({ name, resource }) =>
+    ({ text: name, hint: known.tags.includes(name) ? say.on_it : (resource.description ?? ""), does: () => tag(name) }));
   const dispositions = forQueue("disposition", known);
   const ends = (type) => {
     if (!dispositions.length) return () => about(type);
-    const ways = dispositions.map(({ name, document }) => ({ text: name, hint: document.description, does: () => about(type, { disposition: name }) }));
+    const ways = dispositions.map(({ name, resource }) => ({ text: name, hint: resource.description, does: () => about(type, { disposition: name }) }));
     return asks(say.how_ended, () => [...ways, { text: say.without, does: () => about(type) }]);
   };
   const join = (role) => () => command({ type: "join", conversation: chosen, role });
   return [
-    ...calls.actions(chosen, known, documents.webrtc.length > 0),
+    ...calls.actions(chosen, known, resources.webrtc.length > 0),
     [assigned, say.transfer, asks(say.transfer_to, transfers, findTargets)],
     [open, say.consult, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "consult" })), findTargets)],
     [open, say.confer, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "conference" })), findTargets)],
@@ -721,9 +721,9 @@ function accept(at) {
 function answers() {
   const known = chats.get(chosen);
   const names = { customer: titled(known), agent: myName };
-  return forQueue("canned_response", known).map(({ name, document }) => {
-    const text = document.text.replace(/\{\{ *(customer|agent) *\}\}/g, (_, who) => names[who]);
-    return { text: name, hint: text, does: () => composer.add(text, { ...document, place: document.location }) };
+  return forQueue("canned_response", known).map(({ name, resource }) => {
+    const text = resource.text.replace(/\{\{ *(customer|agent) *\}\}/g, (_, who) => names[who]);
+    return { text: name, hint: text, does: () => composer.add(text, { ...resource, place: resource.location }) };
   });
 }
 

@@ -16,7 +16,7 @@ export function called(customer, say, attributes = {}) {
 }
 
 export class Person {
-  /** `fields()`: the documents of the kind `customer_field`; `panes(conversation, who)`: what other systems show of the customer. */
+  /** `fields()`: the resources of the kind `customer_field`; `panes(conversation, who)`: what other systems show of the customer. */
   constructor(root, past, say, { fields, panes }) {
     Object.assign(this, { root, past, api: past.api, say, fields, panes });
     this.known = new Map(); // conversation → { at, profile, history }, of its customer
@@ -72,7 +72,7 @@ export class Person {
   profile(profile) {
     const { say } = this;
     const addresses = (profile?.addresses ?? []).flatMap(({ channel, address }) => this.row(channel, address));
-    const fields = this.fields().flatMap(({ name, document }) => this.row(name, this.field(name, document, profile?.fields?.[name])));
+    const fields = this.fields().flatMap(({ name, resource }) => this.row(name, this.field(name, resource, profile?.fields?.[name])));
     return fields.length + addresses.length ? [element("h3", "", say.known), make("dl", {}, ...addresses, ...fields)] : [];
   }
 

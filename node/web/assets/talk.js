@@ -80,7 +80,7 @@ function address(text) {
 }
 
 export class Talk {
-  /** `home`: a node, if the page is of others, and `place` what tells sites apart there. `widget`: the tenant's document. `attributes()`: what
+  /** `home`: a node, if the page is of others, and `place` what tells sites apart there. `widget`: the tenant's resource. `attributes()`: what
    *  else is told of a new conversation. on: { refused(code, detail), unread(count), entry(entry), renew()?, outdated()? } */
   constructor(token, say, on, { home, place, widget = {}, attributes = () => ({}), isSeen = () => !document.hidden && document.hasFocus() } = {}) {
     Object.assign(this, { say, on, attributes, isSeen });

@@ -1,4 +1,4 @@
-// A form for anything that the API describes: a new setting, or a new kind of document, needs nothing here. What is not touched stays as it is.
+// A form for anything that the API describes: a new setting, or a new kind of resource, needs nothing here. What is not touched stays as it is.
 //
 // Each maker has a place, { schema, value, set(value), name, path, known }, and gives an element. `undefined` is "not said".
 

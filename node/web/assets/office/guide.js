@@ -51,7 +51,7 @@ async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
   // Said now, so that a second queue changes nothing by itself.
   await call("PUT", of("/rules"), { rules: [], fallback: { queues: [idOf("que")] } });
   const origins = [await publicAddress(), ...(site ? [new URL(site).origin] : [])];
-  await call("PUT", of(`/documents/widget/${WIDGET}`), { origins, title: { en: company } });
+  await call("PUT", of(`/resources/widget/${WIDGET}`), { origins, title: { en: company } });
   return links;
 }
 

@@ -1,11 +1,11 @@
-// What kinds of documents have beyond a list and a form; a kind that is not named here has those all the same.
+// What kinds of resources have beyond a list and a form; a kind that is not named here has those all the same.
 //
 //   title, doc          of its page
 //   first               the fields that are seen at once
-//   naming              fields that name another document, and its kind
+//   naming              fields that name another resource, and its kind
 //   fresh()             what a new one says
 //   columns()           more of them in its list
-//   beside(name, view)  an element beside the form; its `show(document)`, if it has one, is called with each change. A new one has no name yet.
+//   beside(name, view)  an element beside the form; its `show(resource)`, if it has one, is called with each change. A new one has no name yet.
 //                       Its event `edit` puts `detail` into the form.
 //   below()             an element below its list
 
@@ -23,7 +23,7 @@ const widgetId = (name) => `${session.tenant}/${encodeURIComponent(name)}`;
 export const widgetTag = (address, name) => copyable(`<script async src="${address}/widget.js" data-widget="${widgetId(name)}"></script>`);
 export const widgetTrial = (address, name) => make("a", { href: `${address}/try#${widgetId(name)}`, target: "_blank", rel: "noopener" }, t("Chat as a customer"));
 
-/** In either language; `draw(document, language)` gives an element. */
+/** In either language; `draw(resource, language)` gives an element. */
 function preview(draw, ...below) {
   const [made, place] = [panel(t("Preview")), make("div", { className: "stack" })];
   let code = language;
@@ -56,7 +56,7 @@ async function widgetPreview(name) {
     return make("div", { className: "site" }, host);
   };
   if (!name) return preview(draw);
-  const { document: { origins } } = await get(`/documents/widget/${encodeURIComponent(name)}`, {}, { quiet: true });
+  const { resource: { origins } } = await get(`/resources/widget/${encodeURIComponent(name)}`, {}, { quiet: true });
   const mayBeTried = origins.includes("*") || origins.includes(address);
   return preview(draw, quiet(t("Put this tag on your pages:")), widgetTag(address, name), mayBeTried ? widgetTrial(address, name) : "");
 }

@@ -8,7 +8,7 @@ import { byName, call, description, isAdmin, session } from "/web/office/api.js"
 import { board } from "/web/office/board.js";
 import { compare } from "/web/office/compare.js";
 import { day } from "/web/office/day.js";
-import { documentPages } from "/web/office/documents.js";
+import { resourcePages } from "/web/office/resources.js";
 import { feedback } from "/web/office/feedback.js";
 import { guide } from "/web/office/guide.js";
 import { button, buttons, copyable, popup, quiet, select, trouble } from "/web/office/look.js";
@@ -148,7 +148,7 @@ async function begin({ token }) {
   try {
     if (isAdmin) {
       await findTenants();
-      groups.push([t("Routing"), { queues, agents, skills, rules, hours, policy }], [t("Platform"), await documentPages()], [t("Security"), { keys, roles, audit }]);
+      groups.push([t("Routing"), { queues, agents, skills, rules, hours, policy }], [t("Platform"), await resourcePages()], [t("Security"), { keys, roles, audit }]);
     } else {
       const me = await call("GET", "/v1/me", undefined, { quiet: true });
       if (me.role !== "supervisor") return refused(t("This is for supervisors."));

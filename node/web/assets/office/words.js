@@ -272,7 +272,7 @@ const ja = {
   "Note": "メモ",
   "Changed": "変更箇所",
 
-  // ---- documents, keys, roles
+  // ---- resources, keys, roles
   "Widgets": "ウィジェット",
   "Channels": "チャネル",
   "Surveys": "アンケート",

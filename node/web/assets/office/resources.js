@@ -1,4 +1,4 @@
-// A page for each kind of document that the API describes: its list, a form, its versions. What a kind has beyond that is in `kinds.js`.
+// A page for each kind of resource that the API describes: its list, a form, its versions. What a kind has beyond that is in `kinds.js`.
 
 import { loading } from "/web/office/agents.js";
 import { call, description, every, get, names, of } from "/web/office/api.js";
@@ -12,20 +12,20 @@ import { make } from "/web/parts.js";
 const QUIET = { quiet: true };
 
 async function showAll({ root, go }, kind, { columns, below }) {
-  const all = await every(`/documents/${kind}`, "documents");
+  const all = await every(`/resources/${kind}`, "resources");
   root.append(panel("", buttons(button(t("New"), () => go({ id: "" }), "primary")),
     table([plain("name", ({ name }) => go({ id: name })), ...((await columns?.()) ?? []), { name: "at_ms", text: ({ at_ms }) => when(at_ms) }, plain("by")], all)), below?.() ?? "");
 }
 
 async function choices(naming = {}) {
-  const ofKind = async ([field, kind]) => [field, (await every(`/documents/${kind}`, "documents", QUIET)).map(({ name }) => [name, name])];
-  const [{ policy }, { agents }, ...documents] = await Promise.all([get("/policy", {}, QUIET), names(), ...Object.entries(naming).map(ofKind)]);
-  return { ...choicesOf(policy, agents), ...Object.fromEntries(documents) };
+  const ofKind = async ([field, kind]) => [field, (await every(`/resources/${kind}`, "resources", QUIET)).map(({ name }) => [name, name])];
+  const [{ policy }, { agents }, ...resources] = await Promise.all([get("/policy", {}, QUIET), names(), ...Object.entries(naming).map(ofKind)]);
+  return { ...choicesOf(policy, agents), ...Object.fromEntries(resources) };
 }
 
 async function showOne(view, kind, { schema, first, naming, fresh, beside, isSecret }) {
   const { root, params: { id }, go } = view;
-  const pathOf = (name) => `/documents/${kind}/${encodeURIComponent(name)}`;
+  const pathOf = (name) => `/resources/${kind}/${encodeURIComponent(name)}`;
   const [saved, versions, known] = await Promise.all([id && get(pathOf(id)), id && every(`${pathOf(id)}/versions`, "versions", QUIET), choices(naming)]);
   const other = await beside?.(id, view);
   const name = make("input", { name: "name", value: id, required: true, maxLength: 64, readOnly: Boolean(id) });
@@ -48,24 +48,24 @@ async function showOne(view, kind, { schema, first, naming, fresh, beside, isSec
     go({ id: other ? name.value : null }, t("Saved."));
   };
   const remove = risky(t("Remove"), t("Remove {}?", id), () => call("DELETE", of(pathOf(id)), undefined, { headers }).then(() => go({ id: null }, t("Removed."))));
-  await draw(id ? saved.document : await fresh?.());
+  await draw(id ? saved.resource : await fresh?.());
   const main = panel("", make("label", { className: "name" }, t("Name"), name), edited,
     buttons(button(t("Save"), save, "primary"), button(t("Back"), () => go({ id: null })), id ? remove : ""));
   root.append(sideBySide(main, other ?? ""));
   if (versions.length > 1 && !isSecret) {
-    const takeBack = ({ document }) => draw(document).then(() => name.focus());
-    root.append(panel(t("Versions: click one to put it into the form"), table(versionColumns(takeBack), versions.filter(({ document }) => document).reverse())));
+    const takeBack = ({ resource }) => draw(resource).then(() => name.focus());
+    root.append(panel(t("Versions: click one to put it into the form"), table(versionColumns(takeBack), versions.filter(({ resource }) => resource).reverse())));
   }
 }
 
 /** By kind. */
-export async function documentPages() {
+export async function resourcePages() {
   const { paths, components } = await description();
   const pages = Object.entries(paths).flatMap(([path, { put }]) => {
-    const [, kind] = /\/documents\/(\w+)\/\{name\}$/.exec(path) ?? [];
+    const [, kind] = /\/resources\/(\w+)\/\{name\}$/.exec(path) ?? [];
     if (!kind || !put) return [];
     const schema = put.requestBody.content["application/json"].schema.$ref.split("/").pop();
-    const own = { title: label(kind), about: components.schemas[schema].description?.replaceAll("`", ""), doc: "documents.md", schema, ...KINDS[kind] };
+    const own = { title: label(kind), about: components.schemas[schema].description?.replaceAll("`", ""), doc: "resources.md", schema, ...KINDS[kind] };
     const show = (view) => {
       view.command(loading());
       return (view.params.id === undefined ? showAll : showOne)(view, kind, own);

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use cluster::storage::rows::{RowsOpened, SledRows};
+use engine::store::tables::Decryptor;
 use engine::store::tables::ENTRIES;
-use engine::store::tables::Opener;
 use engine::store::tables::conversation_key;
 use protocol::token::Role;
 use reqwest::Method;
@@ -97,7 +97,7 @@ fn said(nodes: &Nodes, node: u64, keys: Keys, conversation: ConversationId) -> V
     let from = conversation_key(TENANT, conversation);
     let until = conversation_key(TENANT, ConversationId(conversation.0 + 1));
     let found = rows.scan(SHARD, ENTRIES, &from, &until, 100).unwrap();
-    let opener = Opener::new(keys.into());
+    let opener = Decryptor::new(keys.into());
     let entries = found.iter().filter_map(|(_, row)| opener.open::<Entry>(row).unwrap());
     entries.map(|entry| format!("{entry:?}")).collect()
 }

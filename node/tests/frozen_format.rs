@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use engine::metadata::DirectoryCommand;
+use engine::metadata::MetadataCommand;
 use engine::store::codec;
 use routing::command::{Envelope, FORMAT, VERSION};
 use serde::de::DeserializeOwned;
@@ -127,7 +127,7 @@ fn the_format_identifier_covers_conversation_commands() {
 
 #[test]
 fn the_format_identifier_covers_directory_commands() {
-    assert_frozen("directory.txt", DirectoryCommand::since);
+    assert_frozen("directory.txt", MetadataCommand::since);
 }
 
 #[test]

@@ -11,8 +11,8 @@ use futures::{StreamExt, stream};
 use protocol::token::Role;
 use reqwest::{Method, StatusCode};
 use runtime::s3::Credentials;
-use runtime::s3::Patience;
 use runtime::s3::S3;
+use runtime::s3::S3Timeouts;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -110,7 +110,7 @@ impl Store {
     }
 
     fn client(&self) -> S3 {
-        let patience = Patience {
+        let patience = S3Timeouts {
             tries: 3,
             connect: PATIENCE,
             answer: PATIENCE,

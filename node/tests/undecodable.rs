@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::state_machine::{Applied, Batch, ShardId, StateMachine};
-use engine::metadata::DirectoryCommand;
-use engine::metadata::SharedDirectory;
-use engine::replicas::DIRECTORY;
+use engine::metadata::MetadataCommand;
+use engine::metadata::SharedMetadata;
+use engine::replicas::METADATA_SHARD;
 use engine::replicas::Replicas;
 use engine::store::codec;
 use routing::command::{COMMAND_SCHEMA, Command, IdempotencyKey, VERSION};
@@ -18,7 +18,7 @@ const TENANT: TenantId = TenantId(1);
 const NO_KEY: Option<IdempotencyKey> = None;
 
 fn machine(shard: ShardId) -> Box<dyn StateMachine> {
-    Replicas::new(SharedDirectory::default()).0.factory()(shard)
+    Replicas::new(SharedMetadata::default()).0.factory()(shard)
 }
 
 fn apply(machine: &mut dyn StateMachine, commands: &[Bytes]) -> Result<Applied, CodecError> {
@@ -103,11 +103,15 @@ fn a_conversation_shard_applies_nothing_of_an_entry_with_an_undecodable_command(
 
 #[test]
 fn the_directory_applies_nothing_of_an_entry_with_an_undecodable_command() {
-    let good = codec::encode(&DirectoryCommand::SetDraining {
+    let good = codec::encode(&MetadataCommand::SetDraining {
         node: 1,
         draining: true,
     });
-    assert_refused(DIRECTORY, &good, vec![("unknown variant", codec::encode(&9_999u32))]);
+    assert_refused(
+        METADATA_SHARD,
+        &good,
+        vec![("unknown variant", codec::encode(&9_999u32))],
+    );
 }
 
 #[test]

@@ -30,7 +30,7 @@ const WARM_UP_WAVES: usize = 3;
 /// What is told apart: functions, with all that they call.
 const PARTS: [(&str, &str); 7] = [
     ("read", "protocol::frames::from_client::FromClient::parse"),
-    ("engine", "engine::service::commands::carry_out::{{closure}}"),
+    ("engine", "engine::service::commands::execute::{{closure}}"),
     ("apply", "cluster::raft::machine::Machine::apply_entry"),
     ("apply.state", "routing::state::State::apply"),
     ("hub", "engine::actors::supervisor::shard_actors::ShardActors::push"),
@@ -186,10 +186,10 @@ fn profiles_of_the_workers(dir: &Path) -> Result<String> {
     let profiles = files.filter(|file| file.file_name().to_string_lossy().starts_with("profile.1-"));
     let texts = profiles.filter_map(|file| std::fs::read_to_string(file.path()).ok());
     let all: String = texts
-        .filter(|text| text.contains("ShardHost") || text.contains("FromClient::parse"))
+        .filter(|text| text.contains("ShardStateMachine") || text.contains("FromClient::parse"))
         .collect();
     ensure!(
-        all.contains("ShardHost"),
+        all.contains("ShardStateMachine"),
         "callgrind saw no thread apply anything: has the binary its symbols?"
     );
     Ok(all)

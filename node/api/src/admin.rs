@@ -24,7 +24,7 @@ pub mod unroutable;
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
-use engine::http::input::Given;
+use engine::http::input::JsonBody;
 use engine::{AppState, Reply};
 use protocol::status::ReloadBody;
 use runtime::problem::Problem;
@@ -84,7 +84,7 @@ pub struct Draining {
 pub async fn drain(
     State(state): State<AppState>,
     _: Administrator,
-    Given(DrainBody {}): Given<DrainBody>,
+    JsonBody(DrainBody {}): JsonBody<DrainBody>,
 ) -> Result<(StatusCode, axum::Json<Draining>), Problem> {
     (state.extension::<NodeControl>().drain)();
     Ok((StatusCode::ACCEPTED, axum::Json(Draining { draining: true })))
@@ -107,7 +107,7 @@ pub struct ReloadAsked {
 pub async fn reload(
     State(state): State<AppState>,
     _: Administrator,
-    Given(ReloadAsked { dry_run }): Given<ReloadAsked>,
+    JsonBody(ReloadAsked { dry_run }): JsonBody<ReloadAsked>,
 ) -> Reply<ReloadBody> {
     match (state.extension::<NodeControl>().reload)(dry_run) {
         Ok(changes) => Ok(axum::Json(ReloadBody { changes })),

@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::addresses::Destination;
@@ -109,7 +109,7 @@ pub async fn start(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(body): Given<StartBody>,
+    JsonBody(body): JsonBody<StartBody>,
 ) -> Result<Response, Problem> {
     let customer = on_behalf_of(&identity, body.customer)?;
     if identity.customer().is_some() {
@@ -154,7 +154,7 @@ pub async fn start(
         }
         None => start.command(classification),
     };
-    let axum::Json(receipt) = state.act(&identity, key, command).await?;
+    let axum::Json(receipt) = state.submit(&identity, key, command).await?;
     // The receipt says which: after a repeat it is not the one proposed now.
     let id = receipt.conversation.ok_or_else(Problem::internal)?;
     let status = match id == conversation || receipt.repeated {
@@ -166,7 +166,7 @@ pub async fn start(
         .await
         .ok()
         .filter(|view| identity.may_see(view));
-    let conversation = view.map(|view| state.shown(&identity, &view));
+    let conversation = view.map(|view| state.render_conversation(&identity, &view));
     let location = [(header::LOCATION, format!("/v1/conversations/{id}"))];
     Ok((status, location, axum::Json(Started { receipt, conversation })).into_response())
 }
@@ -211,7 +211,7 @@ pub struct Intent {
 pub async fn availability(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Asked(intent): Asked<Intent>,
+    QueryParams(intent): QueryParams<Intent>,
 ) -> Reply<Availability> {
     let attributes: Attributes = match &intent.attributes {
         Some(given) => serde_json::from_str(given)
@@ -266,7 +266,7 @@ pub async fn page(
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor;
     let views = state
-        .ask(identity.tenant, query::Conversations { filter, after, limit })
+        .query(identity.tenant, query::Conversations { filter, after, limit })
         .await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     Ok(axum::Json(ConversationPage {
@@ -280,7 +280,7 @@ pub fn shown(state: &AppState, views: &[ConversationView], identity: &Identity) 
     views
         .iter()
         .filter(|view| identity.may_see(view))
-        .map(|view| state.shown(identity, view))
+        .map(|view| state.render_conversation(identity, view))
         .collect()
 }
 
@@ -292,7 +292,7 @@ pub fn shown(state: &AppState, views: &[ConversationView], identity: &Identity) 
 pub async fn list(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Asked(wanted): Asked<Wanted>,
+    QueryParams(wanted): QueryParams<Wanted>,
 ) -> Reply<ConversationPage> {
     let filter = match (&identity.who, wanted.filter()?) {
         (Who::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
@@ -322,18 +322,21 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
+    PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<Conversation> {
     shown_whole(&state, &identity, conversation).await
 }
 
 /// One conversation, and where it stands as long as it waits.
 pub async fn shown_whole(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
-    let view = state.permitted(identity, Action::Read, conversation).await?;
-    let mut shown = state.shown(identity, &view);
+    let view = state.authorize(identity, Action::Read, conversation).await?;
+    let mut shown = state.render_conversation(identity, &view);
     if view.phase == Phase::Waiting {
         // Not told of it is better than not told of the conversation.
-        if let Ok(place) = state.ask(identity.tenant, query::QueuePosition { conversation }).await {
+        if let Ok(place) = state
+            .query(identity.tenant, query::QueuePosition { conversation })
+            .await
+        {
             shown.waiting = place.map(Into::into);
         }
     }
@@ -358,8 +361,8 @@ pub struct WhyNot {
 pub async fn why(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(WhyNot { agent }): Asked<WhyNot>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(WhyNot { agent }): QueryParams<WhyNot>,
 ) -> Reply<WhyBody> {
     answer_why(&state, &identity, conversation, agent).await
 }
@@ -371,9 +374,9 @@ pub async fn answer_why(
     conversation: ConversationId,
     agent: Option<AgentId>,
 ) -> Reply<WhyBody> {
-    state.permitted(identity, Action::Why, conversation).await?;
+    state.authorize(identity, Action::Why, conversation).await?;
     let why = state
-        .ask(identity.tenant, query::Explain { conversation, agent })
+        .query(identity.tenant, query::Explain { conversation, agent })
         .await?;
     Ok(axum::Json(why.into()))
 }

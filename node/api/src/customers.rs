@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use engine::customers::Profile;
 use engine::http::caller::{Caller, RequestKey, Staff, verify};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
@@ -162,12 +162,14 @@ pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: CustomersAs
         Some(address) => {
             let address = normalize_email(address);
             let channel = Channel(wanted.channel.unwrap_or_else(|| "email".to_owned()));
-            let found = state.ask(tenant, query::ContactsByAddress { channel, address }).await?;
+            let found = state
+                .query(tenant, query::ContactsByAddress { channel, address })
+                .await?;
             (found, None)
         }
         None => {
             let after = wanted.cursor.map(CustomerId);
-            let found = state.ask(tenant, query::Contacts { after, limit }).await?;
+            let found = state.query(tenant, query::Contacts { after, limit }).await?;
             let next = found.last().filter(|_| is_full(&found, limit));
             let next = next.map(|last| last.customer.0.clone());
             (found, next)
@@ -185,7 +187,7 @@ pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String
         "unknown_customer",
         format!("nothing is known of a customer `{customer}`"),
     );
-    let found = state.ask(tenant, query::Contact(CustomerId(customer))).await?;
+    let found = state.query(tenant, query::Contact(CustomerId(customer))).await?;
     found.ok_or(unknown)
 }
 
@@ -276,7 +278,7 @@ impl Fields {
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    Asked(wanted): Asked<CustomersAsked>,
+    QueryParams(wanted): QueryParams<CustomersAsked>,
 ) -> Reply<CustomerPage> {
     page(&state, identity.tenant, wanted).await
 }
@@ -287,7 +289,11 @@ pub async fn list(
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = Customer))
 )]
-pub async fn get(State(state): State<AppState>, Staff(identity): Staff, At(customer): At<String>) -> Reply<Customer> {
+pub async fn get(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(customer): PathParams<String>,
+) -> Reply<Customer> {
     let profile = profile(&state, identity.tenant, customer).await?;
     Ok(axum::Json(profile.into()))
 }
@@ -302,8 +308,8 @@ pub async fn patch(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(customer): At<String>,
-    Given(news): Given<CustomerNews>,
+    PathParams(customer): PathParams<String>,
+    JsonBody(news): JsonBody<CustomerNews>,
 ) -> Reply<ReceiptBody> {
     let known = Fields::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
@@ -324,7 +330,9 @@ pub(super) async fn learn(
     news: Vec<(CustomerId, Known)>,
 ) -> Reply<ReceiptBody> {
     let by = identity.principal();
-    state.act(identity, key, Command::LearnOfCustomers { news, by }).await
+    state
+        .submit(identity, key, Command::LearnOfCustomers { news, by })
+        .await
 }
 
 /// What a customer has begun under any of their ids, the newest first: an agent sees here what there was, and reads what is
@@ -337,8 +345,8 @@ pub(super) async fn learn(
 pub async fn history(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(customer): At<String>,
-    Asked(wanted): Asked<HistoryAsked>,
+    PathParams(customer): PathParams<String>,
+    QueryParams(wanted): QueryParams<HistoryAsked>,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let profile = profile(&state, identity.tenant, customer).await?;
@@ -349,9 +357,12 @@ pub async fn history(
         before,
         limit,
     };
-    let views = state.ask(identity.tenant, question).await?;
+    let views = state.query(identity.tenant, question).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
-    let conversations: Vec<Conversation> = views.iter().map(|view| state.shown(&identity, view)).collect();
+    let conversations: Vec<Conversation> = views
+        .iter()
+        .map(|view| state.render_conversation(&identity, view))
+        .collect();
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|view| view.conversation.to_string()),
         conversations,
@@ -367,7 +378,7 @@ async fn same(
     let other = CustomerId(other);
     let customer = CustomerId(customer);
     if merged {
-        let found = state.ask(identity.tenant, query::Contact(customer.clone())).await?;
+        let found = state.query(identity.tenant, query::Contact(customer.clone())).await?;
         let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {
             let detail = format!("`{}` is part of `{}` already", customer.0, other.0);
@@ -387,8 +398,8 @@ pub async fn merge(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(customer): At<String>,
-    Given(other): Given<OtherCustomer>,
+    PathParams(customer): PathParams<String>,
+    JsonBody(other): JsonBody<OtherCustomer>,
 ) -> Reply<ReceiptBody> {
     same((state, identity, key), customer, other, true).await
 }
@@ -403,8 +414,8 @@ pub async fn unmerge(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(customer): At<String>,
-    Given(other): Given<OtherCustomer>,
+    PathParams(customer): PathParams<String>,
+    JsonBody(other): JsonBody<OtherCustomer>,
 ) -> Reply<ReceiptBody> {
     same((state, identity, key), customer, other, false).await
 }
@@ -419,7 +430,7 @@ pub async fn identify(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(Visitor { visitor }): Given<Visitor>,
+    JsonBody(Visitor { visitor }): JsonBody<Visitor>,
 ) -> Reply<ReceiptBody> {
     let Some(customer) = identity.customer().cloned() else {
         return Err(Problem::forbidden("this is for customers"));
@@ -431,5 +442,7 @@ pub async fn identify(
         return Err(wrong("it is not a customer's of this tenant"));
     }
     let visitor = CustomerId(before.subject);
-    state.act(&identity, key, Command::Identify { visitor, customer }).await
+    state
+        .submit(&identity, key, Command::Identify { visitor, customer })
+        .await
 }

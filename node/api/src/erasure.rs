@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::At;
+use engine::http::input::PathParams;
 use engine::{AppState, Reply, query};
 use protocol::access::{Action, Identity};
 use protocol::limits::PAGE_MAX;
@@ -46,7 +46,7 @@ pub struct Forgotten {
 pub async fn forget_customer(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(customer): At<String>,
+    PathParams(customer): PathParams<String>,
 ) -> Reply<Forgotten> {
     supervisor(&identity)?;
     of_customer(&state, &identity, customer).await
@@ -78,10 +78,10 @@ pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer:
 pub async fn forget_conversation(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
+    PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<Forgotten> {
     supervisor(&identity)?;
-    closed(&state.permitted(&identity, Action::Read, conversation).await?)?;
+    closed(&state.authorize(&identity, Action::Read, conversation).await?)?;
     forget(&state, &identity, vec![conversation], Vec::new()).await?;
     Ok(axum::Json(Forgotten {
         conversations: 1,
@@ -116,7 +116,7 @@ async fn begun(state: &AppState, tenant: TenantId, customers: &[CustomerId]) -> 
             before,
             limit: PAGE_MAX,
         };
-        let views = state.ask(tenant, question).await?;
+        let views = state.query(tenant, question).await?;
         views.iter().try_for_each(closed)?;
         all.extend(views.iter().map(|view| view.conversation));
         match views.last() {
@@ -137,5 +137,5 @@ async fn forget(
         customers,
         by: identity.principal(),
     };
-    state.act(identity, RequestKey::own(), command).await.map(drop)
+    state.submit(identity, RequestKey::own(), command).await.map(drop)
 }

@@ -1,6 +1,6 @@
 //! What is done with a conversation: closing, pausing, transfers, offers, wrap-up, and what supervisors change.
 
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::receipt::{Change, ReceiptBody};
 use engine::{AppState, Reply};
 use protocol::access::Action;
@@ -128,7 +128,7 @@ pub struct ExtendBody {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn close(Act(on, body): Act<CloseBody>) -> Reply<ReceiptBody> {
+pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Close {
         number: on.number(),
         conversation: on.conversation,
@@ -136,7 +136,7 @@ pub async fn close(Act(on, body): Act<CloseBody>) -> Reply<ReceiptBody> {
         disposition: body.disposition,
         resolved: body.resolved,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Opens a closed conversation again, within its queue's window: it waits again, with its last agent preferred.
@@ -145,13 +145,13 @@ pub async fn close(Act(on, body): Act<CloseBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn reopen(Act(on, body): Act<ActBody>) -> Reply<ReceiptBody> {
+pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Reopen {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Pauses it: the agent keeps it, and has room for another.
@@ -160,13 +160,13 @@ pub async fn reopen(Act(on, body): Act<ActBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn pause(Act(on, body): Act<ActBody>) -> Reply<ReceiptBody> {
+pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pause {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Resumes a paused conversation with its owner; without room it waits for them first.
@@ -175,13 +175,13 @@ pub async fn pause(Act(on, body): Act<ActBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn resume(Act(on, body): Act<ActBody>) -> Reply<ReceiptBody> {
+pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Resume {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Hands it to an agent or a queue; its age is kept.
@@ -190,14 +190,14 @@ pub async fn resume(Act(on, body): Act<ActBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn transfer(Act(on, body): Act<TransferBody>) -> Reply<ReceiptBody> {
+pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Transfer {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
         to: body.to,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Changes its priority, its queue or the skills that it asks for at once, or puts it in front. For supervisors.
@@ -206,8 +206,8 @@ pub async fn transfer(Act(on, body): Act<TransferBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn change(Act(on, OverrideBody { change }): Act<OverrideBody>) -> Reply<ReceiptBody> {
-    on.permitted(Action::Override).await?;
+pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<OverrideBody>) -> Reply<ReceiptBody> {
+    on.authorize(Action::Override).await?;
     let command = Command::OverrideConversation {
         conversation: on.conversation,
         by: on.identity.principal(),
@@ -222,12 +222,12 @@ pub async fn change(Act(on, OverrideBody { change }): Act<OverrideBody>) -> Repl
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn pull(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+pub async fn pull(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pull {
         number: on.number(),
         conversation: on.conversation,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Gives it to an agent by hand. For supervisors.
@@ -236,8 +236,8 @@ pub async fn pull(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn assign(Act(on, AssignBody { agent }): Act<AssignBody>) -> Reply<ReceiptBody> {
-    on.permitted(Action::AssignByHand).await?;
+pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<AssignBody>) -> Reply<ReceiptBody> {
+    on.authorize(Action::AssignByHand).await?;
     let command = Command::AssignByHand {
         conversation: on.conversation,
         agent,
@@ -252,13 +252,13 @@ pub async fn assign(Act(on, AssignBody { agent }): Act<AssignBody>) -> Reply<Rec
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn accept(Act(on, EpochBody { epoch }): Act<EpochBody>) -> Reply<ReceiptBody> {
+pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Accept {
         number: on.number(),
         conversation: on.conversation,
         epoch: Epoch(epoch),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Turns an offer down.
@@ -267,14 +267,16 @@ pub async fn accept(Act(on, EpochBody { epoch }): Act<EpochBody>) -> Reply<Recei
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn decline(Act(on, DeclineBody { epoch, reason }): Act<DeclineBody>) -> Reply<ReceiptBody> {
+pub async fn decline(
+    ActionRequest(on, DeclineBody { epoch, reason }): ActionRequest<DeclineBody>,
+) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Decline {
         number: on.number(),
         conversation: on.conversation,
         epoch: Epoch(epoch),
         reason,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Ends wrap-up by hand.
@@ -283,14 +285,16 @@ pub async fn decline(Act(on, DeclineBody { epoch, reason }): Act<DeclineBody>) -
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn finish_wrap_up(Act(on, FinishBody { epoch, disposition }): Act<FinishBody>) -> Reply<ReceiptBody> {
+pub async fn finish_wrap_up(
+    ActionRequest(on, FinishBody { epoch, disposition }): ActionRequest<FinishBody>,
+) -> Reply<ReceiptBody> {
     let frame = ClientFrame::FinishWrapUp {
         number: on.number(),
         conversation: on.conversation,
         epoch: Epoch(epoch),
         disposition,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Makes wrap-up longer.
@@ -299,12 +303,14 @@ pub async fn finish_wrap_up(Act(on, FinishBody { epoch, disposition }): Act<Fini
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn extend_wrap_up(Act(on, ExtendBody { epoch, by_ms }): Act<ExtendBody>) -> Reply<ReceiptBody> {
+pub async fn extend_wrap_up(
+    ActionRequest(on, ExtendBody { epoch, by_ms }): ActionRequest<ExtendBody>,
+) -> Reply<ReceiptBody> {
     let frame = ClientFrame::ExtendWrapUp {
         number: on.number(),
         conversation: on.conversation,
         epoch: Epoch(epoch),
         by_ms,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::Given;
+use engine::http::input::JsonBody;
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
@@ -39,12 +39,14 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
     };
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {
-            let Some(record) = state.ask(identity.tenant, query::Agent(agent)).await? else {
+            let Some(record) = state.query(identity.tenant, query::Agent(agent)).await? else {
                 return Err(Problem::not_found("unknown_agent", "the agent is no more"));
             };
             // A cursor from the future: no items, only the desk.
             let after = u64::MAX;
-            let stream = state.ask(identity.tenant, query::AgentEvents { agent, after }).await?;
+            let stream = state
+                .query(identity.tenant, query::AgentEvents { agent, after })
+                .await?;
             (Some(record), stream.desk)
         }
         (None, Some(customer)) => {
@@ -53,7 +55,7 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
                 after: None,
                 limit: CUSTOMERS_FIRST,
             };
-            (None, state.ask(identity.tenant, question).await?)
+            (None, state.query(identity.tenant, question).await?)
         }
         (None, None) => return Err(Problem::internal()),
     };
@@ -100,11 +102,11 @@ pub async fn sign_in(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(SignInBody { presence }): Given<SignInBody>,
+    JsonBody(SignInBody { presence }): JsonBody<SignInBody>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
     state
-        .carry_out(&identity, key, ClientFrame::SignIn { number, presence })
+        .execute(&identity, key, ClientFrame::SignIn { number, presence })
         .await
 }
 
@@ -117,10 +119,10 @@ pub async fn sign_out(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(SignOutBody {}): Given<SignOutBody>,
+    JsonBody(SignOutBody {}): JsonBody<SignOutBody>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
-    state.carry_out(&identity, key, ClientFrame::SignOut { number }).await
+    state.execute(&identity, key, ClientFrame::SignOut { number }).await
 }
 
 /// Sets the agent's presence.
@@ -132,10 +134,10 @@ pub async fn set_presence(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(PresenceGiven { presence }): Given<PresenceGiven>,
+    JsonBody(PresenceGiven { presence }): JsonBody<PresenceGiven>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
     state
-        .carry_out(&identity, key, ClientFrame::Presence { number, presence })
+        .execute(&identity, key, ClientFrame::Presence { number, presence })
         .await
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::Given;
+use engine::http::input::JsonBody;
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply, query};
@@ -64,7 +64,7 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 #[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = Mentions)))]
 pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Mentions> {
     let agent = of(&identity)?;
-    let all = state.ask(identity.tenant, query::Mentions(agent)).await?;
+    let all = state.query(identity.tenant, query::Mentions(agent)).await?;
     let mentions = try_join_all(all.into_iter().map(|mention| shown(&state, &identity, mention))).await?;
     Ok(axum::Json(Mentions { mentions }))
 }
@@ -86,7 +86,7 @@ async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Resul
             )
     };
     let view = state
-        .ask(identity.tenant, query::Conversation(conversation))
+        .query(identity.tenant, query::Conversation(conversation))
         .await?
         .filter(|view| identity.may_see(view));
     Ok(MentionShown {
@@ -95,7 +95,7 @@ async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Resul
         by,
         by_name: state.backend.agent_name(identity.tenant, by),
         entry: entries.into_iter().find(is_it).filter(|_| view.is_some()),
-        conversation: view.map(|view| state.shown(identity, &view)),
+        conversation: view.map(|view| state.render_conversation(identity, &view)),
     })
 }
 
@@ -108,8 +108,10 @@ pub async fn see(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(SeenUntil { until }): Given<SeenUntil>,
+    JsonBody(SeenUntil { until }): JsonBody<SeenUntil>,
 ) -> Reply<ReceiptBody> {
     let agent = of(&identity)?;
-    state.act(&identity, key, Command::SeeMentions { agent, until }).await
+    state
+        .submit(&identity, key, Command::SeeMentions { agent, until })
+        .await
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::caller::Caller;
-use engine::http::input::{Asked, At, page_limit};
+use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply};
@@ -52,11 +52,11 @@ pub struct Since {
 pub async fn entries(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(since): Asked<Since>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(since): QueryParams<Since>,
 ) -> Reply<EntryPage> {
     let limit = page_limit(since.limit, ENTRIES_PAGE_MAX)?;
-    state.to_read(&identity, conversation).await?;
+    state.authorize_read(&identity, conversation).await?;
     let (entries, next_after) =
         visible_entries(&state, &identity, conversation, since.after.unwrap_or(0), limit).await?;
     Ok(axum::Json(EntryPage { entries, next_after }))
@@ -78,14 +78,16 @@ pub struct MessageBody {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn post_message(Act(on, MessageBody { body, epoch }): Act<MessageBody>) -> Reply<ReceiptBody> {
+pub async fn post_message(
+    ActionRequest(on, MessageBody { body, epoch }): ActionRequest<MessageBody>,
+) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Message {
         number: on.number(),
         conversation: on.conversation,
         body,
         epoch: epoch.map(Epoch),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// A note.
@@ -106,14 +108,14 @@ pub struct NoteBody {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn post_note(Act(on, NoteBody { body, mentions }): Act<NoteBody>) -> Reply<ReceiptBody> {
+pub async fn post_note(ActionRequest(on, NoteBody { body, mentions }): ActionRequest<NoteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Note {
         number: on.number(),
         conversation: on.conversation,
         body,
         mentions,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Up to where the caller has read.
@@ -130,9 +132,9 @@ pub struct ReadUpTo {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn mark_read(Act(on, ReadUpTo { seq }): Act<ReadUpTo>) -> Reply<ReceiptBody> {
+pub async fn mark_read(ActionRequest(on, ReadUpTo { seq }): ActionRequest<ReadUpTo>) -> Reply<ReceiptBody> {
     let conversation = on.conversation;
-    on.carry_out(ClientFrame::Read { conversation, seq }).await
+    on.execute(ClientFrame::Read { conversation, seq }).await
 }
 
 /// Attributes to set.
@@ -150,8 +152,10 @@ pub struct AttributeChanges {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn set_attributes(Act(on, AttributeChanges { attributes }): Act<AttributeChanges>) -> Reply<ReceiptBody> {
-    on.permitted(Action::SetAttributes).await?;
+pub async fn set_attributes(
+    ActionRequest(on, AttributeChanges { attributes }): ActionRequest<AttributeChanges>,
+) -> Reply<ReceiptBody> {
+    on.authorize(Action::SetAttributes).await?;
     let changes = attributes.into_iter().map(|(key, value)| (key, value.map(Into::into)));
     let command = Command::SetAttributes {
         conversation: on.conversation,

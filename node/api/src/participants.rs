@@ -2,7 +2,7 @@
 //!
 //! Agents act under the epoch of their assignment or under their own part in the conversation; the state checks both.
 
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, Text};
@@ -123,7 +123,7 @@ pub struct WhisperBody {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn invite(Act(on, body): Act<InviteBody>) -> Reply<ReceiptBody> {
+pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Invite {
         number: on.number(),
         conversation: on.conversation,
@@ -131,7 +131,7 @@ pub async fn invite(Act(on, body): Act<InviteBody>) -> Reply<ReceiptBody> {
         agent: body.agent,
         role: body.role.into(),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Takes an invitation.
@@ -140,13 +140,13 @@ pub async fn invite(Act(on, body): Act<InviteBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn accept(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+pub async fn accept(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
         number: on.number(),
         conversation: on.conversation,
         accept: true,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Turns an invitation down.
@@ -155,13 +155,13 @@ pub async fn accept(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn decline(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+pub async fn decline(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
         number: on.number(),
         conversation: on.conversation,
         accept: false,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Comes in to monitor, whisper or barge, or changes from one to the other. For supervisors.
@@ -170,13 +170,13 @@ pub async fn decline(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn join(Act(on, JoinBody { role }): Act<JoinBody>) -> Reply<ReceiptBody> {
+pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Join {
         number: on.number(),
         conversation: on.conversation,
         role: role.into(),
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// A participant goes.
@@ -185,12 +185,12 @@ pub async fn join(Act(on, JoinBody { role }): Act<JoinBody>) -> Reply<ReceiptBod
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn leave(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+pub async fn leave(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Leave {
         number: on.number(),
         conversation: on.conversation,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Lets a consulted or conferring agent go, or takes an invitation back. For the owner.
@@ -199,14 +199,14 @@ pub async fn leave(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn remove(Act(on, RemoveBody { epoch, agent }): Act<RemoveBody>) -> Reply<ReceiptBody> {
+pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionRequest<RemoveBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Remove {
         number: on.number(),
         conversation: on.conversation,
         epoch: epoch.map(Epoch),
         agent,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Warm transfer: a consulted or conferring agent becomes the owner, under a new epoch. For the owner.
@@ -215,14 +215,16 @@ pub async fn remove(Act(on, RemoveBody { epoch, agent }): Act<RemoveBody>) -> Re
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn complete(Act(on, CompleteBody { epoch, to }): Act<CompleteBody>) -> Reply<ReceiptBody> {
+pub async fn complete(
+    ActionRequest(on, CompleteBody { epoch, to }): ActionRequest<CompleteBody>,
+) -> Reply<ReceiptBody> {
     let frame = ClientFrame::CompleteTransfer {
         number: on.number(),
         conversation: on.conversation,
         epoch: epoch.map(Epoch),
         to,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// Says something to the agents in the conversation; the customer never sees it. For all of them but who monitors.
@@ -231,11 +233,11 @@ pub async fn complete(Act(on, CompleteBody { epoch, to }): Act<CompleteBody>) ->
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn whisper(Act(on, WhisperBody { body }): Act<WhisperBody>) -> Reply<ReceiptBody> {
+pub async fn whisper(ActionRequest(on, WhisperBody { body }): ActionRequest<WhisperBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Whisper {
         number: on.number(),
         conversation: on.conversation,
         body,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }

@@ -13,9 +13,9 @@ use std::num::NonZeroU16;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use engine::http::caller::{Caller, Supervisor, oversees};
-use engine::http::input::{Asked, Given, moment};
-use engine::reports::{Grouping, ReportLine, ReportQuestion};
+use engine::http::caller::{Caller, Supervisor, require_supervisor};
+use engine::http::input::{JsonBody, QueryParams, moment};
+use engine::reports::{Grouping, ReportLine, ReportQuery};
 use engine::{AppState, Reply, query};
 use protocol::access::Identity;
 use protocol::limits::JSON_WHOLE_MAX;
@@ -100,12 +100,12 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
 }
 
 impl Wanted {
-    fn question(&self) -> Result<ReportQuestion, Problem> {
+    fn question(&self) -> Result<ReportQuery, Problem> {
         let no = |detail: &str| Err(Problem::bad_request("bad_parameter", detail));
         if self.from_ms >= self.until_ms {
             return no("the period is empty: from_ms is not before until_ms");
         }
-        let question = ReportQuestion {
+        let question = ReportQuery {
             from_ms: self.from_ms,
             until_ms: self.until_ms,
             by: grouping(self.by.as_deref().unwrap_or_default())?,
@@ -139,7 +139,7 @@ impl Wanted {
 fn may_read(identity: &Identity, wanted: &Wanted) -> Result<(), Problem> {
     match identity.agent() {
         Some(own) if wanted.agent == Some(own) => Ok(()),
-        _ => oversees(identity),
+        _ => require_supervisor(identity),
     }
 }
 
@@ -163,7 +163,7 @@ pub(crate) async fn answer(
 ) -> Result<Response, Problem> {
     let (question, csv) = (wanted.question()?, wanted.wants_csv(headers)?);
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
-    let lines = state.ask(tenant, query::Report(question)).await?;
+    let lines = state.query(tenant, query::Report(question)).await?;
     let quarters = wanted.quarters.map_or(1, NonZeroU16::get);
     let lines = in_steps(lines, from_ms, u64::from(quarters) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
@@ -219,7 +219,7 @@ fn no_formula(cell: &str) -> Cow<'_, str> {
 
 /// The tenant now.
 pub(crate) async fn now(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
-    let live = state.ask(tenant, query::LiveMetrics).await?;
+    let live = state.query(tenant, query::LiveMetrics).await?;
     Ok(axum::Json(LiveBody::from(*live)))
 }
 
@@ -234,7 +234,7 @@ pub async fn report(
     State(state): State<AppState>,
     Caller(identity): Caller,
     headers: HeaderMap,
-    Asked(wanted): Asked<Wanted>,
+    QueryParams(wanted): QueryParams<Wanted>,
 ) -> Result<Response, Problem> {
     may_read(&identity, &wanted)?;
     answer(&state, identity.tenant, &wanted, &headers).await
@@ -263,7 +263,7 @@ pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supe
 pub async fn own_day(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    Asked(wanted): Asked<DayWanted>,
+    QueryParams(wanted): QueryParams<DayWanted>,
 ) -> Reply<DayBody> {
     intraday::answer(&state, identity.tenant, wanted).await
 }
@@ -276,7 +276,7 @@ pub async fn own_day(
 pub async fn own_feedback(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    Asked(wanted): Asked<FeedbackWanted>,
+    QueryParams(wanted): QueryParams<FeedbackWanted>,
 ) -> Reply<FeedbackBody> {
     feedback::answer(&state, identity.tenant, wanted).await
 }
@@ -289,7 +289,7 @@ pub async fn own_feedback(
 pub async fn own_replay(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    Given(wanted): Given<ReplayWanted, POLICY_MAX_BYTES>,
+    JsonBody(wanted): JsonBody<ReplayWanted, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayBody> {
     replay::answer(&state, identity.tenant, wanted).await
 }

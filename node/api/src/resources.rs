@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::Staff;
-use engine::http::input::{Asked, At};
+use engine::http::input::{PathParams, QueryParams};
 use engine::{AppState, Reply};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -23,8 +23,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(kind): At<String>,
-    Asked(wanted): Asked<ResourcesAsked>,
+    PathParams(kind): PathParams<String>,
+    QueryParams(wanted): QueryParams<ResourcesAsked>,
 ) -> Reply<AnyResourcePage> {
     known_of(&kind, |kind| kind.for_staff)?;
     page(&state, identity.tenant, kind, wanted).await

@@ -3,15 +3,15 @@
 use axum::extract::State;
 use engine::engine::has_words;
 use engine::http::caller::Staff;
-use engine::http::input::{Asked, page_limit};
+use engine::http::input::{QueryParams, page_limit};
 use engine::query::{self, Excerpt, SearchScope};
-use engine::service::commands::{note_look, reach_of};
+use engine::service::commands::{audit_view, search_scope};
 use engine::{AppState, Reply};
 use futures::future::try_join_all;
 use protocol::conversation::Conversation;
 use protocol::limits::{SEARCH_PAGE_MAX, SEARCH_TEXT_MAX_BYTES};
 use routing::ids::{ConversationId, Millis, Seq};
-use runtime::limits::SEARCH_ANSWER_WITHIN;
+use runtime::limits::SEARCH_RESPONSE_BUDGET;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -91,7 +91,7 @@ impl From<Excerpt> for FoundEntry {
 pub async fn search(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    Asked(asked): Asked<SearchAsked>,
+    QueryParams(asked): QueryParams<SearchAsked>,
 ) -> Reply<SearchPage> {
     let SearchAsked {
         text,
@@ -106,9 +106,9 @@ pub async fn search(
     }
     let reach = match identity.agent().filter(|_| mine) {
         Some(agent) => Some(SearchScope::last_of(agent)),
-        None => reach_of(&*state.backend, &identity).await?,
+        None => search_scope(&*state.backend, &identity).await?,
     };
-    let until = Instant::now() + SEARCH_ANSWER_WITHIN;
+    let until = Instant::now() + SEARCH_RESPONSE_BUDGET;
     let (mut all, mut before) = (Vec::new(), cursor);
     loop {
         let question = query::Search {
@@ -117,7 +117,7 @@ pub async fn search(
             limit: limit - all.len(),
             reach: reach.clone(),
         };
-        let result = state.ask(identity.tenant, question).await?;
+        let result = state.query(identity.tenant, question).await?;
         all.extend(result.found);
         before = result.before;
         if before.is_none() || all.len() >= limit || Instant::now() > until {
@@ -127,11 +127,11 @@ pub async fn search(
     // What is shown of others' conversations is a look at them.
     try_join_all(
         all.iter()
-            .map(|found| note_look(&*state.backend, &identity, &found.view)),
+            .map(|found| audit_view(&*state.backend, &identity, &found.view)),
     )
     .await?;
     let found = all.into_iter().map(|found| FoundConversation {
-        conversation: state.shown(&identity, &found.view),
+        conversation: state.render_conversation(&identity, &found.view),
         excerpts: found.excerpts.into_iter().map(Into::into).collect(),
     });
     Ok(axum::Json(SearchPage {

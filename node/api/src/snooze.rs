@@ -1,6 +1,6 @@
 //! Later: put off until a time or an agent's return, called back; and what the customer says of it at the end.
 
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, ScheduledFor};
@@ -59,14 +59,14 @@ pub struct RatingBody {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn schedule(Act(on, body): Act<PutOffBody>) -> Reply<ReceiptBody> {
+pub async fn schedule(ActionRequest(on, body): ActionRequest<PutOffBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Schedule {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
         schedule: body.schedule,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// What was put off waits now. For its customer, the agent who had it last or is waited for, and supervisors.
@@ -75,12 +75,12 @@ pub async fn schedule(Act(on, body): Act<PutOffBody>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn cancel(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+pub async fn cancel(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::CancelSchedule {
         number: on.number(),
         conversation: on.conversation,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// A waiting customer wants to be called back: keeps the place, and need not stay. For customers and supervisors.
@@ -89,13 +89,13 @@ pub async fn cancel(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn call_back(Act(on, CallbackBody { contact }): Act<CallbackBody>) -> Reply<ReceiptBody> {
+pub async fn call_back(ActionRequest(on, CallbackBody { contact }): ActionRequest<CallbackBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Callback {
         number: on.number(),
         conversation: on.conversation,
         contact,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
@@ -104,12 +104,12 @@ pub async fn call_back(Act(on, CallbackBody { contact }): Act<CallbackBody>) -> 
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn want_person(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
+pub async fn want_person(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::WantPerson {
         number: on.number(),
         conversation: on.conversation,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// The customer says how it was: once, after an agent has answered.
@@ -118,12 +118,12 @@ pub async fn want_person(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn rate(Act(on, RatingBody { rating, comment }): Act<RatingBody>) -> Reply<ReceiptBody> {
+pub async fn rate(ActionRequest(on, RatingBody { rating, comment }): ActionRequest<RatingBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Rate {
         number: on.number(),
         conversation: on.conversation,
         rating,
         comment,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }

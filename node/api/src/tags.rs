@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::extract::State;
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::receipt::ReceiptBody;
 use engine::service::commands::resources_of;
 use engine::{AppState, Reply};
@@ -77,9 +77,9 @@ pub(super) async fn known(
 )]
 pub async fn change(
     State(state): State<AppState>,
-    Act(on, TagChanges { add, remove }): Act<TagChanges>,
+    ActionRequest(on, TagChanges { add, remove }): ActionRequest<TagChanges>,
 ) -> Reply<ReceiptBody> {
-    on.permitted(Action::Tag).await?;
+    on.authorize(Action::Tag).await?;
     let command = Command::ChangeTags {
         conversation: on.conversation,
         add: known(&state, on.identity.tenant, add, "/add").await?,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::message_text::text_and_choices;
 use engine::{AppState, Reply, counters, query};
 use policy::language::{detect, folded};
@@ -16,7 +16,7 @@ use routing::command::Value;
 use routing::features::FlowState;
 use routing::ids::{QueueId, TenantId};
 use routing::turn::{Moves, Then};
-use runtime::limits::SEARCH_ANSWER_WITHIN;
+use runtime::limits::SEARCH_RESPONSE_BUDGET;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -89,8 +89,8 @@ pub struct FlowTried {
 pub async fn try_flow(
     State(state): State<AppState>,
     by: Administrator,
-    At(tenant): At<TenantId>,
-    Given(trial): Given<FlowTrial>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(trial): JsonBody<FlowTrial>,
 ) -> Reply<FlowTried> {
     if let Some((field, why)) = trial.flow.mistake() {
         return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
@@ -99,7 +99,7 @@ pub async fn try_flow(
         // They go where no saved resource says.
         let names: Vec<_> = trial.flow.secrets.values().cloned().collect();
         state
-            .note_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))
+            .audit_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))
             .await?;
     }
     knowledge_base::refresh(&state, tenant).await?;
@@ -160,8 +160,8 @@ pub async fn try_flow(
 pub async fn find(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(question): Given<ArticleQuestion>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(question): JsonBody<ArticleQuestion>,
 ) -> Reply<FoundArticles> {
     knowledge_base::refresh(&state, tenant).await?;
     question.ask(&state, tenant, true).await
@@ -184,8 +184,8 @@ pub struct VotesAsked {
 pub async fn votes(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(VotesAsked { article }): Asked<VotesAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(VotesAsked { article }): QueryParams<VotesAsked>,
 ) -> Reply<ArticleVotes> {
     Ok(axum::Json(
         counters::read(&*state.backend, tenant, &id_of::<Article>(&article))
@@ -220,7 +220,7 @@ pub struct UnansweredQuestions {
 pub async fn unanswered(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<UnansweredQuestions> {
     let (mut all, mut conversations, mut before, began) = (BTreeMap::new(), 0, None, Instant::now());
     loop {
@@ -230,7 +230,7 @@ pub async fn unanswered(
             limit: protocol::limits::PAGE_MAX,
             reach: None,
         };
-        let page = state.ask(tenant, question).await?;
+        let page = state.query(tenant, question).await?;
         for found in &page.found {
             if let Some(Value::Text(text)) = found.view.attributes.get(UNANSWERED) {
                 let same = folded(text).replace(|c: char| !c.is_alphanumeric(), "");
@@ -243,7 +243,7 @@ pub async fn unanswered(
             }
         }
         (conversations, before) = (conversations + page.found.len(), page.before);
-        if before.is_none() || conversations >= LOOKED_AT_MAX || began.elapsed() > SEARCH_ANSWER_WITHIN {
+        if before.is_none() || conversations >= LOOKED_AT_MAX || began.elapsed() > SEARCH_RESPONSE_BUDGET {
             break;
         }
     }
@@ -264,8 +264,8 @@ pub async fn unanswered(
 pub async fn translate(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(asked): Given<TranslationAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(asked): JsonBody<TranslationAsked>,
 ) -> Reply<Translation> {
     asked.ask(&state, tenant).await
 }

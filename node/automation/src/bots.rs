@@ -93,7 +93,7 @@ impl BotHost {
                 // Turns in flight finish in their actors, and the next run's turns queue behind them.
                 return;
             }
-            let enabled = hosted.filter(|bot| !self.state.backend.directory().is_disabled(self.tenant, *bot));
+            let enabled = hosted.filter(|bot| !self.state.backend.metadata().is_disabled(self.tenant, *bot));
             if active != enabled {
                 active = enabled;
                 wakers.clear();

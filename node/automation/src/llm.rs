@@ -1,4 +1,4 @@
-//! Language models, over the OpenAI-compatible API. Every call goes through [`Helper::ask`], which hides what must not leave the cluster, counts it
+//! Language models, over the OpenAI-compatible API. Every call goes through [`Helper::query`], which hides what must not leave the cluster, counts it
 //! against the tenant's budget, and keeps the deadline.
 //!
 //! What a model says is a label out of a fixed list, or a text for staff to read. Nothing of it reaches a customer unless an agent sends it, and
@@ -12,7 +12,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::commands::{Core, resources_of};
+use engine::service::commands::{CommandExecutor, resources_of};
 use engine::{counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
@@ -60,7 +60,7 @@ struct Used {
 
 /// A tenant's assistant, ready to be asked.
 pub(crate) struct Helper<'a> {
-    core: &'a dyn Core,
+    core: &'a dyn CommandExecutor,
     tenant: TenantId,
     id: ResourceId,
     version: u64,
@@ -127,7 +127,7 @@ pub(crate) fn language_name(code: &str) -> String {
 }
 
 impl<'a> Helper<'a> {
-    pub(crate) fn of(core: &'a dyn Core, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
+    pub(crate) fn of(core: &'a dyn CommandExecutor, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
         Some(Self {
             core,
             tenant,
@@ -137,7 +137,7 @@ impl<'a> Helper<'a> {
         })
     }
 
-    pub(crate) async fn find(core: &'a dyn Core, tenant: TenantId) -> Result<Option<Self>, Problem> {
+    pub(crate) async fn find(core: &'a dyn CommandExecutor, tenant: TenantId) -> Result<Option<Self>, Problem> {
         let all = resources_of(core, tenant, Assistant::KIND).await?;
         Ok(all.first().and_then(|first| Self::of(core, tenant, first)))
     }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Caller, Staff};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::Empty;
 use engine::{AppState, Reply};
 use policy::articles::FoundArticle;
@@ -63,7 +63,7 @@ impl ArticleQuestion {
 pub async fn find(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Given(question): Given<ArticleQuestion>,
+    JsonBody(question): JsonBody<ArticleQuestion>,
 ) -> Reply<FoundArticles> {
     question
         .ask(&state, identity.tenant, identity.customer().is_none())
@@ -86,7 +86,7 @@ pub struct ArticleVote {
 pub async fn vote(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Given(ArticleVote { article, helped }): Given<ArticleVote>,
+    JsonBody(ArticleVote { article, helped }): JsonBody<ArticleVote>,
 ) -> Reply<Empty> {
     let found: Option<Article> = state.resource(identity.tenant, &article).await?;
     if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
@@ -130,11 +130,11 @@ pub struct Suggestion {
 pub async fn suggest(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Asked(SuggestionAsked { articles_only }): Asked<SuggestionAsked>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(SuggestionAsked { articles_only }): QueryParams<SuggestionAsked>,
 ) -> Reply<Suggestion> {
     let (core, tenant) = (&*state.backend, identity.tenant);
-    let view = state.to_read(&identity, conversation).await?;
+    let view = state.authorize_read(&identity, conversation).await?;
     let (entries, language) = (recent(core, tenant, &view).await?, language_of(&view.attributes));
     let questions: Vec<_> = entries
         .iter()
@@ -234,7 +234,7 @@ impl TranslationAsked {
 pub async fn translate(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    Given(asked): Given<TranslationAsked>,
+    JsonBody(asked): JsonBody<TranslationAsked>,
 ) -> Reply<Translation> {
     asked.ask(&state, identity.tenant).await
 }

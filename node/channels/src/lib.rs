@@ -27,7 +27,7 @@ use engine::AppState;
 use engine::http::caller::RequestKey;
 use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::{self, Continues, Start, resources_of};
+use engine::service::commands::{self, ContinueTarget, Start, resources_of};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::Wishes;
@@ -71,7 +71,7 @@ pub async fn receive(
         channel: channel.clone(),
         address: address.clone(),
     };
-    let known = state.ask(tenant, question).await?.into_iter().next();
+    let known = state.query(tenant, question).await?.into_iter().next();
     let is_known = known.is_some();
     // Of whom nothing is known: it follows from the address, so that two messages at once are one customer's.
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
@@ -90,8 +90,8 @@ pub async fn receive(
     start.message = Some(Text::plain(fit(&message.text, BODY_MAX_BYTES)));
     start.unless = message
         .thread
-        .map(Continues::Thread)
-        .or(message.continues_latest.then_some(Continues::Last));
+        .map(ContinueTarget::Thread)
+        .or(message.continues_latest.then_some(ContinueTarget::Last));
     let classification = classify(state, &identity, &mut start).await?;
     let text = match message.text.trim() {
         "" => "–",
@@ -151,7 +151,7 @@ pub async fn receive(
         let by = identity.principal();
         let news = vec![(customer, known)];
         let learnt = state
-            .act(&identity, RequestKey::own(), Command::LearnOfCustomers { news, by })
+            .submit(&identity, RequestKey::own(), Command::LearnOfCustomers { news, by })
             .await;
         if let Err(problem) = learnt {
             tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
@@ -168,7 +168,7 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
         classified => return classified,
     };
     let tenant = identity.tenant;
-    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     let serving = agents.iter().filter(|(_, agent)| agent.capacity.serves(&start.channel));
     let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
     let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
@@ -193,7 +193,7 @@ pub(crate) async fn note_fate(
         signed: Arc::default(),
     };
     let command = Command::Fate { sent, fate: fate.fit() };
-    match state.act(&identity, RequestKey::own(), command).await {
+    match state.submit(&identity, RequestKey::own(), command).await {
         Err(problem) if problem.retry_after_ms.is_none() => Ok(()),
         done => done.map(drop),
     }
@@ -246,7 +246,7 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
         news: vec![(known.clone(), Known::Fields(fields.collect()))],
         by: customer.principal(),
     };
-    state.act(customer, RequestKey::own(), command).await.map(drop)?;
+    state.submit(customer, RequestKey::own(), command).await.map(drop)?;
     Ok(others.is_empty())
 }
 
@@ -257,7 +257,7 @@ async fn takes_part(
     conversation: ConversationId,
     from: &Reach,
 ) -> Result<bool, Problem> {
-    match state.ask(tenant, query::Conversation(conversation)).await? {
+    match state.query(tenant, query::Conversation(conversation)).await? {
         Some(view) => Ok(view.features.external_participants.iter().any(|one| one.reach == *from)),
         _ => Ok(false),
     }
@@ -273,7 +273,7 @@ async fn files_in(state: &AppState, tenant: TenantId, conversation: Conversation
             after,
             limit,
         };
-        let page = state.ask(tenant, question).await?;
+        let page = state.query(tenant, question).await?;
         found.extend(page.iter().filter_map(|entry| match entry.kind {
             EntryKind::File { bytes, .. } => Some(bytes),
             _ => None,

@@ -61,7 +61,7 @@ impl ChannelDrivers for RegisteredDrivers {
         let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
         let config = registry::config(&account)?;
         let capabilities = config.capabilities();
-        let profile = state.ask(tenant, query::Contact(start.customer.clone())).await?;
+        let profile = state.query(tenant, query::Contact(start.customer.clone())).await?;
         let address = match to.address {
             Some(address) => address,
             None => known_address(start, capabilities.address_kind, profile.as_ref())?,
@@ -79,7 +79,7 @@ impl ChannelDrivers for RegisteredDrivers {
             channel,
             address: address.clone(),
         };
-        let owners = state.ask(tenant, question).await?;
+        let owners = state.query(tenant, question).await?;
         // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
         let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
         if is_foreign && !capabilities.threaded {
@@ -118,7 +118,7 @@ impl ChannelDrivers for RegisteredDrivers {
                 news: vec![(start.customer.clone(), known)],
                 by: by.principal(),
             };
-            state.act(by, RequestKey::own(), command).await.map(drop)?;
+            state.submit(by, RequestKey::own(), command).await.map(drop)?;
         }
         Ok(recipient.reach)
     }

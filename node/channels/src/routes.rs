@@ -7,7 +7,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
-use engine::http::input::At;
+use engine::http::input::PathParams;
 use engine::service::addresses::generated_customer_id;
 use engine::service::reads::secrets_of;
 use engine::{AppState, query};
@@ -44,7 +44,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 )]
 pub async fn call(
     State(state): State<AppState>,
-    at: At<(TenantId, String)>,
+    at: PathParams<(TenantId, String)>,
     query: RawQuery,
     headers: HeaderMap,
     body: Bytes,
@@ -60,7 +60,7 @@ pub async fn call(
 )]
 pub async fn try_out(
     State(state): State<AppState>,
-    at: At<(TenantId, String)>,
+    at: PathParams<(TenantId, String)>,
     query: RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -73,7 +73,7 @@ fn unknown_channel(name: &str) -> Problem {
 }
 
 async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<ActiveChannel>, Problem> {
-    if !state.backend.directory().tenants.contains_key(&tenant) {
+    if !state.backend.metadata().tenants.contains_key(&tenant) {
         return Err(unknown_channel(name));
     }
     let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
@@ -89,7 +89,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
 
 async fn take(
     state: &AppState,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     RawQuery(query): RawQuery,
     headers: &HeaderMap,
     body: &[u8],
@@ -216,7 +216,7 @@ async fn note(
         channel: routing::ids::Channel(active.channel_name.clone()),
         address: address.clone(),
     };
-    let owners = state.ask(tenant, question).await?;
+    let owners = state.query(tenant, question).await?;
     // A conversation keeps the customer ID that it started with, also after a merge.
     let mut customers: Vec<_> = (owners.into_iter())
         .flat_map(|owner| [vec![owner.customer], owner.others].concat())

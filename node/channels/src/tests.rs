@@ -7,10 +7,10 @@ mod widget;
 use std::sync::Arc;
 
 use runtime::config::settings;
-use testing::Rig;
+use testing::TestNode;
 
-async fn rig() -> Rig {
-    Rig::new(vec![
+async fn rig() -> TestNode {
+    TestNode::new(vec![
         Arc::new(webhooks::WebhooksFeature),
         Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
         Arc::new(crate::ChannelsFeature::default()),

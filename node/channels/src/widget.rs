@@ -6,8 +6,8 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
-use engine::http::action::Act;
-use engine::http::input::{At, Given};
+use engine::http::action::ActionRequest;
+use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
 use engine::service::TokenClaims;
 use engine::service::availability::{Availability, prospect};
@@ -106,7 +106,7 @@ async fn find(state: &AppState, tenant: TenantId, name: String) -> Result<Arc<Wi
 }
 
 async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<WidgetNow>, Problem> {
-    if !state.backend.directory().tenants.contains_key(&tenant) {
+    if !state.backend.metadata().tenants.contains_key(&tenant) {
         return Err(unknown(name));
     }
     let widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
@@ -171,7 +171,7 @@ fn page(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem>
 )]
 pub async fn get(
     State(state): State<AppState>,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     headers: HeaderMap,
 ) -> Reply<WidgetNow> {
     let widget = find(&state, tenant, name).await?;
@@ -187,14 +187,14 @@ pub async fn get(
 )]
 pub async fn visit(
     State(state): State<AppState>,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     comes_from: Option<Extension<ClientAddress>>,
     headers: HeaderMap,
-    Given(WidgetVisitor { token }): Given<WidgetVisitor>,
+    JsonBody(WidgetVisitor { token }): JsonBody<WidgetVisitor>,
 ) -> Reply<VisitorToken> {
     let origin = page(&headers, &find(&state, tenant, name).await?.widget)?;
     limited(&state, tenant, comes_from)?;
-    let key = state.own_key(tenant, kid(tenant)).await?;
+    let key = state.signing_key(tenant, kid(tenant)).await?;
     let known = token.and_then(|token| who_was(&token, &key));
     let subject = known.unwrap_or_else(|| format!("visitor-{:020x}", rand::random::<u128>() >> 48));
     let now_s = unix_now_s();
@@ -269,9 +269,9 @@ pub struct PushSubscriptionBody {
 )]
 pub async fn set_push_subscription(
     State(state): State<AppState>,
-    Act(on, PushSubscriptionBody { subscription }): Act<PushSubscriptionBody>,
+    ActionRequest(on, PushSubscriptionBody { subscription }): ActionRequest<PushSubscriptionBody>,
 ) -> Reply<ReceiptBody> {
-    on.permitted(Action::SetPushSubscription).await?;
+    on.authorize(Action::SetPushSubscription).await?;
     if let Some(PushSubscription { account, .. }) = &subscription {
         let found: Option<ChannelAccount> = state.resource(on.identity.tenant, account).await?;
         if found.is_none_or(|found| !registry::capabilities(&found).is_notification_only()) {

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use gateway::listener;
-use gateway::listener::DoorLimits;
+use gateway::listener::ListenerLimits;
 use local_cluster::{LocalCluster, LocalOptions};
 use policy::tenant_file::TenantFile;
 use protocol::token::Role;
@@ -201,7 +201,7 @@ impl RunningDemo {
             listener::serve(
                 listener,
                 page::router(page),
-                DoorLimits::default(),
+                ListenerLimits::default(),
                 CancellationToken::new(),
             )
             .await;

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use channels::registry;
 use engine::customers::Profile;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, SpareCapacity};
 use engine::service::addresses::generated_customer_id;
@@ -83,9 +83,9 @@ fn unknown(name: &str) -> Problem {
 pub async fn send(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    Given(to): Given<Recipient>,
+    JsonBody(to): JsonBody<Recipient>,
 ) -> Reply<ReceiptBody> {
     let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
     write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
@@ -111,7 +111,7 @@ pub(crate) async fn write_to(
         channel: channel.clone(),
         address: address.clone(),
     };
-    let known = state.ask(tenant, question).await?.into_iter().next();
+    let known = state.query(tenant, question).await?.into_iter().next();
     if !wants(&campaign, known.as_ref()) {
         let detail = "they have not agreed to these messages, or want no more of them";
         return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
@@ -128,7 +128,7 @@ pub(crate) async fn write_to(
             return Err(later("outside_hours", detail, wait_ms));
         }
     }
-    let room = state.ask(tenant, query::QueueCapacity(campaign.queue)).await?;
+    let room = state.query(tenant, query::QueueCapacity(campaign.queue)).await?;
     let room = room.ok_or_else(Problem::internal)?;
     let pace_ms = pace_ms(&campaign, &room)?;
     files::routes::can_be_told(state, tenant).await?;
@@ -157,7 +157,7 @@ pub(crate) async fn write_to(
         answers_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
         pace_ms,
     };
-    let sent = state.act(identity, key, command).await;
+    let sent = state.submit(identity, key, command).await;
     sent.map_err(|problem| match problem.code {
         "not_due" => later("too_fast", "the agents who have the answers could not keep up", pace_ms),
         _ => problem,

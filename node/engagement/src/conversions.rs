@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, Caller};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply, feedback, query};
 use protocol::access::Identity;
 use routing::customers::Verdict;
@@ -58,7 +58,7 @@ pub struct OrderCounted {
 pub async fn own_order(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Given(order): Given<OrderPlaced>,
+    JsonBody(order): JsonBody<OrderPlaced>,
 ) -> Reply<OrderCounted> {
     let customer = identity.customer().cloned();
     let customer = customer.ok_or_else(|| Problem::forbidden("this is for customers"))?;
@@ -74,8 +74,8 @@ pub async fn own_order(
 pub async fn order(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, customer)): At<(TenantId, String)>,
-    Given(order): Given<OrderPlaced>,
+    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
+    JsonBody(order): JsonBody<OrderPlaced>,
 ) -> Reply<OrderCounted> {
     count(&state, &admin.within(tenant), CustomerId(customer), order).await
 }
@@ -125,7 +125,7 @@ async fn lately_served(
     customer: CustomerId,
     now_ms: Millis,
 ) -> Result<Vec<ConversationView>, Problem> {
-    let known = state.ask(tenant, query::Contact(customer)).await?;
+    let known = state.query(tenant, query::Contact(customer)).await?;
     let ids = known
         .into_iter()
         .flat_map(|known| [vec![known.customer], known.others].concat());
@@ -134,7 +134,7 @@ async fn lately_served(
         before: None,
         limit: ORDER_CONVERSATIONS_MAX,
     };
-    let mut views = state.ask(tenant, question).await?;
+    let mut views = state.query(tenant, question).await?;
     let is_late = |at_ms: Millis| at_ms + ORDER_WINDOW_MS >= now_ms;
     views.retain(|view| view.answered_at_ms.is_some() && view.ended_at_ms.is_none_or(is_late));
     Ok(views)

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Caller, RequestKey, Staff};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::service::commands::{Start, resources_of};
 use engine::service::reads::visible_entries;
@@ -78,12 +78,12 @@ pub struct Export {
 pub async fn export(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(Wanted { format }): Asked<Wanted>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(Wanted { format }): QueryParams<Wanted>,
 ) -> Result<Response, Problem> {
-    let view = state.to_read(&identity, conversation).await?;
+    let view = state.authorize_read(&identity, conversation).await?;
     let export = Export {
-        conversation: state.shown(&identity, &view),
+        conversation: state.render_conversation(&identity, &view),
         entries: all_entries(&state, &identity, conversation).await?,
     };
     let name_of = |agent| state.backend.agent_name(identity.tenant, agent);
@@ -120,11 +120,11 @@ pub async fn mail(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(conversation): At<ConversationId>,
-    Given(MailedTo { address }): Given<MailedTo>,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(MailedTo { address }): JsonBody<MailedTo>,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
-    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
+    let view = state.authorize(&identity, Action::PostNote, conversation).await?;
     let accounts = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let mailbox = accounts.iter().find_map(|account| {
         let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
@@ -156,7 +156,7 @@ pub async fn mail(
         signed: Default::default(),
     };
     let export = Export {
-        conversation: state.shown(&customer, &view),
+        conversation: state.render_conversation(&customer, &view),
         entries: all_entries(&state, &customer, conversation).await?,
     };
     let text = export.text(|agent| state.backend.agent_name(tenant, agent));
@@ -183,7 +183,7 @@ pub async fn mail(
         answers_ms: ANSWERS_MS,
         pace_ms: 0,
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }
 
 async fn all_entries(

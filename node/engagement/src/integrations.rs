@@ -116,7 +116,7 @@ pub(crate) async fn customer(
     tenant: TenantId,
     view: &ConversationView,
 ) -> Result<(Value, bool), Problem> {
-    let found = state.ask(tenant, query::Contact(view.customer.clone())).await?;
+    let found = state.query(tenant, query::Contact(view.customer.clone())).await?;
     let plain = |value: &Known| match value {
         Known::Text(text) => json!(text),
         Known::Number(number) => json!(number),

@@ -3,9 +3,9 @@
 use axum::extract::State;
 use channels::channel::AddressKind;
 use channels::registry;
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::caller::{Caller, Staff};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::{Empty, ReceiptBody};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::resources_of;
@@ -113,9 +113,9 @@ pub struct ExternalAddress {
 )]
 pub async fn set_external_participant(
     State(state): State<AppState>,
-    Act(on, ExternalParticipantBody { name, at }): Act<ExternalParticipantBody>,
+    ActionRequest(on, ExternalParticipantBody { name, at }): ActionRequest<ExternalParticipantBody>,
 ) -> Reply<ReceiptBody> {
-    on.permitted(Action::BringIn).await?;
+    on.authorize(Action::BringIn).await?;
     let tenant = on.identity.tenant;
     let contact = match at {
         None => None,
@@ -133,7 +133,7 @@ pub async fn set_external_participant(
                 channel: channel.clone(),
                 address: address.clone(),
             };
-            let known = state.ask(tenant, question).await?.into_iter().next();
+            let known = state.query(tenant, question).await?.into_iter().next();
             let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
             let reach = Reach {
                 account: account.into(),
@@ -191,10 +191,10 @@ pub struct SystemNote {
 pub async fn system(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Asked(SystemAsked { name }): Asked<SystemAsked>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(SystemAsked { name }): QueryParams<SystemAsked>,
 ) -> Reply<SystemShown> {
-    let view = state.to_read(&identity, conversation).await?;
+    let view = state.authorize_read(&identity, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &name).await?;
     let (customer, unconfirmed) = integrations::customer(&state, identity.tenant, &view).await?;
     Ok(axum::Json(SystemShown {
@@ -213,10 +213,10 @@ pub async fn system(
 pub async fn note(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Given(SystemNote { system, text }): Given<SystemNote>,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(SystemNote { system, text }): JsonBody<SystemNote>,
 ) -> Reply<Empty> {
-    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
+    let view = state.authorize(&identity, Action::PostNote, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &system).await?;
     let (customer, _) = integrations::customer(&state, identity.tenant, &view).await?;
     let agent = identity.agent();
@@ -249,7 +249,7 @@ pub struct Parts {
 #[utoipa::path(
     post, path = "/v1/text-messages/parts", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
 )]
-pub async fn parts(_: Caller, Given(TextBody { text }): Given<TextBody>) -> Reply<Parts> {
+pub async fn parts(_: Caller, JsonBody(TextBody { text }): JsonBody<TextBody>) -> Reply<Parts> {
     let (parts, room) = sms::measure(&text);
     Ok(axum::Json(Parts { parts, room }))
 }

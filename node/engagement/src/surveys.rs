@@ -6,8 +6,8 @@ pub mod token;
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::http::caller::{Caller, RequestKey, within_rate};
-use engine::http::input::{At, Given};
+use engine::http::caller::{Caller, RequestKey, check_rate_limit};
+use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
 use engine::service::commands::resources_of;
 use engine::service::reads::lifecycle_entries;
@@ -71,10 +71,10 @@ pub struct SurveyAnswers {
 pub async fn after(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
+    PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<SurveyAfter> {
     let tenant = identity.tenant;
-    let view = state.permitted(&identity, Action::Rate, conversation).await?;
+    let view = state.authorize(&identity, Action::Rate, conversation).await?;
     let all = resources_of(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
         let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
@@ -105,7 +105,7 @@ pub async fn after(
     params(("ticket" = String, Path, description = "What the link has behind `#`")),
     responses((status = 200, body = SurveyAsked))
 )]
-pub async fn get(State(state): State<AppState>, At(ticket): At<String>) -> Reply<SurveyAsked> {
+pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyAsked> {
     let (ticket, survey, _) = opened(&state, &ticket).await?;
     asked(&state, &ticket, survey).await.map(axum::Json)
 }
@@ -118,8 +118,8 @@ pub async fn get(State(state): State<AppState>, At(ticket): At<String>) -> Reply
 )]
 pub async fn answer(
     State(state): State<AppState>,
-    At(ticket): At<String>,
-    Given(SurveyAnswers { answers }): Given<SurveyAnswers>,
+    PathParams(ticket): PathParams<String>,
+    JsonBody(SurveyAnswers { answers }): JsonBody<SurveyAnswers>,
 ) -> Reply<ReceiptBody> {
     let (ticket, survey, view) = opened(&state, &ticket).await?;
     let customer = Identity {
@@ -127,7 +127,7 @@ pub async fn answer(
         who: Who::Customer(view.customer.clone()),
         signed: Default::default(),
     };
-    within_rate(&state, &customer)?;
+    check_rate_limit(&state, &customer)?;
     record(&state, &customer, &view, opinion(ticket.survey, &survey, answers)?).await
 }
 
@@ -209,5 +209,5 @@ pub(super) async fn record(
         news: vec![(view.customer.clone(), Known::Feedback(feedback))],
         by: identity.principal(),
     };
-    state.act(identity, RequestKey::own(), command).await
+    state.submit(identity, RequestKey::own(), command).await
 }

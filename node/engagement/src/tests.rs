@@ -6,10 +6,10 @@ mod surveys;
 use std::sync::Arc;
 
 use runtime::config::settings;
-use testing::Rig;
+use testing::TestNode;
 
-async fn rig() -> Rig {
-    Rig::new(vec![
+async fn rig() -> TestNode {
+    TestNode::new(vec![
         Arc::new(webhooks::WebhooksFeature),
         Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
         Arc::new(channels::ChannelsFeature::default()),

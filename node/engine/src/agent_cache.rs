@@ -16,7 +16,7 @@ use routing::settings::AgentSettings;
 use tokio::sync::Notify;
 
 use crate::engine::Engine;
-use crate::rpc::{RIGHTS, RightsMark};
+use crate::rpc::{PermissionsVersion, RIGHTS};
 
 /// Between two questions to the leaders: what an agent may do no longer ends within a second.
 const LOOK_EVERY: Duration = Duration::from_millis(400);
@@ -29,19 +29,19 @@ pub(crate) type Agents = BTreeMap<AgentId, Arc<AgentSettings>>;
 
 /// Those that are known here.
 #[derive(Default)]
-pub(crate) struct Rosters {
-    by_tenant: Mutex<HashMap<TenantId, Roster>>,
+pub(crate) struct AgentCache {
+    by_tenant: Mutex<HashMap<TenantId, TenantAgents>>,
     stored: Notify,
 }
 
-struct Roster {
+struct TenantAgents {
     agents: Agents,
     /// Who had them so, and as of when.
-    mark: Option<(NodeId, RightsMark)>,
+    mark: Option<(NodeId, PermissionsVersion)>,
     used: Instant,
 }
 
-impl Rosters {
+impl AgentCache {
     /// Whether the tenant's is known.
     pub(crate) fn has(&self, tenant: TenantId) -> bool {
         self.by_tenant.lock().contains_key(&tenant)
@@ -52,53 +52,53 @@ impl Rosters {
     }
 
     pub(crate) fn agent(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        let mut rosters = self.by_tenant.lock();
-        let roster = rosters.get_mut(&tenant)?;
+        let mut agent_cache = self.by_tenant.lock();
+        let roster = agent_cache.get_mut(&tenant)?;
         roster.used = Instant::now();
         roster.agents.get(&agent).cloned()
     }
 
     /// Whether anything is other than it was.
-    pub(crate) fn put(&self, tenant: TenantId, agents: Agents, mark: Option<(NodeId, RightsMark)>) -> bool {
-        let mut rosters = self.by_tenant.lock();
-        let before = rosters.get(&tenant);
+    pub(crate) fn put(&self, tenant: TenantId, agents: Agents, mark: Option<(NodeId, PermissionsVersion)>) -> bool {
+        let mut agent_cache = self.by_tenant.lock();
+        let before = agent_cache.get(&tenant);
         let (is_new, used) = before.map_or((true, Instant::now()), |roster| (roster.agents != agents, roster.used));
-        rosters.insert(tenant, Roster { agents, mark, used });
+        agent_cache.insert(tenant, TenantAgents { agents, mark, used });
         self.stored.notify_one();
         is_new
     }
 
     /// Tenants whose agents may have changed since they were read from `leader`.
-    fn behind(&self, leader: NodeId, mark: RightsMark, tenants: &[TenantId]) -> Vec<TenantId> {
-        let rosters = self.by_tenant.lock();
+    fn behind(&self, leader: NodeId, mark: PermissionsVersion, tenants: &[TenantId]) -> Vec<TenantId> {
+        let agent_cache = self.by_tenant.lock();
         let is_behind = |tenant: &&TenantId| {
-            let known = rosters.get(tenant).map(|roster| roster.mark);
+            let known = agent_cache.get(tenant).map(|roster| roster.mark);
             known.is_some_and(|known| known != Some((leader, mark)))
         };
         tenants.iter().filter(is_behind).copied().collect()
     }
 
     fn retain(&self, is_needed: impl Fn(TenantId) -> bool) -> Vec<TenantId> {
-        let mut rosters = self.by_tenant.lock();
-        rosters.retain(|tenant, roster| roster.used.elapsed() < KEPT && is_needed(*tenant));
-        rosters.keys().copied().collect()
+        let mut agent_cache = self.by_tenant.lock();
+        agent_cache.retain(|tenant, roster| roster.used.elapsed() < KEPT && is_needed(*tenant));
+        agent_cache.keys().copied().collect()
     }
 }
 
 /// Keeps them as their leaders have them.
 pub async fn keep(engine: Engine) {
     loop {
-        while engine.rosters().is_empty() {
-            engine.rosters().stored.notified().await;
+        while engine.agent_cache().is_empty() {
+            engine.agent_cache().stored.notified().await;
         }
         tokio::time::sleep(LOOK_EVERY).await;
-        let directory = engine.directory();
+        let directory = engine.metadata();
         let is_needed = |tenant| {
             let shard = directory.shard_of(tenant);
             shard.is_some_and(|shard| !engine.shards().is_here(shard))
         };
         let mut by_leader: BTreeMap<NodeId, Vec<TenantId>> = BTreeMap::new();
-        for tenant in engine.rosters().retain(is_needed) {
+        for tenant in engine.agent_cache().retain(is_needed) {
             let leadership = directory
                 .shard_of(tenant)
                 .and_then(|shard| engine.shards().leadership(shard));
@@ -111,9 +111,9 @@ pub async fn keep(engine: Engine) {
             let Some(mark) = asked.ok().and_then(|answer| codec::decode(&answer, 64).ok()) else {
                 continue;
             };
-            for tenant in engine.rosters().behind(leader, mark, &tenants) {
+            for tenant in engine.agent_cache().behind(leader, mark, &tenants) {
                 // Read after the mark: it is at least as new.
-                if let Err(error) = engine.read_roster(tenant, Some((leader, mark))).await {
+                if let Err(error) = engine.load_agents(tenant, Some((leader, mark))).await {
                     tracing::debug!(%tenant, %error, "its agents are not known anew yet");
                 }
             }

@@ -8,14 +8,14 @@ use routing::ids::TenantId;
 use routing::rejection::Rejection;
 use routing::resources::{Checkpoint, ResourceId};
 use runtime::error::EngineError;
-use runtime::keyed_mutex::OneAtATime;
+use runtime::keyed_mutex::KeyedMutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
 use crate::query;
-use crate::service::commands::Core;
+use crate::service::commands::CommandExecutor;
 
 /// For conflicts with other nodes: 20 attempts within about half a second.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
@@ -24,14 +24,14 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_max_times(19)
     .with_jitter();
 /// Within a node one waits for the other, rather than propose what will be refused.
-static WRITING: OneAtATime<(TenantId, ResourceId)> = OneAtATime::new();
+static WRITING: KeyedMutex<(TenantId, ResourceId)> = KeyedMutex::new();
 /// For those before it.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
 
 /// As it stands.
 pub async fn read<T: DeserializeOwned + Default>(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     resource: &ResourceId,
 ) -> Result<(T, Checkpoint), EngineError> {
@@ -43,7 +43,7 @@ pub async fn read<T: DeserializeOwned + Default>(
 
 /// Changes it by compare-and-set; `false`: `change` has said no.
 pub async fn change<T: Serialize + DeserializeOwned + Default>(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     resource: &ResourceId,
     change: impl Fn(&mut T) -> bool,
@@ -58,7 +58,7 @@ pub async fn change<T: Serialize + DeserializeOwned + Default>(
 }
 
 async fn try_change<T: Serialize + DeserializeOwned + Default>(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     resource: &ResourceId,
     change: &impl Fn(&mut T) -> bool,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::query::{Paged, page_read};
 use crate::store::tables::{
-    ADDRESSES, CUSTOMERS, Opener, address_key, customer_key, customer_number, fact_key, visit_key,
+    ADDRESSES, CUSTOMERS, Decryptor, address_key, customer_key, customer_number, fact_key, visit_key,
 };
 
 /// What is known of a customer.
@@ -97,7 +97,7 @@ impl Told {
 /// Rows of the customers of a tenant.
 pub(crate) struct CustomerRows<'a> {
     pub rows: &'a dyn RowStore,
-    pub opener: &'a Opener,
+    pub opener: &'a Decryptor,
     pub shard: ShardId,
     pub tenant: TenantId,
 }

@@ -34,27 +34,27 @@ use runtime::workers::Workers;
 use runtime::{metrics, traces};
 use tokio::sync::{Semaphore, oneshot};
 
-use self::redaction::KnownMasks;
+use self::redaction::RedactionCache;
 use crate::actors::supervisor::SupervisorMessage;
-use crate::agent_cache::{Agents, Rosters};
-use crate::metadata::{DirectoryCommand, DirectoryReply, DirectoryState};
+use crate::agent_cache::{AgentCache, Agents};
+use crate::metadata::{ClusterMetadata, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, Leader, Query, QueryClass, Replica, is_full};
-use crate::replicas::{DIRECTORY, Replicas};
+use crate::replicas::{METADATA_SHARD, Replicas};
 use crate::rpc::{
-    LISTEN, ListenCall, ListenReply, MASKS, PUSHES, QUERY, QUERY_SETTINGS, QueryCall, QueryReply, RIGHTS, RightsMark,
-    SIGNAL, SignalFrame, TYPING, TypingFrame,
+    LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
+    REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame,
 };
-use crate::service::access_log::Looks;
+use crate::service::access_log::AccessLogDedup;
 use crate::store::codec;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
-use crate::subscriptions::Hub;
+use crate::subscriptions::Subscriptions;
 
 pub(crate) use crate::engine::search::has_words;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Between two reads of the directory for the sake of what is not in it.
-const DIRECTORY_READ_PAUSE: Duration = Duration::from_millis(500);
+const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
 /// The delay between an applied entry and the wakeup of a feed reader.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// How long one try may take; a command with a key is then tried again, elsewhere if leadership moved.
@@ -107,29 +107,29 @@ pub struct Engine {
 struct Inner {
     shards: Shards,
     replicas: Replicas,
-    hub: Hub,
-    rosters: Rosters,
-    masks: KnownMasks,
+    subscriptions: Subscriptions,
+    agent_cache: AgentCache,
+    masks: RedactionCache,
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
-    looks: Looks,
+    access_log_dedup: AccessLogDedup,
     /// One search or report at a time.
     searches: Semaphore,
 }
 
 impl Engine {
     /// The engine over a started cluster.
-    pub fn new(shards: Shards, replicas: Replicas, hub: Hub) -> Self {
+    pub fn new(shards: Shards, replicas: Replicas, subscriptions: Subscriptions) -> Self {
         Self {
             inner: Arc::new(Inner {
                 shards,
                 replicas,
-                hub,
-                rosters: Rosters::default(),
-                masks: KnownMasks::default(),
+                subscriptions,
+                agent_cache: AgentCache::default(),
+                masks: RedactionCache::default(),
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
-                looks: Looks::default(),
+                access_log_dedup: AccessLogDedup::default(),
                 searches: Semaphore::new(1),
             }),
         }
@@ -143,11 +143,11 @@ impl Engine {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> impl Future<Output = Result<Receipt, EngineError>> {
-        self.have_applied(tenant, key, Box::new(command))
+        self.propose_and_wait(tenant, key, Box::new(command))
             .inspect_err(metrics::request_failed)
     }
 
-    async fn have_applied(
+    async fn propose_and_wait(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
@@ -167,7 +167,7 @@ impl Engine {
             traces::command(tenant, name, began, receipt);
         }
         if sets_masks && result.is_ok() {
-            Box::pin(self.tell_of_masks(tenant)).await;
+            Box::pin(self.broadcast_redaction_rules(tenant)).await;
         }
         result.map_err(EngineError::Rejected)
     }
@@ -230,7 +230,7 @@ impl Engine {
     }
 
     /// Forgets what is too old of the feeds and audit logs of this node's replicas. Blocks.
-    pub fn forget_old_feeds(&self) -> std::io::Result<()> {
+    pub fn purge_old_feeds(&self) -> std::io::Result<()> {
         for (shard, state) in self.inner.replicas.states() {
             let kept = |(id, tenant): (TenantId, &Tenant)| [(id, FEED, tenant.feed().0), (id, AUDIT, tenant.audit().0)];
             let kept: Vec<_> = state.read().tenants().flat_map(kept).collect();
@@ -256,7 +256,7 @@ impl Engine {
     /// Returns `false` if this node cannot tell, because it has no replica of the tenant's shard.
     pub async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
         let shards = &self.inner.shards;
-        let shard = self.directory().shard_of(tenant).filter(|shard| shards.is_here(*shard));
+        let shard = self.metadata().shard_of(tenant).filter(|shard| shards.is_here(*shard));
         let Some((shard, state)) = shard.and_then(|shard| Some((shard, self.inner.replicas.state(shard)?))) else {
             return false;
         };
@@ -416,13 +416,13 @@ impl Engine {
     async fn shard_of(&self, tenant: TenantId) -> Result<ShardId, EngineError> {
         for fresh in [false, true] {
             if fresh {
-                self.barrier(DIRECTORY).await?;
+                self.barrier(METADATA_SHARD).await?;
             }
-            let place = self.inner.replicas.directory().read().shard_of(tenant);
+            let place = self.inner.replicas.metadata().read().shard_of(tenant);
             if let Some(shard) = place {
-                if !self.inner.shards.is_here(shard) && !self.inner.rosters.has(tenant) {
+                if !self.inner.shards.is_here(shard) && !self.inner.agent_cache.has(tenant) {
                     // It is tried again soon, and needed for names alone as long as nobody's rights change.
-                    let _ = Box::pin(self.read_roster(tenant, None)).await;
+                    let _ = Box::pin(self.load_agents(tenant, None)).await;
                 }
                 return Ok(shard);
             }
@@ -431,17 +431,17 @@ impl Engine {
     }
 
     /// Agents of tenants that other nodes hold.
-    pub(crate) fn rosters(&self) -> &Rosters {
-        &self.inner.rosters
+    pub(crate) fn agent_cache(&self) -> &AgentCache {
+        &self.inner.agent_cache
     }
 
     /// Reads a tenant's agents from who leads its shard; `mark`: what that node said of them before.
-    pub(crate) async fn read_roster(
+    pub(crate) async fn load_agents(
         &self,
         tenant: TenantId,
-        mark: Option<(NodeId, RightsMark)>,
+        mark: Option<(NodeId, PermissionsVersion)>,
     ) -> Result<(), EngineError> {
-        let shard = self.directory().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
+        let shard = self.metadata().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
         let (mut agents, mut after) = (Agents::new(), None);
         loop {
             let limit = PAGE_MAX;
@@ -454,44 +454,44 @@ impl Engine {
                 break;
             }
         }
-        if self.inner.rosters.put(tenant, agents, mark) {
+        if self.inner.agent_cache.put(tenant, agents, mark) {
             self.inner.replicas.rights().grow();
         }
         Ok(())
     }
 
     /// The local copy of the directory, as far as it has been applied here.
-    pub fn directory(&self) -> Arc<DirectoryState> {
-        self.inner.replicas.directory().read().clone()
+    pub fn metadata(&self) -> Arc<ClusterMetadata> {
+        self.inner.replicas.metadata().read().clone()
     }
 
-    /// Returns a receiver that is signaled when [`Self::directory`] may have changed.
-    pub fn directory_changes(&self) -> tokio::sync::watch::Receiver<()> {
-        self.inner.replicas.directory_changes()
+    /// Returns a receiver that is signaled when [`Self::metadata`] may have changed.
+    pub fn metadata_changes(&self) -> tokio::sync::watch::Receiver<()> {
+        self.inner.replicas.metadata_changes()
     }
 
     /// Waits until the local copy of the directory is as new as it was anywhere a moment ago. For what is not found in it: a
     /// node that has just started does not know yet what the cluster has known for long.
-    pub async fn refresh_directory(&self) -> Result<(), EngineError> {
+    pub async fn refresh_metadata(&self) -> Result<(), EngineError> {
         // Anybody may name what does not exist: that asks the leader now and then, not each time.
         let mut last = self.inner.directory_read.lock().await;
-        if last.is_none_or(|at| at.elapsed() >= DIRECTORY_READ_PAUSE) {
-            self.barrier(DIRECTORY).await?;
+        if last.is_none_or(|at| at.elapsed() >= METADATA_READ_DELAY) {
+            self.barrier(METADATA_SHARD).await?;
             *last = Some(Instant::now());
         }
         Ok(())
     }
 
     /// Grows when agents or keys have changed, as far as this node knows.
-    pub fn rights_version(&self) -> u64 {
+    pub fn permissions_version(&self) -> u64 {
         self.inner.replicas.rights().now()
     }
 
     /// An agent's settings as this node has them, without asking anybody; `None`: there is no such agent here (yet, or any more).
-    pub fn settings_here(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        let shard = self.directory().shard_of(tenant)?;
+    pub fn local_agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        let shard = self.metadata().shard_of(tenant)?;
         if !self.inner.shards.is_here(shard) {
-            return self.inner.rosters.agent(tenant, agent);
+            return self.inner.agent_cache.agent(tenant, agent);
         }
         let state = self.inner.replicas.state(shard)?;
         let view = state.read().tenant(tenant)?.agent(agent)?;
@@ -499,8 +499,8 @@ impl Engine {
     }
 
     /// A conversation as this node's replica has it, without asking anybody: it may be behind.
-    pub fn view_here(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
-        let shard = self.directory().shard_of(tenant);
+    pub fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
+        let shard = self.metadata().shard_of(tenant);
         let shard = shard.filter(|shard| self.inner.shards.is_here(*shard))?;
         let state = self.inner.replicas.state(shard)?;
         state.read().tenant(tenant)?.conversation(conversation)
@@ -508,7 +508,7 @@ impl Engine {
 
     /// The key with this id, and whose it is (from the local copy of the directory).
     pub fn tenant_key(&self, kid: &str) -> Option<(TenantId, TenantKey)> {
-        self.directory().keys.get(kid).cloned()
+        self.metadata().keys.get(kid).cloned()
     }
 
     /// Makes a tenant (in the shard with the fewest), or renames it.
@@ -522,7 +522,7 @@ impl Engine {
         if shards == 0 {
             return Err(EngineError::NoLeader);
         }
-        self.direct(DirectoryCommand::PutTenant {
+        self.propose_metadata(MetadataCommand::PutTenant {
             tenant,
             name: name.clone(),
             shards,
@@ -531,7 +531,7 @@ impl Engine {
         self.command(tenant, key, Command::PutTenant { name }).await?;
         // Before anybody can write anything: what is written without keys is never sealed. If this fails, the leader does it.
         let begin = Command::BeginKeys { seed: rand::random() };
-        match self.have_applied(tenant, None, Box::new(begin)).await {
+        match self.propose_and_wait(tenant, None, Box::new(begin)).await {
             Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => Ok(()),
             begun => begun.map(|_| ()),
         }
@@ -539,30 +539,30 @@ impl Engine {
 
     /// Makes or replaces a key of a tenant.
     pub async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
-        self.direct(DirectoryCommand::PutKey { tenant, key }).await
+        self.propose_metadata(MetadataCommand::PutKey { tenant, key }).await
     }
 
     /// Removes a key of a tenant.
     pub async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
-        self.direct(DirectoryCommand::RemoveKey { tenant, kid }).await
+        self.propose_metadata(MetadataCommand::RemoveKey { tenant, kid }).await
     }
 
     /// Changes the directory; this node knows it then.
-    pub async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError> {
-        self.direct(command).await?;
-        self.barrier(DIRECTORY).await
+    pub async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
+        self.propose_metadata(command).await?;
+        self.barrier(METADATA_SHARD).await
     }
 
     /// Proposes to the directory. All of its commands may be repeated.
-    pub async fn direct(&self, command: DirectoryCommand) -> Result<(), EngineError> {
+    pub async fn propose_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
         let needs = command.since();
-        let on = self.version_for(DIRECTORY, needs).await?;
+        let on = self.version_for(METADATA_SHARD, needs).await?;
         if needs > on {
             return Err(EngineError::NotSwitchedOn { needs, on });
         }
-        let reply = self.propose(DIRECTORY, 0, codec::encode(&command), true).await?;
+        let reply = self.propose(METADATA_SHARD, 0, codec::encode(&command), true).await?;
         match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
-            Ok(DirectoryReply::Refused(why)) => Err(EngineError::Rejected(why)),
+            Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),
             Ok(_) => Ok(()),
             Err(error) => Err(EngineError::Internal(error.to_string())),
         }
@@ -579,13 +579,13 @@ impl Engine {
     }
 
     /// Where sockets learn what happens.
-    pub fn hub(&self) -> &Hub {
-        &self.inner.hub
+    pub fn subscriptions(&self) -> &Subscriptions {
+        &self.inner.subscriptions
     }
 
     /// What staff has looked at lately, by way of this node.
-    pub fn looks(&self) -> &Looks {
-        &self.inner.looks
+    pub fn access_log_dedup(&self) -> &AccessLogDedup {
+        &self.inner.access_log_dedup
     }
 
     /// This node drains: it takes no new connections and tells the old ones to go elsewhere.
@@ -600,7 +600,7 @@ impl Engine {
         }
         let node = self.inner.shards.node().0;
         if let Err(error) = self
-            .direct(DirectoryCommand::SetDraining { node, draining: true })
+            .propose_metadata(MetadataCommand::SetDraining { node, draining: true })
             .await
         {
             tracing::warn!(%error, "the other nodes were not told of the drain");
@@ -609,12 +609,12 @@ impl Engine {
         if !is_alone && let Err(error) = self.inner.shards.transfer_all_leaderships().await {
             tracing::warn!(%error, "not every shard was handed over");
         }
-        let directory = self.directory();
+        let directory = self.metadata();
         let elsewhere = directory
             .nodes
             .iter()
             .find(|(id, _)| **id != node && !directory.draining.contains(id));
-        self.inner.hub.drain(elsewhere.map(|(_, url)| url.clone()));
+        self.inner.subscriptions.drain(elsewhere.map(|(_, url)| url.clone()));
     }
 }
 
@@ -623,7 +623,7 @@ pub struct NodeService {
     /// This node's replicas.
     pub replicas: Replicas,
     /// This node's hub.
-    pub hub: Hub,
+    pub subscriptions: Subscriptions,
     /// The engine, once it is there.
     pub engine: Arc<std::sync::OnceLock<Engine>>,
 }
@@ -657,10 +657,12 @@ impl Service for NodeService {
         match kind {
             LISTEN => codec::encode(&self.listen(from, &body).await),
             QUERY => codec::encode(&self.query(&body).await),
-            RIGHTS => codec::encode::<RightsMark>(&(self.hub.incarnation(), self.replicas.rights().now())),
-            MASKS => {
+            RIGHTS => {
+                codec::encode::<PermissionsVersion>(&(self.subscriptions.incarnation(), self.replicas.rights().now()))
+            }
+            REDACTION_RULES => {
                 if let (Some(engine), Ok(tenant)) = (self.engine.get(), codec::decode(&body, 64)) {
-                    engine.learn_masks(tenant).await;
+                    engine.refresh_redaction_rules(tenant).await;
                 }
                 Bytes::new()
             }
@@ -674,7 +676,7 @@ impl Service for NodeService {
 
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes) {
         match kind {
-            PUSHES => self.hub.deliver(&body),
+            PUSHES => self.subscriptions.deliver(&body),
             SIGNAL => {
                 if let Ok(frame) = codec::decode::<SignalFrame>(&body, 2 * SIGNAL_MAX_BYTES)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))

@@ -79,7 +79,7 @@ impl Feed {
             } => (
                 "conversation.started".to_owned(),
                 conversation.to_string(),
-                json!({ "conversation": conversation, "customer": unless_forgotten(&customer), "channel": channel }),
+                json!({ "conversation": conversation, "customer": unless_erased(&customer), "channel": channel }),
             ),
             FeedItem::Forgotten { conversation } => (
                 "conversation.forgotten".to_owned(),
@@ -113,7 +113,7 @@ impl Feed {
             FeedItem::Customer { customer } => (
                 "customer.changed".to_owned(),
                 customer.0.clone(),
-                json!({ "customer": unless_forgotten(&customer) }),
+                json!({ "customer": unless_erased(&customer) }),
             ),
         };
         FeedEvent {
@@ -129,7 +129,7 @@ impl Feed {
     }
 }
 
-fn unless_forgotten(customer: &CustomerId) -> Option<&str> {
+fn unless_erased(customer: &CustomerId) -> Option<&str> {
     Some(customer.0.as_str()).filter(|customer| !customer.is_empty())
 }
 

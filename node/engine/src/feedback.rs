@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::query::{self, Paged, internal, page_read};
 use crate::service::AppState;
-use crate::store::tables::{FEEDBACK, Opener, feedback_key};
+use crate::store::tables::{Decryptor, FEEDBACK, feedback_key};
 
 /// The attribute that says what a conversation is about, beside its tags.
 const TOPIC: &str = "topic";
@@ -25,7 +25,7 @@ pub type Position = (ConversationId, u64);
 
 /// A row, with what reports tell lines apart by.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heard {
+pub struct FeedbackRow {
     /// What.
     pub feedback: Feedback,
     /// When its conversation began.
@@ -39,9 +39,9 @@ pub struct Heard {
 }
 
 /// Rows in the order of their positions; `None`: it is forgotten. Empty: there are no more.
-pub type FeedbackPage = Vec<(Position, Option<Heard>)>;
+pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
 
-impl Paged for (Position, Option<Heard>) {
+impl Paged for (Position, Option<FeedbackRow>) {
     fn text_bytes(&self) -> usize {
         match self.1.as_ref().map(|heard| &heard.feedback.verdict) {
             Some(Verdict::Opinion { words, .. }) => words.values().map(String::len).sum(),
@@ -50,7 +50,7 @@ impl Paged for (Position, Option<Heard>) {
     }
 }
 
-impl Heard {
+impl FeedbackRow {
     fn of(feedback: Feedback, view: ConversationView) -> Self {
         let mut topics: Vec<String> = view.features.tags.iter().cloned().collect();
         let (said, trusted) = for_rules(&view.attributes);
@@ -71,7 +71,7 @@ impl Heard {
 
 /// Answers [`query::Feedback`].
 pub(crate) fn page(
-    (rows, opener): (&dyn RowStore, &Opener),
+    (rows, opener): (&dyn RowStore, &Decryptor),
     (shard, tenant): (ShardId, TenantId),
     (from, until): (Position, ConversationId),
     view_of: impl Fn(ConversationId) -> Result<Option<ConversationView>, EngineError>,
@@ -82,7 +82,7 @@ pub(crate) fn page(
         let (rest, number) = key.split_last_chunk().unwrap_or((&[], &[0; 8]));
         let id = ConversationId(rest.last_chunk().copied().map_or(0, u128::from_be_bytes));
         let heard = match opener.open_of(id, row).map_err(internal)? {
-            Some(feedback) => view_of(id)?.map(|view| Heard::of(feedback, view)),
+            Some(feedback) => view_of(id)?.map(|view| FeedbackRow::of(feedback, view)),
             None => None,
         };
         Ok(((id, u64::from_be_bytes(*number)), heard))
@@ -95,11 +95,11 @@ pub async fn each(
     state: &AppState,
     tenant: TenantId,
     (from, until): (ConversationId, ConversationId),
-    mut take: impl FnMut(Heard) -> Result<(), Problem>,
+    mut take: impl FnMut(FeedbackRow) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
     let mut from = (from, 0);
     loop {
-        let page = state.ask(tenant, query::Feedback { from, until }).await?;
+        let page = state.query(tenant, query::Feedback { from, until }).await?;
         let Some(((last, number), _)) = page.last() else {
             return Ok(());
         };
@@ -113,7 +113,7 @@ pub async fn each(
 /// All that has come of one conversation.
 pub async fn of(state: &AppState, tenant: TenantId, id: ConversationId) -> Result<Vec<Verdict>, Problem> {
     let mut all = Vec::new();
-    let keep = |heard: Heard| {
+    let keep = |heard: FeedbackRow| {
         all.push(heard.feedback.verdict);
         Ok(())
     };

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 /// A tenant's place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TenantPlace {
+pub struct TenantRecord {
     /// Which.
     pub tenant: TenantId,
     /// Its name.
@@ -31,9 +31,9 @@ pub struct TenantPlace {
 
 /// What the directory holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DirectoryState {
+pub struct ClusterMetadata {
     /// Tenants.
-    pub tenants: BTreeMap<TenantId, TenantPlace>,
+    pub tenants: BTreeMap<TenantId, TenantRecord>,
     /// Keys by kid.
     pub keys: BTreeMap<String, (TenantId, TenantKey)>,
     /// Public addresses (URL) of nodes, by node id.
@@ -76,7 +76,7 @@ pub struct Member {
 /// Input to shard 0's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
-pub enum DirectoryCommand {
+pub enum MetadataCommand {
     /// Makes a tenant in the shard with the fewest (of 1..=shards), or renames it.
     PutTenant {
         tenant: TenantId,
@@ -130,7 +130,7 @@ pub enum DirectoryCommand {
     },
 }
 
-impl DirectoryCommand {
+impl MetadataCommand {
     fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(bytes, REQUEST_MAX_BYTES)
     }
@@ -143,16 +143,16 @@ impl DirectoryCommand {
 
 /// What shard 0 answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DirectoryReply {
+pub enum MetadataReply {
     /// Done.
     Done,
     /// The tenant's place.
-    Placed(TenantPlace),
+    Placed(TenantRecord),
     /// Refused.
     Refused(Rejection),
 }
 
-impl DirectoryState {
+impl ClusterMetadata {
     /// The shard that holds a tenant.
     pub fn shard_of(&self, tenant: TenantId) -> Option<ShardId> {
         self.tenants.get(&tenant).map(|place| ShardId(place.shard))
@@ -164,68 +164,68 @@ impl DirectoryState {
     }
 
     /// Applies one command.
-    pub fn apply(&mut self, command: DirectoryCommand) -> DirectoryReply {
+    pub fn apply(&mut self, command: MetadataCommand) -> MetadataReply {
         match command {
-            DirectoryCommand::PutTenant { tenant, name, shards } => self.put_tenant(tenant, name, shards),
-            DirectoryCommand::PutKey { tenant, key } => self.put_key(tenant, key),
-            DirectoryCommand::RemoveKey { tenant, kid } => {
+            MetadataCommand::PutTenant { tenant, name, shards } => self.put_tenant(tenant, name, shards),
+            MetadataCommand::PutKey { tenant, key } => self.put_key(tenant, key),
+            MetadataCommand::RemoveKey { tenant, kid } => {
                 if self.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
-                    return DirectoryReply::Refused(Rejection::Invalid {
+                    return MetadataReply::Refused(Rejection::Invalid {
                         what: "kid".into(),
                         why: format!("the tenant has no key `{kid}`"),
                     });
                 }
                 self.keys.remove(&kid);
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::PutNode { node, url } => {
+            MetadataCommand::PutNode { node, url } => {
                 self.nodes.insert(node, url);
                 self.draining.remove(&node);
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::RetireNode { node } => {
+            MetadataCommand::RetireNode { node } => {
                 self.retired.insert(node);
                 self.placement.zones.remove(&node);
                 self.placement.leaving.remove(&node);
                 self.nodes.remove(&node);
                 self.draining.remove(&node);
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::SetReplicas { replicas } => {
+            MetadataCommand::SetReplicas { replicas } => {
                 self.placement.replicas = Some(replicas);
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::SetZone { node, zone } => {
+            MetadataCommand::SetZone { node, zone } => {
                 match zone.is_empty() {
                     true => _ = self.placement.zones.remove(&node),
                     false => _ = self.placement.zones.insert(node, zone),
                 }
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::SetLeaving { node, leaving } => {
+            MetadataCommand::SetLeaving { node, leaving } => {
                 match leaving {
                     true => _ = self.placement.leaving.insert(node),
                     false => _ = self.placement.leaving.remove(&node),
                 }
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::SetDraining { node, draining } => {
+            MetadataCommand::SetDraining { node, draining } => {
                 if draining {
                     self.draining.insert(node);
                 } else {
                     self.draining.remove(&node);
                 }
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::PutLogin { tenant, login } => {
+            MetadataCommand::PutLogin { tenant, login } => {
                 match login {
                     Some(login) if self.tenants.contains_key(&tenant) => _ = self.logins.insert(tenant, login),
-                    Some(_) => return DirectoryReply::Refused(Rejection::UnknownTenant),
+                    Some(_) => return MetadataReply::Refused(Rejection::UnknownTenant),
                     None => _ = self.logins.remove(&tenant),
                 }
-                DirectoryReply::Done
+                MetadataReply::Done
             }
-            DirectoryCommand::PutMember {
+            MetadataCommand::PutMember {
                 tenant,
                 agent,
                 disabled,
@@ -239,15 +239,15 @@ impl DirectoryState {
                 if *member == Member::default() {
                     self.staff.remove(&(tenant, agent));
                 }
-                DirectoryReply::Done
+                MetadataReply::Done
             }
         }
     }
 
-    fn put_tenant(&mut self, tenant: TenantId, name: String, shards: u32) -> DirectoryReply {
+    fn put_tenant(&mut self, tenant: TenantId, name: String, shards: u32) -> MetadataReply {
         if let Some(place) = self.tenants.get_mut(&tenant) {
             place.name = name;
-            return DirectoryReply::Placed(place.clone());
+            return MetadataReply::Placed(place.clone());
         }
         let mut held = vec![0usize; shards.max(1) as usize];
         for place in self.tenants.values() {
@@ -260,46 +260,46 @@ impl DirectoryState {
             .enumerate()
             .min_by_key(|&(_, count)| count)
             .map_or(0, |(at, _)| at);
-        let place = TenantPlace {
+        let place = TenantRecord {
             tenant,
             name,
             shard: fewest as u32 + 1,
             epoch: 1,
         };
         self.tenants.insert(tenant, place.clone());
-        DirectoryReply::Placed(place)
+        MetadataReply::Placed(place)
     }
 
-    fn put_key(&mut self, tenant: TenantId, key: TenantKey) -> DirectoryReply {
+    fn put_key(&mut self, tenant: TenantId, key: TenantKey) -> MetadataReply {
         if !self.tenants.contains_key(&tenant) {
-            return DirectoryReply::Refused(Rejection::UnknownTenant);
+            return MetadataReply::Refused(Rejection::UnknownTenant);
         }
         if self.keys.get(&key.kid).is_some_and(|(owner, _)| *owner != tenant) {
-            return DirectoryReply::Refused(Rejection::AlreadyExists {
+            return MetadataReply::Refused(Rejection::AlreadyExists {
                 what: format!("key `{}`", key.kid),
             });
         }
         self.keys.insert(key.kid.clone(), (tenant, key));
-        DirectoryReply::Done
+        MetadataReply::Done
     }
 }
 
 /// The directory as a cluster state machine. Readers share `state`; it is replaced whole with every batch.
-pub struct DirectoryHost {
+pub struct MetadataStateMachine {
     /// Its own, from the first entry on: a replica that is opened again must not begin with what the one before it knew.
-    own: Arc<DirectoryState>,
-    state: SharedDirectory,
+    own: Arc<ClusterMetadata>,
+    state: SharedMetadata,
     rights: RightsVersion,
     changes: watch::Sender<()>,
     digest: u64,
 }
 
 /// The applied directory, for readers.
-pub type SharedDirectory = Arc<RwLock<Arc<DirectoryState>>>;
+pub type SharedMetadata = Arc<RwLock<Arc<ClusterMetadata>>>;
 
-impl DirectoryHost {
+impl MetadataStateMachine {
     /// A host whose readers share `state`; `rights` grow with each change of a key, and with who is disabled.
-    pub fn new(state: SharedDirectory, rights: RightsVersion) -> Self {
+    pub fn new(state: SharedMetadata, rights: RightsVersion) -> Self {
         Self {
             own: Arc::default(),
             state,
@@ -314,7 +314,7 @@ impl DirectoryHost {
         Self { changes, ..self }
     }
 
-    fn show(&mut self, next: DirectoryState) {
+    fn show(&mut self, next: ClusterMetadata) {
         let same_rights = next.keys == self.own.keys && next.staff == self.own.staff;
         self.own = Arc::new(next);
         *self.state.write() = self.own.clone();
@@ -325,11 +325,11 @@ impl DirectoryHost {
     }
 }
 
-impl StateMachine for DirectoryHost {
+impl StateMachine for MetadataStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
-        let mut next = DirectoryState::clone(&self.own);
+        let mut next = ClusterMetadata::clone(&self.own);
         let mut applied = Applied::default();
-        let decoded = batch.commands.iter().map(|bytes| DirectoryCommand::decode(bytes));
+        let decoded = batch.commands.iter().map(|bytes| MetadataCommand::decode(bytes));
         let decoded: Vec<_> = decoded.collect::<Result<_, _>>()?;
         for (command, bytes) in decoded.into_iter().zip(batch.commands) {
             let reply = codec::encode(&next.apply(command));
@@ -343,7 +343,7 @@ impl StateMachine for DirectoryHost {
     }
 
     fn validator(&self) -> Validator {
-        Arc::new(|bytes| DirectoryCommand::decode(bytes).map(|command| command.since()))
+        Arc::new(|bytes| MetadataCommand::decode(bytes).map(|command| command.since()))
     }
 
     fn digest(&self) -> u64 {
@@ -365,12 +365,12 @@ impl StateMachine for DirectoryHost {
     }
 }
 
-/// What [`DirectoryHost`] wrote into a snapshot.
+/// What [`MetadataStateMachine`] wrote into a snapshot.
 ///
 /// # Errors
 /// It is no such state.
-pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<DirectoryState>> {
-    let mut host = DirectoryHost::new(SharedDirectory::default(), RightsVersion::default());
+pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<ClusterMetadata>> {
+    let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(from)?;
     Ok(host.own)
 }
@@ -380,9 +380,9 @@ pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<DirectoryState>> {
 /// # Errors
 /// Either side fails, or it is no such state.
 pub fn write_alone(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
-    let mut host = DirectoryHost::new(SharedDirectory::default(), RightsVersion::default());
+    let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(whole)?;
-    let mut state = DirectoryState::clone(&host.own);
+    let mut state = ClusterMetadata::clone(&host.own);
     state.tenants.retain(|id, _| *id == tenant);
     state.keys.retain(|_, (owner, _)| *owner == tenant);
     state.logins.retain(|id, _| *id == tenant);
@@ -404,8 +404,8 @@ mod tests {
 
     use super::*;
 
-    fn disable(agent: AgentId) -> DirectoryCommand {
-        DirectoryCommand::PutMember {
+    fn disable(agent: AgentId) -> MetadataCommand {
+        MetadataCommand::PutMember {
             tenant: TenantId(1),
             agent,
             disabled: Some(true),
@@ -415,13 +415,13 @@ mod tests {
 
     #[test]
     fn tenants_spread_over_the_shards_and_keep_their_place() {
-        let mut directory = DirectoryState::default();
-        let put = |directory: &mut DirectoryState, n: u128| match directory.apply(DirectoryCommand::PutTenant {
+        let mut directory = ClusterMetadata::default();
+        let put = |directory: &mut ClusterMetadata, n: u128| match directory.apply(MetadataCommand::PutTenant {
             tenant: TenantId(n),
             name: "t".into(),
             shards: 2,
         }) {
-            DirectoryReply::Placed(place) => place.shard,
+            MetadataReply::Placed(place) => place.shard,
             other => panic!("{other:?}"),
         };
         assert_eq!(
@@ -434,9 +434,9 @@ mod tests {
     #[test]
     fn rights_are_looked_at_again_when_a_key_has_changed_and_only_then() {
         let rights = RightsVersion::default();
-        let mut host = DirectoryHost::new(SharedDirectory::default(), rights.clone());
+        let mut host = MetadataStateMachine::new(SharedMetadata::default(), rights.clone());
         let mut index = 0;
-        let mut grows = |command: DirectoryCommand| {
+        let mut grows = |command: MetadataCommand| {
             let before = rights.now();
             index += 1;
             host.apply(Batch {
@@ -456,17 +456,17 @@ mod tests {
             material: material.into(),
         };
         let name = "t".to_owned();
-        assert!(!grows(DirectoryCommand::PutTenant {
+        assert!(!grows(MetadataCommand::PutTenant {
             tenant,
             name,
             shards: 1
         }));
-        let put = |material| DirectoryCommand::PutKey {
+        let put = |material| MetadataCommand::PutKey {
             tenant,
             key: key(material),
         };
         assert!(grows(put("one")) && !grows(put("one")) && grows(put("two")));
-        assert!(grows(DirectoryCommand::RemoveKey { tenant, kid }));
+        assert!(grows(MetadataCommand::RemoveKey { tenant, kid }));
         assert!(grows(disable(AgentId(5))));
     }
 
@@ -475,42 +475,42 @@ mod tests {
         let login: Login =
             serde_json::from_str(r#"{"issuer": "https://login.example", "client_id": "kaiwa"}"#).unwrap();
         let (tenant, name) = (TenantId(1), "t".to_owned());
-        let put = DirectoryCommand::PutTenant {
+        let put = MetadataCommand::PutTenant {
             tenant,
             name,
             shards: 1,
         };
-        let mut state = DirectoryState::default();
+        let mut state = ClusterMetadata::default();
         state.apply(put);
-        let snapshot = |state: &DirectoryState| {
-            let mut host = DirectoryHost::new(SharedDirectory::default(), RightsVersion::default());
+        let snapshot = |state: &ClusterMetadata| {
+            let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
             host.show(state.clone());
             let mut bytes = Vec::new();
             host.snapshot()(&mut bytes).unwrap();
-            let mut restored = DirectoryHost::new(SharedDirectory::default(), RightsVersion::default());
+            let mut restored = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
             restored.restore(&mut &bytes[..]).unwrap();
             assert_eq!(*restored.own, *state);
         };
         snapshot(&state);
         let login = Some(login);
         assert_eq!(
-            state.apply(DirectoryCommand::PutLogin { tenant, login }),
-            DirectoryReply::Done
+            state.apply(MetadataCommand::PutLogin { tenant, login }),
+            MetadataReply::Done
         );
         let agent = AgentId(5);
         state.apply(disable(agent));
-        state.apply(DirectoryCommand::RetireNode { node: 3 });
-        state.apply(DirectoryCommand::SetReplicas { replicas: 3 });
+        state.apply(MetadataCommand::RetireNode { node: 3 });
+        state.apply(MetadataCommand::SetReplicas { replicas: 3 });
         let zone = "a".to_owned();
-        state.apply(DirectoryCommand::SetZone { node: 1, zone });
+        state.apply(MetadataCommand::SetZone { node: 1, zone });
         snapshot(&state);
     }
 
     #[test]
     fn a_key_belongs_to_one_tenant() {
-        let mut directory = DirectoryState::default();
+        let mut directory = ClusterMetadata::default();
         for n in [1, 2] {
-            directory.apply(DirectoryCommand::PutTenant {
+            directory.apply(MetadataCommand::PutTenant {
                 tenant: TenantId(n),
                 name: "t".into(),
                 shards: 1,
@@ -521,18 +521,18 @@ mod tests {
             algorithm: KeyAlgorithm::Hs256,
             material: "s".into(),
         };
-        let put = |tenant| DirectoryCommand::PutKey {
+        let put = |tenant| MetadataCommand::PutKey {
             tenant: TenantId(tenant),
             key: key.clone(),
         };
-        assert_eq!(directory.apply(put(1)), DirectoryReply::Done);
+        assert_eq!(directory.apply(put(1)), MetadataReply::Done);
         assert!(matches!(
             directory.apply(put(2)),
-            DirectoryReply::Refused(Rejection::AlreadyExists { .. })
+            MetadataReply::Refused(Rejection::AlreadyExists { .. })
         ));
         assert!(matches!(
             directory.apply(put(9)),
-            DirectoryReply::Refused(Rejection::UnknownTenant)
+            MetadataReply::Refused(Rejection::UnknownTenant)
         ));
     }
 }

@@ -8,8 +8,8 @@ use cluster::shards::{PlacementPolicy, Placer, Step};
 use cluster::transport::NodeId;
 
 use crate::engine::Engine;
-use crate::metadata::{DirectoryCommand, DirectoryState, Placement};
-use crate::replicas::DIRECTORY;
+use crate::metadata::{ClusterMetadata, MetadataCommand, Placement};
+use crate::replicas::METADATA_SHARD;
 
 /// Between two looks when nothing was to be done.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
@@ -17,7 +17,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(3);
 const LEFT_WITHIN: Duration = Duration::from_secs(540);
 const ASKED_AGAIN: Duration = Duration::from_millis(500);
 
-fn wanted(directory: &DirectoryState) -> Option<PlacementPolicy> {
+fn wanted(directory: &ClusterMetadata) -> Option<PlacementPolicy> {
     let Placement {
         replicas,
         zones,
@@ -33,12 +33,12 @@ fn wanted(directory: &DirectoryState) -> Option<PlacementPolicy> {
 /// Looks to it whenever this node leads the directory.
 pub async fn keep(engine: Engine, replace_after: Duration) {
     let mut placer = None;
-    let mut changes = engine.directory_changes();
+    let mut changes = engine.metadata_changes();
     loop {
         changes.mark_unchanged();
-        let mut leadership = engine.shards().leadership(DIRECTORY);
+        let mut leadership = engine.shards().leadership(METADATA_SHARD);
         let leads = leadership.as_mut().is_some_and(|now| now.borrow_and_update().ready);
-        let step = match wanted(&engine.directory()).filter(|_| leads) {
+        let step = match wanted(&engine.metadata()).filter(|_| leads) {
             Some(wanted) => {
                 let placer = placer.get_or_insert_with(|| Placer::new(engine.shards().clone(), replace_after));
                 placer.step(&wanted).await
@@ -71,10 +71,10 @@ pub async fn keep(engine: Engine, replace_after: Duration) {
 /// # Errors
 /// The directory has no leader.
 pub async fn set_leaving(engine: &Engine, node: NodeId, leaving: bool) -> Result<(), MembershipError> {
-    let command = DirectoryCommand::SetLeaving { node: node.0, leaving };
-    engine.direct(command).await.map_err(|error| {
+    let command = MetadataCommand::SetLeaving { node: node.0, leaving };
+    engine.propose_metadata(command).await.map_err(|error| {
         tracing::warn!(%node, %error, "the directory was not told whether the node leaves");
-        MembershipError::NoLeader(DIRECTORY)
+        MembershipError::NoLeader(METADATA_SHARD)
     })
 }
 
@@ -83,7 +83,7 @@ pub async fn set_leaving(engine: &Engine, node: NodeId, leaving: bool) -> Result
 /// # Errors
 /// It holds some of it still. The cluster goes on with it, and whoever asks may ask again.
 pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError> {
-    let Some(replicas) = engine.directory().placement.replicas else {
+    let Some(replicas) = engine.metadata().placement.replicas else {
         return Ok(());
     };
     // First of all, so that nothing is placed there any more.
@@ -94,7 +94,7 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
     let until = Instant::now() + LEFT_WITHIN;
     loop {
         let mut voters = engine.shards().voters().await.into_iter();
-        let held = voters.find(|(shard, voters)| *shard != DIRECTORY && voters.contains(&node));
+        let held = voters.find(|(shard, voters)| *shard != METADATA_SHARD && voters.contains(&node));
         match held {
             None => return Ok(()),
             Some((shard, _)) if Instant::now() >= until => {

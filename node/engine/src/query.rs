@@ -38,7 +38,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::customers::Profile;
 use crate::feedback::FeedbackPage;
-use crate::reports::wallboard::Board;
+use crate::reports::wallboard::WallboardSnapshot;
 use crate::reports::{LiveReport, ReportLine};
 
 pub use crate::query::agents::*;
@@ -224,7 +224,7 @@ queries! {
         AuditLog: Plain -> Vec<String>,
         Report: Scan -> Vec<ReportLine>,
         LiveMetrics: Plain -> Box<LiveReport>,
-        Wallboard: Plain -> Box<Board>,
+        Wallboard: Plain -> Box<WallboardSnapshot>,
         Feedback: Plain -> FeedbackPage,
     }
     leader {

@@ -15,13 +15,13 @@ use crate::actors::applied_events::EventFeed;
 use crate::actors::mailbox::Mailbox;
 use crate::actors::sink::Sinks;
 use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
-use crate::actors::telemetry::ActorFigures;
-use crate::metadata::{DirectoryHost, SharedDirectory};
-use crate::store::state_machine::{ShardHost, SharedState};
-use crate::subscriptions::Hub;
+use crate::actors::telemetry::ActorMetrics;
+use crate::metadata::{MetadataStateMachine, SharedMetadata};
+use crate::store::state_machine::{ShardStateMachine, SharedState};
+use crate::subscriptions::Subscriptions;
 
 /// The directory's shard.
-pub const DIRECTORY: ShardId = ShardId(0);
+pub const METADATA_SHARD: ShardId = ShardId(0);
 
 /// All local replicas. A cheap clone.
 #[derive(Clone)]
@@ -30,11 +30,11 @@ pub struct Replicas {
 }
 
 struct Inner {
-    directory: SharedDirectory,
-    directory_changes: watch::Sender<()>,
+    directory: SharedMetadata,
+    metadata_changes: watch::Sender<()>,
     rights: RightsVersion,
     workers: Workers,
-    figures: ActorFigures,
+    figures: ActorMetrics,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
     opened: mpsc::UnboundedSender<ShardId>,
 }
@@ -52,14 +52,14 @@ pub struct Opened(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
 
 impl Replicas {
     /// None yet.
-    pub fn new(directory: SharedDirectory) -> (Self, Opened) {
+    pub fn new(directory: SharedMetadata) -> (Self, Opened) {
         let (opened, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
             directory,
-            directory_changes: watch::Sender::new(()),
+            metadata_changes: watch::Sender::new(()),
             rights: RightsVersion::default(),
             workers: Workers::default(),
-            figures: ActorFigures::default(),
+            figures: ActorMetrics::default(),
             parts: RwLock::default(),
             opened,
         };
@@ -73,9 +73,9 @@ impl Replicas {
     }
 
     fn open(&self, shard: ShardId) -> Box<dyn StateMachine> {
-        if shard == DIRECTORY {
-            let host = DirectoryHost::new(self.inner.directory.clone(), self.inner.rights.clone());
-            return Box::new(host.notifying(self.inner.directory_changes.clone()));
+        if shard == METADATA_SHARD {
+            let host = MetadataStateMachine::new(self.inner.directory.clone(), self.inner.rights.clone());
+            return Box::new(host.notifying(self.inner.metadata_changes.clone()));
         }
         let mut parts = self.inner.parts.write();
         let replica = parts.entry(shard).or_insert_with(|| {
@@ -89,11 +89,15 @@ impl Replicas {
         });
         *replica.state.write() = State::new();
         let rights = self.inner.rights.clone();
-        Box::new(ShardHost::new(replica.state.clone(), replica.feed.clone(), rights))
+        Box::new(ShardStateMachine::new(
+            replica.state.clone(),
+            replica.feed.clone(),
+            rights,
+        ))
     }
 
     /// Starts a supervisor for each replica, as they open.
-    pub async fn supervise(self, shards: Shards, hub: Hub, sinks: Sinks, opened: Opened) {
+    pub async fn supervise(self, shards: Shards, subscriptions: Subscriptions, sinks: Sinks, opened: Opened) {
         let mut opened = opened.0.lock().await;
         while let Some(shard) = opened.recv().await {
             let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
@@ -101,13 +105,13 @@ impl Replicas {
             };
             let supervisor = ShardSupervisor {
                 shards: shards.clone(),
-                hub: hub.clone(),
+                subscriptions: subscriptions.clone(),
                 shard,
                 state: replica.state,
                 feed: replica.feed,
                 directory: self.inner.directory.clone(),
                 figures: self.inner.figures.clone(),
-                directory_changes: self.directory_changes(),
+                metadata_changes: self.metadata_changes(),
                 sinks: sinks.clone(),
                 workers: self.inner.workers.clone(),
             };
@@ -154,12 +158,12 @@ impl Replicas {
     }
 
     /// Returns a receiver that is signaled when the applied directory may have changed.
-    pub fn directory_changes(&self) -> watch::Receiver<()> {
-        self.inner.directory_changes.subscribe()
+    pub fn metadata_changes(&self) -> watch::Receiver<()> {
+        self.inner.metadata_changes.subscribe()
     }
 
     /// The applied directory.
-    pub fn directory(&self) -> &SharedDirectory {
+    pub fn metadata(&self) -> &SharedMetadata {
         &self.inner.directory
     }
 }

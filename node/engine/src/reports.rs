@@ -34,7 +34,7 @@ pub struct Grouping {
 
 /// A question for KPIs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportQuestion {
+pub struct ReportQuery {
     /// First quarter hour: the one that this moment is in.
     pub from_ms: Millis,
     /// Quarter hours that begin before it.
@@ -73,7 +73,7 @@ pub struct ReportLine {
     pub figures: Figures,
 }
 
-impl ReportQuestion {
+impl ReportQuery {
     /// Agents' rows, not queues'.
     pub fn is_of_agents(&self) -> bool {
         self.by.agent || self.agent.is_some()
@@ -128,13 +128,13 @@ impl ReportQuestion {
 
 /// Lines being added up.
 struct Sheet<'a> {
-    question: &'a ReportQuestion,
+    question: &'a ReportQuery,
     lines: BTreeMap<LineKey, Figures>,
 }
 
 impl<'a> Sheet<'a> {
     /// With all that the state has.
-    fn of(tenant: &Tenant, question: &'a ReportQuestion) -> Result<Self, EngineError> {
+    fn of(tenant: &Tenant, question: &'a ReportQuery) -> Result<Self, EngineError> {
         let mut sheet = Self {
             question,
             lines: BTreeMap::new(),
@@ -185,7 +185,7 @@ pub fn read(
     rows: &dyn RowStore,
     shard: ShardId,
     tenant_id: TenantId,
-    question: &ReportQuestion,
+    question: &ReportQuery,
 ) -> Result<Vec<ReportLine>, EngineError> {
     let (index, names, mut sheet) = {
         let state = state.read();
@@ -224,7 +224,7 @@ pub fn read(
 }
 
 /// Of what the state alone has.
-pub fn kept(tenant: &Tenant, question: &ReportQuestion) -> Result<Vec<ReportLine>, EngineError> {
+pub fn kept(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
     Ok(Sheet::of(tenant, question)?.lines(&Names::of(tenant)))
 }
 
@@ -373,11 +373,11 @@ mod tests {
         }
     }
 
-    fn asking(change: impl FnOnce(&mut ReportQuestion)) -> ReportQuestion {
-        let mut question = ReportQuestion {
+    fn asking(change: impl FnOnce(&mut ReportQuery)) -> ReportQuery {
+        let mut question = ReportQuery {
             from_ms: QUARTER_HOUR_MS + 5,
             until_ms: 2 * QUARTER_HOUR_MS,
-            ..ReportQuestion::default()
+            ..ReportQuery::default()
         };
         change(&mut question);
         question
@@ -402,14 +402,14 @@ mod tests {
         let customers = row(Subject::Customers {
             channel: Arc::new(Channel("chat".to_owned())),
         });
-        let waited = |question: &ReportQuestion| [&waits, &customers].map(|key| question.line_of(key).is_some());
+        let waited = |question: &ReportQuery| [&waits, &customers].map(|key| question.line_of(key).is_some());
         assert_eq!(waited(&asking(|_| {})), [false, true]);
         assert_eq!(waited(&asking(|q| q.by.channel = true)), [false, true]);
         assert_eq!(waited(&asking(|q| q.by.queue = true)), [true, false]);
         assert_eq!(waited(&asking(|q| q.queue = Some(QueueId(1)))), [true, false]);
         assert_eq!(waited(&asking(|q| q.queue = Some(QueueId(2)))), [false, false]);
         assert_eq!(waited(&asking(|q| q.by.agent = true)), [false, false]);
-        let taken = |question: &ReportQuestion| [&queue, &agent, &time].map(|key| question.line_of(key).is_some());
+        let taken = |question: &ReportQuery| [&queue, &agent, &time].map(|key| question.line_of(key).is_some());
         assert_eq!(taken(&asking(|_| {})), [true, false, true]);
         assert_eq!(taken(&asking(|q| q.by.queue = true)), [true, false, false]);
         assert_eq!(taken(&asking(|q| q.by.channel = true)), [true, false, false]);

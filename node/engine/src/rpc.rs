@@ -24,18 +24,18 @@ pub const PUSHES: u16 = 1004;
 /// have no binary encoding.
 pub const QUERY_SETTINGS: u16 = 1005;
 
-/// Call: whether agents have changed there. `()` → [`RightsMark`].
+/// Call: whether agents have changed there. `()` → [`PermissionsVersion`].
 pub const RIGHTS: u16 = 1006;
 
 /// Call: the masks of a tenant have changed. Its [`TenantId`] → nothing, once the node has read them.
-pub const MASKS: u16 = 1007;
+pub const REDACTION_RULES: u16 = 1007;
 
 /// Frame: for the other end of a call between browsers. [`SignalFrame`].
 pub const SIGNAL: u16 = 1010;
 
 /// What of the agents a node has applied: its process, and how often its rights have grown since that began. Another one means that
 /// something may have changed.
-pub type RightsMark = (u64, u64);
+pub type PermissionsVersion = (u64, u64);
 
 /// A forwarded query.
 #[derive(Debug, Serialize, Deserialize)]

@@ -27,15 +27,15 @@ use routing::limits::REMARK_MAX_BYTES;
 use routing::settings::Classification;
 use runtime::config::AuthSettings;
 use runtime::problem::Problem;
-use runtime::rate_limit::Rates;
+use runtime::rate_limit::RateLimiter;
 
-use self::backend::{Authority, Backend};
+use self::backend::{Authenticator, Backend};
 use self::classify::classify;
-use self::commands::{Asked, Start};
+use self::commands::{CommandRequest, Start};
 use self::signed::new_key;
 use crate::http::caller::RequestKey;
 use crate::http::receipt::ReceiptBody;
-use crate::metadata::DirectoryCommand;
+use crate::metadata::MetadataCommand;
 use crate::query::{self, Query};
 
 /// The services that routes and workers share. Cheap to clone.
@@ -44,11 +44,11 @@ pub struct AppState {
     /// Commands and queries; an [`crate::engine::Engine`].
     pub backend: Arc<dyn Backend>,
     /// Tokens and API keys.
-    pub authority: Arc<dyn Authority>,
+    pub authority: Arc<dyn Authenticator>,
     /// The claims of tokens that this cluster issues.
     pub token_claims: TokenClaims,
     /// How fast customers and agents may ask; those of the gateway.
-    pub rates: Rates,
+    pub rates: RateLimiter,
     /// The rules of all tenants; the node's only one, for its cache.
     pub classifier: Arc<Classifier>,
     /// The state of each feature, by type. See [`crate::feature::Feature::install`].
@@ -92,7 +92,7 @@ impl AppState {
     }
 
     /// Runs a query and returns its output.
-    pub(crate) async fn ask<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, Problem> {
+    pub(crate) async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, Problem> {
         Ok(self.backend.query(tenant, query).await?)
     }
 
@@ -102,12 +102,12 @@ impl AppState {
         tenant: TenantId,
         conversation: ConversationId,
     ) -> Result<ConversationView, Problem> {
-        let view = self.ask(tenant, query::Conversation(conversation)).await?;
+        let view = self.query(tenant, query::Conversation(conversation)).await?;
         view.ok_or_else(Problem::no_such_conversation)
     }
 
     /// The conversation, if the caller may do this to it.
-    pub(crate) async fn permitted(
+    pub(crate) async fn authorize(
         &self,
         identity: &Identity,
         action: Action,
@@ -117,12 +117,12 @@ impl AppState {
     }
 
     /// The conversation, if the caller may read what was said in it. When it is not theirs, that is noted.
-    pub(crate) async fn to_read(
+    pub(crate) async fn authorize_read(
         &self,
         identity: &Identity,
         conversation: ConversationId,
     ) -> Result<ConversationView, Problem> {
-        commands::to_read(&*self.backend, identity, conversation).await
+        commands::authorize_read(&*self.backend, identity, conversation).await
     }
 
     /// What a resource of a tenant says now.
@@ -131,15 +131,15 @@ impl AppState {
             id: id_of::<T>(name),
             version: None,
         };
-        let found = self.ask(tenant, question).await?;
+        let found = self.query(tenant, question).await?;
         let said = found.and_then(|version| version.body);
         said.map(|said| serde_json::from_str(&said).map_err(|_| Problem::internal()))
             .transpose()
     }
 
     /// The conversation as the caller may see it.
-    pub(crate) fn shown(&self, identity: &Identity, view: &ConversationView) -> Conversation {
-        let settings_of = |agent| self.backend.settings_of(identity.tenant, agent);
+    pub(crate) fn render_conversation(&self, identity: &Identity, view: &ConversationView) -> Conversation {
+        let settings_of = |agent| self.backend.agent_settings(identity.tenant, agent);
         Conversation::of(view, identity.eyes()).with_agent(settings_of)
     }
 
@@ -154,38 +154,33 @@ impl AppState {
     }
 
     /// Has carried out what a WebSocket client would say as this frame.
-    pub(crate) async fn carry_out(
-        &self,
-        identity: &Identity,
-        key: RequestKey,
-        frame: ClientFrame,
-    ) -> Reply<ReceiptBody> {
-        let asked = Asked {
+    pub(crate) async fn execute(&self, identity: &Identity, key: RequestKey, frame: ClientFrame) -> Reply<ReceiptBody> {
+        let asked = CommandRequest {
             frame,
             instance: key.instance,
             known: None,
         };
-        let receipt = commands::carry_out(&*self.backend, identity, asked).await?;
+        let receipt = commands::execute(&*self.backend, identity, asked).await?;
         Ok(axum::Json(receipt.into()))
     }
 
     /// A key with which the cluster signs something for a tenant; made when it is first needed. Two nodes may do so at the same moment: what the
     /// one that loses has signed is refused, and whoever has it asks again.
-    pub(crate) async fn own_key(&self, tenant: TenantId, kid: String) -> Result<TenantKey, Problem> {
-        if let Some((_, key)) = self.backend.directory().keys.get(&kid) {
+    pub(crate) async fn signing_key(&self, tenant: TenantId, kid: String) -> Result<TenantKey, Problem> {
+        if let Some((_, key)) = self.backend.metadata().keys.get(&kid) {
             return Ok(key.clone());
         }
         let key = new_key(kid);
-        let put = DirectoryCommand::PutKey {
+        let put = MetadataCommand::PutKey {
             tenant,
             key: key.clone(),
         };
-        self.backend.direct_and_see(put).await?;
+        self.backend.update_metadata(put).await?;
         Ok(key)
     }
 
     /// To be called before something is changed that is the tenant's and not in its log: its audit log has that first.
-    pub(crate) async fn note_change(&self, by: &Identity, did: &str, to: impl ToString) -> Result<(), Problem> {
+    pub(crate) async fn audit_change(&self, by: &Identity, did: &str, to: impl ToString) -> Result<(), Problem> {
         let mut to = to.to_string();
         // The address of a login may be longer than a record has room for.
         to.truncate(to.floor_char_boundary(REMARK_MAX_BYTES));
@@ -198,42 +193,47 @@ impl AppState {
     }
 
     /// The same of whether an agent may work.
-    pub(crate) async fn note_access(&self, by: &Identity, agent: AgentId, disabled: bool) -> Result<(), Problem> {
-        if self.backend.directory().is_disabled(by.tenant, agent) == disabled {
+    pub(crate) async fn audit_agent_access(
+        &self,
+        by: &Identity,
+        agent: AgentId,
+        disabled: bool,
+    ) -> Result<(), Problem> {
+        if self.backend.metadata().is_disabled(by.tenant, agent) == disabled {
             return Ok(());
         }
         let did = if disabled { "disable_agent" } else { "enable_agent" };
-        self.note_change(by, did, agent).await
+        self.audit_change(by, did, agent).await
     }
 
     /// Notes of an agent what is given: whether they are disabled, and what the company's directory calls them.
-    pub(crate) async fn note_member(
+    pub(crate) async fn update_member(
         &self,
         (tenant, agent): (TenantId, AgentId),
         disabled: Option<bool>,
         external_id: Option<Option<String>>,
     ) -> Result<(), Problem> {
-        let command = DirectoryCommand::PutMember {
+        let command = MetadataCommand::PutMember {
             tenant,
             agent,
             disabled,
             external_id,
         };
-        Ok(self.backend.direct_and_see(command).await?)
+        Ok(self.backend.update_metadata(command).await?)
     }
 
     /// Removes an agent, and what is noted of them.
     pub(crate) async fn remove_agent(&self, by: &Identity, key: RequestKey, agent: AgentId) -> Reply<ReceiptBody> {
-        let removed = self.act(by, key, Command::RemoveAgent { agent }).await?;
+        let removed = self.submit(by, key, Command::RemoveAgent { agent }).await?;
         let member = (by.tenant, agent);
-        if self.backend.directory().staff.contains_key(&member) {
-            self.note_member(member, Some(false), Some(None)).await?;
+        if self.backend.metadata().staff.contains_key(&member) {
+            self.update_member(member, Some(false), Some(None)).await?;
         }
         Ok(removed)
     }
 
     /// Has the command carried out; the receipt is the acknowledgement.
-    pub(crate) async fn act(&self, identity: &Identity, key: RequestKey, command: Command) -> Reply<ReceiptBody> {
+    pub(crate) async fn submit(&self, identity: &Identity, key: RequestKey, command: Command) -> Reply<ReceiptBody> {
         let key = Some(identity.key(key.instance, key.number));
         let receipt = commands::submit(&*self.backend, identity, key, command).await?;
         Ok(axum::Json(receipt.into()))

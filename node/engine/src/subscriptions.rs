@@ -25,9 +25,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use self::inbox::Inbox;
-use self::registration::ShardListening;
+use self::registration::ShardRegistration;
 use crate::actors::fan_out::open_pushes;
-use crate::metadata::SharedDirectory;
+use crate::metadata::SharedMetadata;
 use crate::rpc::{Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind};
 
 /// What a socket is given.
@@ -64,14 +64,14 @@ pub enum ListenAs {
 
 /// This node's hub. A cheap clone.
 #[derive(Clone)]
-pub struct Hub {
+pub struct Subscriptions {
     inner: Arc<Inner>,
 }
 
 struct Inner {
     incarnation: u64,
     numbers: AtomicU64,
-    directory: SharedDirectory,
+    directory: SharedMetadata,
     shards: OnceLock<Shards>,
     workers: OnceLock<Workers>,
     followers: Mutex<Followers>,
@@ -85,7 +85,7 @@ struct Followers {
     by_key: HashMap<Key, Vec<Follower>>,
     /// Every socket of the node, by the number of its following.
     drains: HashMap<u64, Inbox>,
-    shards: BTreeMap<ShardId, ShardListening>,
+    shards: BTreeMap<ShardId, ShardRegistration>,
 }
 
 struct Follower {
@@ -96,20 +96,20 @@ struct Follower {
 
 /// Ends the following when dropped.
 pub struct Following {
-    hub: Hub,
+    subscriptions: Subscriptions,
     key: Option<Key>,
     number: u64,
 }
 
 impl Drop for Following {
     fn drop(&mut self) {
-        self.hub.unfollow(self.key, self.number);
+        self.subscriptions.unfollow(self.key, self.number);
     }
 }
 
-impl Hub {
+impl Subscriptions {
     /// A hub that looks tenants up in `directory`.
-    pub fn new(incarnation: u64, directory: SharedDirectory) -> Self {
+    pub fn new(incarnation: u64, directory: SharedMetadata) -> Self {
         Self {
             inner: Arc::new(Inner {
                 incarnation,
@@ -192,7 +192,7 @@ impl Hub {
         let number = self.next_number();
         self.inner.followers.lock().drains.insert(number, to);
         Following {
-            hub: self.clone(),
+            subscriptions: self.clone(),
             key: None,
             number,
         }
@@ -273,12 +273,12 @@ impl Hub {
             .entry(key)
             .or_default()
             .push(Follower { number, listen_as, to });
-        if let Some(listening) = self.note_change(key, &mut followers) {
-            listening.note_came(key, number, listen_as);
+        if let Some(listening) = self.record_change(key, &mut followers) {
+            listening.record_join(key, number, listen_as);
         }
         drop(followers);
         Following {
-            hub: self.clone(),
+            subscriptions: self.clone(),
             key: Some(key),
             number,
         }
@@ -303,15 +303,15 @@ impl Hub {
                 followers.by_key.remove(&key);
             }
         }
-        if let Some(listening) = self.note_change(key, &mut followers) {
+        if let Some(listening) = self.record_change(key, &mut followers) {
             listening.new.remove(&(key, number));
             if was_customer {
-                listening.note_left(key);
+                listening.record_leave(key);
             }
         }
     }
 
-    fn note_change<'a>(&self, key: Key, followers: &'a mut Followers) -> Option<&'a mut ShardListening> {
+    fn record_change<'a>(&self, key: Key, followers: &'a mut Followers) -> Option<&'a mut ShardRegistration> {
         let shard = self.shard_of(key.0)?;
         let here = followers.by_key.contains_key(&key);
         let new = !followers.shards.contains_key(&shard);
@@ -324,9 +324,11 @@ impl Hub {
         }
         listening.wake.notify_one();
         if new && let (Some(shards), Some(workers)) = (self.inner.shards.get(), self.inner.workers.get()) {
-            let (hub, shards, wake) = (self.clone(), shards.clone(), listening.wake.clone());
+            let (subscriptions, shards, wake) = (self.clone(), shards.clone(), listening.wake.clone());
             workers.spawn("subscriptions", move || {
-                hub.clone().keep_told(shards.clone(), shard, wake.clone())
+                subscriptions
+                    .clone()
+                    .run_registration(shards.clone(), shard, wake.clone())
             });
         }
         Some(listening)
@@ -392,8 +394,8 @@ mod tests {
     const TENANT: TenantId = TenantId(1);
 
     /// What the leader would be told now, as (customers, staff).
-    fn told(hub: &Hub, key: Key) -> Vec<(u32, u32)> {
-        let followers = hub.inner.followers.lock();
+    fn told(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
+        let followers = subscriptions.inner.followers.lock();
         let came = followers.shards[&ShardId(1)].came.clone();
         let changes = followers.changes(&key, &came);
         changes
@@ -403,31 +405,31 @@ mod tests {
 
     #[test]
     fn who_comes_and_goes_between_two_reports_was_here() {
-        let directory = SharedDirectory::default();
-        let place = crate::metadata::TenantPlace {
+        let directory = SharedMetadata::default();
+        let place = crate::metadata::TenantRecord {
             tenant: TENANT,
             name: "ours".to_owned(),
             shard: 1,
             epoch: 1,
         };
         Arc::make_mut(&mut directory.write()).tenants.insert(TENANT, place);
-        let hub = Hub::new(1, directory);
+        let subscriptions = Subscriptions::new(1, directory);
         let to = Inbox::default();
         let id = ConversationId(7);
         let key = (TENANT, Followed::Conversation(id));
 
-        let staff = hub.follow_conversation(TENANT, id, ListenAs::Staff, to.clone());
-        assert_eq!(told(&hub, key), [(0, 1)]);
-        let customer = hub.follow_conversation(TENANT, id, ListenAs::Customer, to);
-        assert_eq!(told(&hub, key), [(1, 1)]);
+        let staff = subscriptions.follow_conversation(TENANT, id, ListenAs::Staff, to.clone());
+        assert_eq!(told(&subscriptions, key), [(0, 1)]);
+        let customer = subscriptions.follow_conversation(TENANT, id, ListenAs::Customer, to);
+        assert_eq!(told(&subscriptions, key), [(1, 1)]);
         drop(customer);
-        assert_eq!(told(&hub, key), [(1, 1), (0, 1)], "came and went");
+        assert_eq!(told(&subscriptions, key), [(1, 1), (0, 1)], "came and went");
         drop(staff);
-        assert_eq!(told(&hub, key), [(1, 0), (0, 0)]);
-        let mut followers = hub.inner.followers.lock();
+        assert_eq!(told(&subscriptions, key), [(1, 0), (0, 0)]);
+        let mut followers = subscriptions.inner.followers.lock();
         let listening = followers.shards.get_mut(&ShardId(1)).unwrap();
         listening.came.clear();
-        let left: Vec<Key> = listening.left_lately().collect();
+        let left: Vec<Key> = listening.recently_left().collect();
         assert_eq!(
             left,
             [key],

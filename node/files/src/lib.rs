@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use runtime::config::FileSettings;
 use runtime::error::EngineError;
-use runtime::limits::FILES_AT_ONCE;
+use runtime::limits::FILE_CONCURRENCY;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -50,7 +50,7 @@ impl Files {
         Ok(Self {
             scanner: Scanner::new(settings),
             store: FileStore::new(settings)?,
-            turns: Semaphore::new(FILES_AT_ONCE),
+            turns: Semaphore::new(FILE_CONCURRENCY),
         })
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::service::commands::Core;
+use engine::service::commands::CommandExecutor;
 use engine::store::tables::FileRef;
 use engine::{Engine, query};
 
@@ -30,7 +30,7 @@ pub struct LeftBehind(Vec<FileRef>);
 
 impl LeftBehind {
     /// Removes what the store has of those that are not among them any more, and are no file now.
-    pub async fn look(&mut self, core: &dyn Core, files: &Files, unfinished: Vec<FileRef>) {
+    pub async fn look(&mut self, core: &dyn CommandExecutor, files: &Files, unfinished: Vec<FileRef>) {
         let before = std::mem::replace(&mut self.0, unfinished);
         for whose in before {
             if !self.0.contains(&whose) && !is_settled(core, files, &whose).await {
@@ -40,7 +40,7 @@ impl LeftBehind {
     }
 }
 
-async fn is_settled(core: &dyn Core, files: &Files, whose: &FileRef) -> bool {
+async fn is_settled(core: &dyn CommandExecutor, files: &Files, whose: &FileRef) -> bool {
     match (core.query(whose.tenant, query::File(whose.file)).await, &files.store) {
         (Ok(None), Some(store)) => store.remove(whose).await.is_ok(),
         (answer, _) => answer.is_ok(),

@@ -10,11 +10,11 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::{Asked, At};
+use engine::http::input::{PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
-use engine::metadata::DirectoryState;
+use engine::metadata::ClusterMetadata;
 use engine::query::{self, FileState};
-use engine::service::signed::{Signed, tenant_of};
+use engine::service::signed::{SignedToken, tenant_of};
 use engine::store::tables::{Cipher, FileRef};
 use engine::{AppState, Reply};
 use futures::{StreamExt, stream};
@@ -104,7 +104,7 @@ struct Link {
     exp: u64,
 }
 
-impl Signed for Link {}
+impl SignedToken for Link {}
 
 fn key_of(tenant: TenantId) -> String {
     format!("files.{tenant}")
@@ -115,12 +115,12 @@ fn unknown() -> Problem {
 }
 
 async fn find(state: &AppState, tenant: TenantId, file: FileId) -> Result<FileState, Problem> {
-    let found = state.ask(tenant, query::File(file)).await?;
+    let found = state.query(tenant, query::File(file)).await?;
     found.ok_or_else(unknown)
 }
 
 async fn part(state: &AppState, tenant: TenantId, file: FileId, offset: u64) -> Result<Blob, Problem> {
-    let part = state.ask(tenant, query::FilePart { file, offset }).await?;
+    let part = state.query(tenant, query::FilePart { file, offset }).await?;
     part.ok_or_else(unknown)
 }
 
@@ -176,11 +176,11 @@ fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, Str
 pub async fn begin(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(FileNamed { name }): Asked<FileNamed>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(FileNamed { name }): QueryParams<FileNamed>,
     request: Request,
 ) -> Result<Response, Problem> {
-    state.permitted(&identity, Action::PostMessage, conversation).await?;
+    state.authorize(&identity, Action::PostMessage, conversation).await?;
     let headers = request.headers();
     let is_tus = headers.contains_key(TUS_RESUMABLE);
     let length = if is_tus { UPLOAD_LENGTH } else { header::CONTENT_LENGTH };
@@ -200,7 +200,7 @@ pub async fn begin(
         name: short(&name.or_else(|| name_in(headers)).unwrap_or_default()),
         bytes,
     };
-    let _ = state.act(&identity, RequestKey::own(), command).await?;
+    let _ = state.submit(&identity, RequestKey::own(), command).await?;
     let location = (header::LOCATION, format!("/v1/files/{file}"));
     if is_tus {
         return Ok(of_tus(StatusCode::CREATED, [location]));
@@ -240,7 +240,7 @@ pub async fn keep(
         name: short(name),
         bytes,
     };
-    let _ = state.act(identity, RequestKey::own(), command).await?;
+    let _ = state.submit(identity, RequestKey::own(), command).await?;
     take(state, identity, (file, bytes, 0), Body::from(content)).await?;
     let sent = finish(state, identity, file).await;
     if sent.is_err() {
@@ -252,7 +252,7 @@ pub async fn keep(
 /// Removes an upload that nobody is to finish: it is refused, or its sender was not told which file it is and will send it anew.
 async fn give_up(state: &AppState, identity: &Identity, file: FileId) {
     let command = Command::RemoveFile { file, bytes: 0 };
-    if let Err(problem) = state.act(identity, RequestKey::own(), command).await {
+    if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
         tracing::debug!(%file, why = problem.detail, "an upload that nobody is to finish stays for a day");
     }
 }
@@ -275,7 +275,7 @@ async fn take(
             let rest = part.split_off(wanted);
             let (offset, content) = (received, Blob(std::mem::replace(&mut part, rest).into()));
             let command = Command::AppendFile { file, offset, content };
-            let _ = state.act(identity, RequestKey::own(), command).await?;
+            let _ = state.submit(identity, RequestKey::own(), command).await?;
             received += wanted as u64;
             continue;
         }
@@ -319,7 +319,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
         sha256: sum.finalize().into(),
         elsewhere,
     };
-    let axum::Json(receipt) = state.act(identity, RequestKey::own(), command).await?;
+    let axum::Json(receipt) = state.submit(identity, RequestKey::own(), command).await?;
     Ok(SentFile {
         file,
         receipt,
@@ -377,7 +377,7 @@ async fn theirs(state: &AppState, identity: &Identity, file: FileId) -> Result<U
 pub async fn upload_state(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(file): At<FileId>,
+    PathParams(file): PathParams<FileId>,
 ) -> Result<Response, Problem> {
     let found = find(&state, identity.tenant, file).await?;
     if let FileState::Uploading(upload) = &found
@@ -411,7 +411,7 @@ pub async fn upload_state(
 pub async fn go_on(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(file): At<FileId>,
+    PathParams(file): PathParams<FileId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let offset = number(request.headers(), &UPLOAD_OFFSET);
@@ -437,9 +437,13 @@ pub async fn go_on(
     params(("file" = String, Path, description = "`file_…`")),
     responses((status = 200, body = FileLink))
 )]
-pub async fn link(State(state): State<AppState>, Caller(identity): Caller, At(file): At<FileId>) -> Reply<FileLink> {
+pub async fn link(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(file): PathParams<FileId>,
+) -> Reply<FileLink> {
     seen(&state, &identity, file).await?;
-    let key = state.own_key(identity.tenant, key_of(identity.tenant)).await?;
+    let key = state.signing_key(identity.tenant, key_of(identity.tenant)).await?;
     let exp = unix_now_s() + LINK_FOR_S;
     let signed = Link { file, exp }.sign(identity.tenant, &key);
     let signed = signed.map_err(|_| Problem::internal())?;
@@ -451,12 +455,12 @@ pub async fn link(State(state): State<AppState>, Caller(identity): Caller, At(fi
 
 /// Before somebody is written to by a channel: it tells them where files are ([`address`]), and makes no keys.
 pub async fn can_be_told(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
-    state.own_key(tenant, key_of(tenant)).await.map(drop)
+    state.signing_key(tenant, key_of(tenant)).await.map(drop)
 }
 
 /// Where anybody can have a file for so many seconds, from this node if it has a public address; `None`: the tenant has no key for it yet, or no node has one.
 pub fn address(
-    (directory, near): (&DirectoryState, u64),
+    (directory, near): (&ClusterMetadata, u64),
     tenant: TenantId,
     file: FileId,
     for_s: u64,
@@ -476,7 +480,7 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
     let FileState::Whole(head) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
-    let permitted = state.to_read(identity, head.conversation).await;
+    let permitted = state.authorize_read(identity, head.conversation).await;
     permitted.map_err(|problem| if problem.status == 404 { unknown() } else { problem })?;
     Ok(head)
 }
@@ -492,8 +496,8 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
 )]
 pub async fn download(
     State(state): State<AppState>,
-    At(file): At<FileId>,
-    Asked(FileAsked { link }): Asked<FileAsked>,
+    PathParams(file): PathParams<FileId>,
+    QueryParams(FileAsked { link }): QueryParams<FileAsked>,
     request: Request,
 ) -> Result<Response, Problem> {
     let (mut parts, _) = request.into_parts();
@@ -506,7 +510,7 @@ pub async fn download(
                 )
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
-            let key = state.backend.directory().keys.get(&key_of(tenant)).cloned();
+            let key = state.backend.metadata().keys.get(&key_of(tenant)).cloned();
             let said = key.and_then(|(_, key)| Link::read(signed, &key));
             said.filter(|said| said.file == file).ok_or_else(wrong)?;
             match find(&state, tenant, file).await? {
@@ -650,7 +654,7 @@ async fn open(state: &AppState, tenant: TenantId, head: &FileHead, range: (u64, 
 /// With which its bytes in the store are sealed.
 async fn key(state: &AppState, whose: &FileRef) -> Result<Cipher, Problem> {
     let key = query::ConversationKey(whose.conversation);
-    let key = state.ask(whose.tenant, key).await?.ok_or_else(unknown)?;
+    let key = state.query(whose.tenant, key).await?.ok_or_else(unknown)?;
     Ok(Cipher::new(&key))
 }
 
@@ -672,7 +676,7 @@ fn whose(tenant: TenantId, head: &FileHead) -> FileRef {
 pub async fn remove(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(file): At<FileId>,
+    PathParams(file): PathParams<FileId>,
 ) -> Result<Response, Problem> {
     let (whose, bytes) = match find(&state, identity.tenant, file).await? {
         FileState::Uploading(upload) if upload.by == identity.principal() => {
@@ -705,7 +709,7 @@ pub async fn remove(
         removed.map_err(|error| store_away(&format!("{error:#}")))?;
     }
     let command = Command::RemoveFile { file, bytes };
-    let _ = state.act(&identity, RequestKey::own(), command).await?;
+    let _ = state.submit(&identity, RequestKey::own(), command).await?;
     Ok(of_tus(StatusCode::NO_CONTENT, []))
 }
 

@@ -12,11 +12,11 @@ use routing::files::Blob;
 use routing::limits::FILE_PART_MAX_BYTES;
 use runtime::config::FileSettings;
 use runtime::metrics;
-use runtime::s3::{Credentials, Patience, S3};
+use runtime::s3::{Credentials, S3, S3Timeouts};
 use tokio::time::timeout;
 
 /// People wait for it.
-const PATIENCE: Patience = Patience {
+const PATIENCE: S3Timeouts = S3Timeouts {
     tries: 2,
     connect: Duration::from_secs(3),
     answer: Duration::from_secs(15),

@@ -6,10 +6,10 @@ mod object_store;
 use std::sync::Arc;
 
 use runtime::config::settings;
-use testing::Rig;
+use testing::TestNode;
 
-async fn rig() -> Rig {
-    Rig::new(vec![Arc::new(
+async fn rig() -> TestNode {
+    TestNode::new(vec![Arc::new(
         crate::FilesFeature::new(&settings::blank().files).unwrap(),
     )])
     .await

@@ -41,7 +41,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use runtime::config::LimitSettings;
-use runtime::limits::{HEAD_MAX_BYTES, TURNED_AWAY_MAX};
+use runtime::limits::{HEAD_MAX_BYTES, REJECTED_CONNECTIONS_MAX};
 use runtime::metrics;
 use runtime::problem::Problem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -55,7 +55,7 @@ use self::connection_state::{Deadlines, Visit};
 use self::slots::{Place, Places};
 use self::stream::{Connection, Stream};
 
-pub use crate::listener::connection_state::Visitor;
+pub use crate::listener::connection_state::ClientInfo;
 pub use crate::listener::https::Https;
 pub use crate::listener::proxies::Proxies;
 pub use crate::listener::threads::ClientThreads;
@@ -69,7 +69,7 @@ const TURNED_AWAY: Duration = Duration::from_secs(1);
 
 /// Limits of one listener.
 #[derive(Clone, Debug)]
-pub struct DoorLimits {
+pub struct ListenerLimits {
     /// Label of metrics.
     pub name: &'static str,
     /// Connections in all.
@@ -90,7 +90,7 @@ pub struct DoorLimits {
     pub max_buffered_response_bytes: usize,
 }
 
-impl Default for DoorLimits {
+impl Default for ListenerLimits {
     /// For a page on loopback.
     fn default() -> Self {
         Self {
@@ -107,7 +107,7 @@ impl Default for DoorLimits {
     }
 }
 
-impl DoorLimits {
+impl ListenerLimits {
     /// Of the public listener: what is configured, as far as the system allows it.
     pub fn public(limits: &LimitSettings, proxies: Proxies, descriptors: Descriptors) -> Self {
         let possible = descriptors.for_clients();
@@ -180,7 +180,7 @@ impl From<TcpListener> for Listener {
 }
 
 /// Serves `router` until `stop`; then ends when the last request has its answer. WebSockets are left to whoever serves them.
-pub async fn serve(listener: impl Into<Listener>, router: Router, limits: DoorLimits, stop: CancellationToken) {
+pub async fn serve(listener: impl Into<Listener>, router: Router, limits: ListenerLimits, stop: CancellationToken) {
     let Listener { tcp: listener, https } = listener.into();
     let mut http = http1::Builder::new();
     // The deadlines are ours: hyper has one for heads alone, which would also end a connection that is kept for later.
@@ -259,7 +259,7 @@ impl Door {
         if refused == "descriptors" || self.https.is_some() {
             return;
         }
-        if self.turned_away.fetch_add(1, Ordering::Relaxed) < TURNED_AWAY_MAX {
+        if self.turned_away.fetch_add(1, Ordering::Relaxed) < REJECTED_CONNECTIONS_MAX {
             let door = Arc::clone(self);
             self.tasks.spawn(async move {
                 let _ = timeout(TURNED_AWAY, turn_away(tcp, crowded())).await;
@@ -321,7 +321,7 @@ impl Door {
             let answer = match door.count_forwarded(from, &request, &guest) {
                 Ok(()) => {
                     let mut request = request.map(Body::new);
-                    let visitor = Visitor::new(&guest);
+                    let visitor = ClientInfo::new(&guest);
                     if let Some(address) = visitor.address() {
                         request
                             .extensions_mut()

@@ -34,13 +34,13 @@ use protocol::frames::{SUBPROTOCOL, TOKEN_PROTOCOL_PREFIX};
 use protocol::limits::FRAME_MAX_BYTES;
 use runtime::config::NodeConfig;
 use runtime::problem::Problem;
-use runtime::rate_limit::Rates;
+use runtime::rate_limit::RateLimiter;
 use runtime::shutdown::ShutdownSignal;
 
 use self::admission::Admission;
 use self::backend::Backend;
 use crate::cors::Origins;
-use crate::listener::Visitor;
+use crate::listener::ClientInfo;
 
 /// What of the configuration the gateway needs.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ pub struct GatewaySettings {
     /// Connections of one principal.
     pub connections_per_principal: u64,
     /// Frames of each principal; REST has the same.
-    pub rates: Rates,
+    pub rates: RateLimiter,
     /// Until the hello is there and good.
     pub handshake: Duration,
     /// Silence of the other side (pings go out in between).
@@ -67,7 +67,7 @@ impl From<&NodeConfig> for GatewaySettings {
         Self {
             allowed_origins: config.auth.allowed_origins.clone(),
             connections_per_principal: limits.connections_per_principal,
-            rates: Rates::new(limits.rate_per_principal, limits.burst_per_principal),
+            rates: RateLimiter::new(limits.rate_per_principal, limits.burst_per_principal),
             handshake: Duration::from_millis(limits.handshake_timeout_ms),
             idle: Duration::from_millis(limits.idle_timeout_ms),
             write: Duration::from_millis(limits.write_timeout_ms),
@@ -81,7 +81,7 @@ impl Default for GatewaySettings {
         Self {
             allowed_origins: Vec::new(),
             connections_per_principal: 64,
-            rates: Rates::new(100, 200),
+            rates: RateLimiter::new(100, 200),
             handshake: Duration::from_secs(5),
             idle: Duration::from_secs(60),
             write: Duration::from_secs(10),
@@ -126,7 +126,7 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
             .and_then(|origin| origin.to_str().ok());
         origin.unwrap_or_default().to_owned()
     });
-    let place = gateway.admission.place(parts.extensions.remove::<Visitor>());
+    let place = gateway.admission.place(parts.extensions.remove::<ClientInfo>());
     let token = token_of(&parts.headers);
     let shutdown = ShutdownSignal::new(parts.extensions.get());
     match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {

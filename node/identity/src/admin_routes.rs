@@ -3,8 +3,8 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given, unknown_tenant};
-use engine::metadata::DirectoryCommand;
+use engine::http::input::{JsonBody, PathParams, unknown_tenant};
+use engine::metadata::MetadataCommand;
 use engine::service::signed::new_key;
 use engine::{AppState, Reply};
 use protocol::login::Login;
@@ -30,10 +30,14 @@ fn no_login() -> Problem {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Login))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Login> {
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<Login> {
     let login = state
         .backend
-        .directory()
+        .metadata()
         .logins
         .get(&tenant)
         .cloned()
@@ -55,10 +59,10 @@ pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Given(login): Given<Login>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(login): JsonBody<Login>,
 ) -> Result<StatusCode, Problem> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
@@ -66,14 +70,14 @@ pub async fn put(
         return Err(Problem::invalid("invalid", format!("/{field}"), why));
     }
     state
-        .note_change(&admin.within(tenant), "put_login", &login.issuer)
+        .audit_change(&admin.within(tenant), "put_login", &login.issuer)
         .await?;
     let login = Some(login);
     state
         .backend
-        .direct_and_see(DirectoryCommand::PutLogin { tenant, login })
+        .update_metadata(MetadataCommand::PutLogin { tenant, login })
         .await?;
-    if !state.backend.directory().keys.contains_key(&kid(tenant)) {
+    if !state.backend.metadata().keys.contains_key(&kid(tenant)) {
         state.backend.put_key(tenant, new_key(kid(tenant))).await?;
     }
     Ok(StatusCode::NO_CONTENT)
@@ -88,20 +92,20 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Result<StatusCode, Problem> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     if !directory.logins.contains_key(&tenant) {
         return Err(no_login());
     }
-    state.note_change(&admin.within(tenant), "remove_login", "").await?;
+    state.audit_change(&admin.within(tenant), "remove_login", "").await?;
     if directory.keys.contains_key(&kid(tenant)) {
         state.backend.remove_key(tenant, kid(tenant)).await?;
     }
     let login = None;
     state
         .backend
-        .direct_and_see(DirectoryCommand::PutLogin { tenant, login })
+        .update_metadata(MetadataCommand::PutLogin { tenant, login })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

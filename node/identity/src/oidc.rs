@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use axum::http::{HeaderMap, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use engine::service::signed::Signed;
+use engine::service::signed::SignedToken;
 use jsonwebtoken::jwk::{AlgorithmParameters, JwkSet};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use parking_lot::Mutex;
@@ -65,7 +65,7 @@ pub struct Attempt {
     verifier: String,
 }
 
-impl Signed for Attempt {}
+impl SignedToken for Attempt {}
 
 /// Why somebody is not signed in.
 #[derive(Debug, thiserror::Error)]

@@ -4,8 +4,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use engine::AppState;
-use engine::http::input::Asked;
-use engine::service::signed::{Signed, tenant_of};
+use engine::http::input::QueryParams;
+use engine::service::signed::{SignedToken, tenant_of};
 use protocol::login::Login;
 use protocol::token::{TenantKey, unix_now_s};
 use routing::ids::TenantId;
@@ -47,7 +47,7 @@ pub struct Where {
 )]
 pub async fn begin(
     State(state): State<AppState>,
-    Asked(Where { tenant }): Asked<Where>,
+    QueryParams(Where { tenant }): QueryParams<Where>,
     headers: HeaderMap,
 ) -> Response {
     let begun = async {
@@ -87,7 +87,7 @@ pub struct Back {
     get, path = "/v1/login/back", tag = "me", params(Back), security(()),
     responses((status = 303, description = "to the desk, signed in or told why not"))
 )]
-pub async fn back(State(state): State<AppState>, Asked(back): Asked<Back>, headers: HeaderMap) -> Response {
+pub async fn back(State(state): State<AppState>, QueryParams(back): QueryParams<Back>, headers: HeaderMap) -> Response {
     let finished = async {
         let (tenant, signed) = brought(&headers, ATTEMPT)
             .and_then(tenant_of)
@@ -160,7 +160,7 @@ fn kept(state: &AppState, session: Option<Session>, (tenant, key): (TenantId, &T
 }
 
 fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), LoginError> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     let key = directory.keys.get(&kid(tenant)).map(|(_, key)| key.clone());
     let login = directory.logins.get(&tenant).cloned().zip(key);
     login.ok_or_else(|| {

@@ -116,7 +116,7 @@ async fn with_key(
 ) -> Response {
     let tenant = path.iter().find(|(name, _)| name == "tenant");
     let tenant: Option<TenantId> = tenant.and_then(|(_, tenant)| tenant.parse().ok());
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     let login = tenant.and_then(|tenant| directory.logins.get(&tenant));
     let key = login.and_then(|login| login.scim_token.clone());
     // Compared as those of administrators are.
@@ -248,7 +248,7 @@ impl Desk {
     }
 
     fn user(&self, agent: AgentId, name: &str) -> Value {
-        let directory = self.state.backend.directory();
+        let directory = self.state.backend.metadata();
         let member = directory
             .staff
             .get(&(self.who.tenant, agent))
@@ -265,7 +265,7 @@ impl Desk {
     }
 
     async fn found(&self, question: impl Query<Output = Option<AgentRecord>>) -> Result<Option<AgentRecord>, Refusal> {
-        Ok(self.state.ask(self.who.tenant, question).await?)
+        Ok(self.state.query(self.who.tenant, question).await?)
     }
 
     async fn list(&self, asked: &Page, wanted: &Shown) -> Reply {
@@ -301,7 +301,7 @@ impl Desk {
 
     /// By what the company's directory calls them. Somebody of the same name there may have been removed here.
     async fn called(&self, external_id: &str) -> Result<Option<AgentRecord>, Refusal> {
-        let directory = self.state.backend.directory();
+        let directory = self.state.backend.metadata();
         for ((tenant, agent), member) in &directory.staff {
             if *tenant == self.who.tenant
                 && member.external_id.as_deref() == Some(external_id)
@@ -335,9 +335,9 @@ impl Desk {
             let disabled = wanted.active.map(|active| !active);
             let member = (self.who.tenant, agent);
             if let Some(disabled) = disabled {
-                self.state.note_access(&self.who, agent, disabled).await?;
+                self.state.audit_agent_access(&self.who, agent, disabled).await?;
             }
-            self.state.note_member(member, disabled, wanted.external_id).await?;
+            self.state.update_member(member, disabled, wanted.external_id).await?;
         }
         if is_other {
             let name = name.clone();
@@ -346,7 +346,7 @@ impl Desk {
                 ..settings.clone()
             };
             let put = Command::PutAgent { agent, settings };
-            let _done = self.state.act(&self.who, RequestKey::own(), put).await?;
+            let _done = self.state.submit(&self.who, RequestKey::own(), put).await?;
         }
         let user = self.user(agent, &name);
         let mut answer = answer(status, &user);
@@ -618,8 +618,8 @@ async fn remove(
     let desk = Desk::new(state, who, &headers);
     let AgentRecord { agent, .. } = desk.agent(&user).await?;
     let member = (desk.who.tenant, agent);
-    desk.state.note_access(&desk.who, agent, true).await?;
-    desk.state.note_member(member, Some(true), None).await?;
+    desk.state.audit_agent_access(&desk.who, agent, true).await?;
+    desk.state.update_member(member, Some(true), None).await?;
     if let Err(problem) = desk.state.remove_agent(&desk.who, RequestKey::own(), agent).await {
         let refusal = Refusal::from(problem);
         if !refusal.status.is_client_error() || refusal.status == StatusCode::TOO_MANY_REQUESTS {

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::service::TokenClaims;
 use engine::{AppState, Reply, query};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
@@ -45,17 +45,17 @@ pub struct Pass {
 pub async fn issue(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Given(PassWanted { hours }): Given<PassWanted>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    JsonBody(PassWanted { hours }): JsonBody<PassWanted>,
 ) -> Reply<Pass> {
-    let Some(record) = state.ask(tenant, query::Agent(agent)).await? else {
+    let Some(record) = state.query(tenant, query::Agent(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
             format!("there is no agent {agent}"),
         ));
     };
-    state.note_change(&admin.within(tenant), "issue_token", agent).await?;
-    let key = state.own_key(tenant, format!("staff.{tenant}")).await?;
+    state.audit_change(&admin.within(tenant), "issue_token", agent).await?;
+    let key = state.signing_key(tenant, format!("staff.{tenant}")).await?;
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {

@@ -54,12 +54,12 @@ impl Certificate {
 }
 
 /// A certificate whose end is told in time, by a metric and in the log.
-pub struct Watched {
+pub struct CertificateMonitor {
     certificate: Certificate,
     said: Option<i64>,
 }
 
-impl Watched {
+impl CertificateMonitor {
     pub(crate) fn new(certificate: Certificate) -> Self {
         Self {
             certificate,

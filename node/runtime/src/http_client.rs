@@ -21,7 +21,7 @@ const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 /// What expressions know that people have written: in an address it stands as `for_address` has it.
 const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
 /// No service is left alone for longer, whatever it asks for.
-const LEFT_ALONE_MAX_S: u64 = 3_600;
+const RETRY_AFTER_MAX_S: u64 = 3_600;
 
 static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
     let client = Client::builder()
@@ -39,7 +39,7 @@ pub fn client() -> Result<&'static Client, String> {
 }
 
 /// What it is told.
-pub(crate) type Over<'a> = [(&'a str, &'a Value)];
+pub(crate) type TemplateVars<'a> = [(&'a str, &'a Value)];
 
 /// A call, ready to be made.
 pub struct Request {
@@ -107,7 +107,7 @@ impl Request {
     }
 
     /// Where it goes, if anywhere. What people write cannot change that.
-    pub(crate) fn address(&self, over: &Over<'_>) -> Result<Option<String>, String> {
+    pub(crate) fn address(&self, over: &TemplateVars<'_>) -> Result<Option<String>, String> {
         let is_written = |name: &str| BY_PEOPLE.contains(&name) && self.url.uses(name);
         let written = over.iter().filter(|(name, _)| is_written(name));
         let written: Vec<_> = written.map(|(name, value)| (*name, for_address(value))).collect();
@@ -123,13 +123,13 @@ impl Request {
     }
 
     /// Where it goes, and what it says; `null`: nothing.
-    pub(crate) fn made(&self, over: &Over<'_>) -> Result<(String, Value), String> {
+    pub(crate) fn made(&self, over: &TemplateVars<'_>) -> Result<(String, Value), String> {
         let url = self.address(over)?.ok_or("it gives no address")?;
         let body = self.body.as_ref().map_or(Ok(Value::Null), |body| body.of(over))?;
         Ok((url, body))
     }
 
-    pub(crate) async fn call(&self, over: &Over<'_>) -> Result<HttpResponse, RequestError> {
+    pub(crate) async fn call(&self, over: &TemplateVars<'_>) -> Result<HttpResponse, RequestError> {
         let made = self.made(over);
         let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the resource: {why}")))?;
         let http = client().map_err(RequestError::NotSent)?;
@@ -159,13 +159,13 @@ impl Request {
         let text = String::from_utf8_lossy(&text);
         Ok(HttpResponse {
             status,
-            retry_after_ms: retry_s.unwrap_or(0).min(LEFT_ALONE_MAX_S) * 1_000,
+            retry_after_ms: retry_s.unwrap_or(0).min(RETRY_AFTER_MAX_S) * 1_000,
             said: serde_json::from_str(&text).unwrap_or_else(|_| json!(text)),
         })
     }
 
     /// With those headers that can be made of what is told.
-    pub(crate) fn with_headers(&self, request: RequestBuilder, over: &Over<'_>) -> RequestBuilder {
+    pub(crate) fn with_headers(&self, request: RequestBuilder, over: &TemplateVars<'_>) -> RequestBuilder {
         self.headers
             .iter()
             .fold(request, |request, (name, mapping)| match mapping.text(over) {

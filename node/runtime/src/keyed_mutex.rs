@@ -5,9 +5,9 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-pub struct OneAtATime<K>(parking_lot::Mutex<BTreeMap<K, Weak<Mutex<()>>>>);
+pub struct KeyedMutex<K>(parking_lot::Mutex<BTreeMap<K, Weak<Mutex<()>>>>);
 
-impl<K: Ord> OneAtATime<K> {
+impl<K: Ord> KeyedMutex<K> {
     pub(crate) const fn new() -> Self {
         Self(parking_lot::Mutex::new(BTreeMap::new()))
     }
@@ -33,7 +33,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_same_key_waits_and_keys_do_not_pile_up() {
-        let locks = OneAtATime::new();
+        let locks = KeyedMutex::new();
         let held = locks.lock(1).await;
         assert!(locks.lock(1).now_or_never().is_none() && locks.lock(2).now_or_never().is_some());
         drop(held);

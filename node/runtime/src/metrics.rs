@@ -23,17 +23,17 @@ use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, Promet
 use policy::time_zones::current;
 use xxhash_rust::xxh3::Xxh3;
 
-use self::counted::{Counted, CountedTotal};
+use self::counted::{AtomicCounterVec, Counted};
 use self::table::{Kind, METRICS};
 use self::told::{ENDS_AFTER, Recorders, Told};
 use crate::error::EngineError;
 
 /// How often samples are folded: until then the recorder keeps every one, whether somebody scrapes or not.
-const UPKEEP_EVERY: Duration = Duration::from_secs(5);
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 static HANDLE: OnceLock<(PrometheusHandle, Told)> = OnceLock::new();
 
-static MESSAGES: CountedTotal<2, 4> = CountedTotal::new(
+static MESSAGES: AtomicCounterVec<2, 4> = AtomicCounterVec::new(
     "kaiwa_messages_total",
     ["direction", "role"],
     (["in", "out"], ["customer", "agent", "supervisor", "admin"]),
@@ -76,7 +76,7 @@ fn look_after(handle: PrometheusHandle) -> io::Result<()> {
         // It may read the whole binary, which nobody waits for.
         build_info();
         loop {
-            thread::sleep(UPKEEP_EVERY);
+            thread::sleep(UPKEEP_INTERVAL);
             handle.run_upkeep();
         }
     };

@@ -14,7 +14,7 @@ const FORGET_FROM: usize = 1_024;
 
 /// The allowances of a node's callers. A cheap clone.
 #[derive(Clone, Debug)]
-pub struct Rates {
+pub struct RateLimiter {
     per_second: f64,
     burst: f64,
     known: Arc<Mutex<Known>>,
@@ -22,15 +22,15 @@ pub struct Rates {
 
 #[derive(Debug)]
 struct Known {
-    buckets: HashMap<(TenantId, Principal), Allowance>,
+    buckets: HashMap<(TenantId, Principal), RateLimitBucket>,
     forget_at: usize,
 }
 
 /// What one principal may still ask for now. A cheap clone.
 #[derive(Clone, Debug)]
-pub struct Allowance(Arc<Mutex<Bucket>>);
+pub struct RateLimitBucket(Arc<Mutex<Bucket>>);
 
-impl Rates {
+impl RateLimiter {
     /// So many a second, and so many at once.
     pub fn new(per_second: u64, burst: u64) -> Self {
         Self {
@@ -44,17 +44,17 @@ impl Rates {
     }
 
     /// That of a caller.
-    pub fn of(&self, identity: &Identity) -> Allowance {
+    pub fn of(&self, identity: &Identity) -> RateLimitBucket {
         let mut known = self.known.lock();
         if known.buckets.len() >= known.forget_at {
             let now = Instant::now();
             // Who has a socket holds on to theirs; who has all of it back is as good as new.
-            let in_use = |one: &Allowance| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
+            let in_use = |one: &RateLimitBucket| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
             known.buckets.retain(|_, one| in_use(one));
             known.forget_at = (2 * known.buckets.len()).max(FORGET_FROM);
         }
         let bucket = || {
-            Allowance(Arc::new(Mutex::new(Bucket {
+            RateLimitBucket(Arc::new(Mutex::new(Bucket {
                 per_second: self.per_second,
                 burst: self.burst,
                 level: self.burst,
@@ -66,7 +66,7 @@ impl Rates {
     }
 }
 
-impl Allowance {
+impl RateLimitBucket {
     /// Takes one. `Err`: milliseconds until there is one.
     pub fn take(&self, now: Instant) -> Result<(), u64> {
         let mut bucket = self.0.lock();
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn an_allowance_is_one_whatever_it_is_used_for_and_fills_again() {
-        let rates = Rates::new(10, 2);
+        let rates = RateLimiter::new(10, 2);
         let (socket, rest) = (rates.of(&customer("ann")), rates.of(&customer("ann")));
         let now = Instant::now();
         assert_eq!(
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn who_asks_for_nothing_is_forgotten() {
-        let rates = Rates::new(1, 10);
+        let rates = RateLimiter::new(1, 10);
         let held = rates.of(&customer("0"));
         for n in 1..5 * FORGET_FROM {
             rates.of(&customer(&n.to_string()));

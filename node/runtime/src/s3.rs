@@ -24,7 +24,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a store is waited for.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct S3Timeouts {
     /// A request that fails for a reason that passes is sent so often.
     pub tries: u32,
     /// Until it takes a connection.
@@ -51,7 +51,7 @@ pub struct S3 {
     /// Empty, or with a slash at its end.
     prefix: String,
     http: reqwest::Client,
-    patience: Patience,
+    patience: S3Timeouts,
 }
 
 impl S3 {
@@ -64,7 +64,7 @@ impl S3 {
         url: Option<&str>,
         region: &str,
         credentials: Credentials,
-        patience: Patience,
+        patience: S3Timeouts,
     ) -> Result<Self> {
         let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
         let prefix = prefix.trim_matches('/');

@@ -29,15 +29,15 @@ use cluster::shards::Shards;
 use engine::Feature;
 use engine::actors::sink::Sinks;
 use engine::engine::NodeService;
-use engine::metadata::SharedDirectory;
+use engine::metadata::SharedMetadata;
 use engine::replicas::{Opened, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
-use engine::service::backend::Gatekeeper;
-use engine::subscriptions::Hub;
+use engine::service::backend::NodeAuthenticator;
+use engine::subscriptions::Subscriptions;
 use engine::{AppState, Engine};
 use futures::future::select_all;
 use gateway::cors::Origins;
-use gateway::listener::{ClientThreads, DoorLimits, Https, Listener, Proxies};
+use gateway::listener::{ClientThreads, Https, Listener, ListenerLimits, Proxies};
 use gateway::websocket::GatewaySettings;
 use gateway::websocket::node::NodeBackend;
 use parking_lot::Mutex;
@@ -54,7 +54,7 @@ use tokio_util::sync::CancellationToken;
 use crate::reload::Reloader;
 
 /// How long an address that is taken is tried again: the process before this one may still be ending.
-const BIND_PATIENCE: Duration = Duration::from_secs(5);
+const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// In the data folder, when storage has failed: why.
 const STORAGE_FAILED: &str = "storage-failed";
@@ -96,8 +96,8 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     keep_private(&config, &file);
     let descriptors = Descriptors::raise();
     let proxies = Proxies::new(&config.node.trusted_proxies);
-    let for_clients = DoorLimits::public(&config.limits, proxies, descriptors);
-    let for_admins = DoorLimits::admin(&config.limits, descriptors);
+    let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);
+    let for_admins = ListenerLimits::admin(&config.limits, descriptors);
     let https = config.node.api_https.as_ref().map(Https::load).transpose();
     let https = https.context("node.api_tls_cert_file")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
@@ -128,11 +128,11 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     features.push(Arc::new(ApiFeature { node }));
     let (state, public, admin) = routers(&config, &engine, &reloader, &features);
     let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
-    let (shards, hub) = (engine.shards().clone(), engine.hub().clone());
+    let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
     engine.workers().spawn("replicas", move || {
         replicas
             .clone()
-            .supervise(shards.clone(), hub.clone(), sinks.clone(), opened.clone())
+            .supervise(shards.clone(), subscriptions.clone(), sinks.clone(), opened.clone())
     });
     let shutdown = Shutdown::default();
     let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
@@ -231,20 +231,20 @@ fn keep_private(config: &NodeConfig, file: &Path) {
 
 /// Opens storage and links, and puts the engine over them.
 async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, Opened)> {
-    let directory = SharedDirectory::default();
+    let directory = SharedMetadata::default();
     let (replicas, opened) = Replicas::new(directory.clone());
-    let hub = Hub::new(rand::random(), directory);
+    let subscriptions = Subscriptions::new(rand::random(), directory);
     let cell = Arc::new(OnceLock::new());
     let service = NodeService {
         replicas: replicas.clone(),
-        hub: hub.clone(),
+        subscriptions: subscriptions.clone(),
         engine: cell.clone(),
     };
     let shards = Shards::start(config.to_cluster_config(), replicas.factory(), Arc::new(service))
         .await
         .context("the node cannot start")?;
-    hub.connect(shards.clone(), replicas.workers().clone());
-    let engine = Engine::new(shards, replicas.clone(), hub);
+    subscriptions.connect(shards.clone(), replicas.workers().clone());
+    let engine = Engine::new(shards, replicas.clone(), subscriptions);
     // Set once: this is the only place that makes an engine.
     let _ = cell.set(engine.clone());
     Ok((engine, replicas, opened))
@@ -281,7 +281,7 @@ fn routers(
     let settings = GatewaySettings::from(config);
     let state = AppState {
         backend: Arc::new(engine.clone()),
-        authority: Arc::new(Gatekeeper {
+        authority: Arc::new(NodeAuthenticator {
             verifier: Verifier::new(&config.auth),
             admin_keys: reloader.admin_keys.clone(),
             engine: engine.clone(),
@@ -297,7 +297,7 @@ fn routers(
         node: config.node.id.0,
     };
     let engine = engine.clone();
-    let node_urls = move || -> Vec<String> { engine.directory().nodes.values().cloned().collect() };
+    let node_urls = move || -> Vec<String> { engine.metadata().nodes.values().cloned().collect() };
     let cors = Origins::new(&config.auth.allowed_origins, node_urls.clone());
     let Routers { public, admin } = Routers::new(features, &state);
     let public = public
@@ -321,7 +321,7 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 async fn bind(address: SocketAddr) -> Result<TcpListener> {
-    let until = tokio::time::Instant::now() + BIND_PATIENCE;
+    let until = tokio::time::Instant::now() + BIND_TIMEOUT;
     loop {
         match listen(address) {
             Ok(listener) => return Ok(listener),
@@ -366,5 +366,5 @@ async fn wait_for_the_end(until: Until) {
 async fn drain(engine: &Engine) {
     metrics::draining(true);
     engine.drain().await;
-    engine.hub().all_sockets_closed().await;
+    engine.subscriptions().all_sockets_closed().await;
 }

@@ -29,7 +29,7 @@ use api::openapi::Description;
 use engine::Feature;
 use runtime::config::settings;
 use serde_json::Value;
-use testing::Rig;
+use testing::TestNode;
 
 fn features() -> Vec<Arc<dyn Feature>> {
     let mut config = settings::blank();
@@ -37,14 +37,14 @@ fn features() -> Vec<Arc<dyn Feature>> {
     crate::features::all(&config, None).unwrap()
 }
 
-async fn rig() -> Rig {
-    Rig::new(features()).await
+async fn rig() -> TestNode {
+    TestNode::new(features()).await
 }
 
 /// Returns the OpenAPI document that a node serves.
 fn openapi_document() -> &'static Value {
     static DESCRIPTION: LazyLock<Description> = LazyLock::new(|| {
-        let rig = futures::executor::block_on(Rig::new(Vec::new()));
+        let rig = futures::executor::block_on(TestNode::new(Vec::new()));
         let node = rig.state.extension::<NodeControl>().clone();
         let mut features = features();
         features.push(Arc::new(ApiFeature { node }));

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::metadata::DirectoryCommand;
+use engine::metadata::MetadataCommand;
 use engine::{Engine, agent_cache, placement};
 use gateway::listener::Https;
-use runtime::certificate::{BETWEEN_NODES, FOR_CLIENTS, Watched};
+use runtime::certificate::{BETWEEN_NODES, CertificateMonitor, FOR_CLIENTS};
 use runtime::config::NodeConfig;
 
 use crate::reload::{self, Reloader};
@@ -16,7 +16,7 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before each attempt to announce this node. It gives a restarted node time to replay the directory.
 const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 /// Between two times that what is too old of the feeds is forgotten.
-const FEEDS_FORGOTTEN_EVERY: Duration = Duration::from_secs(600);
+const FEED_PURGE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Starts the workers. They run until the node stops.
 pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, reloader: Arc<Reloader>) {
@@ -30,7 +30,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, 
         placement::keep(engine, replace_after)
     });
     workers.spawn_with("rosters", engine.clone(), agent_cache::keep);
-    workers.spawn_with("feed_retention", engine.clone(), forget_old_feeds);
+    workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
         track_time(engine, https)
     });
@@ -40,11 +40,11 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, 
 /// Keeps this node's zone and public URL in the directory.
 async fn announce(engine: Engine, url: String, zone: String) {
     let node = engine.shards().node().0;
-    let mut changes = engine.directory_changes();
+    let mut changes = engine.metadata_changes();
     loop {
         tokio::time::sleep(ANNOUNCE_DELAY).await;
         changes.mark_unchanged();
-        let directory = engine.directory();
+        let directory = engine.metadata();
         let has_zone = directory.placement.zones.get(&node).map_or("", String::as_str) == zone;
         let has_url =
             directory.nodes.get(&node) == Some(&url) && (engine.draining() || !directory.draining.contains(&node));
@@ -53,22 +53,22 @@ async fn announce(engine: Engine, url: String, zone: String) {
             let _ = changes.changed().await;
         } else if engine.shards().cluster_id().is_some() {
             let zone = zone.clone();
-            if !has_zone && let Err(error) = engine.direct(DirectoryCommand::SetZone { node, zone }).await {
+            if !has_zone && let Err(error) = engine.propose_metadata(MetadataCommand::SetZone { node, zone }).await {
                 tracing::debug!(%error, "the directory does not know yet in which zone this node is");
             }
             let url = url.clone();
-            if !has_url && let Err(error) = engine.direct(DirectoryCommand::PutNode { node, url }).await {
+            if !has_url && let Err(error) = engine.propose_metadata(MetadataCommand::PutNode { node, url }).await {
                 tracing::debug!(%error, "the directory does not know yet where this node is reached");
             }
         }
     }
 }
 
-async fn forget_old_feeds(engine: Engine) {
+async fn purge_old_feeds(engine: Engine) {
     loop {
-        tokio::time::sleep(FEEDS_FORGOTTEN_EVERY).await;
+        tokio::time::sleep(FEED_PURGE_INTERVAL).await;
         let engine = engine.clone();
-        let forgotten = tokio::task::spawn_blocking(move || engine.forget_old_feeds()).await;
+        let forgotten = tokio::task::spawn_blocking(move || engine.purge_old_feeds()).await;
         if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|forgotten| forgotten) {
             tracing::warn!(%error, "what is too old of the feeds stays on the disk for now");
         }
@@ -77,7 +77,10 @@ async fn forget_old_feeds(engine: Engine) {
 
 /// Keeps the wall clock in step with the cluster, and warns of certificates that expire soon.
 async fn track_time(engine: Engine, https: Option<Https>) {
-    let (mut between_nodes, mut for_clients) = (Watched::new(BETWEEN_NODES), Watched::new(FOR_CLIENTS));
+    let (mut between_nodes, mut for_clients) = (
+        CertificateMonitor::new(BETWEEN_NODES),
+        CertificateMonitor::new(FOR_CLIENTS),
+    );
     loop {
         if let Some(ends) = engine.shards().certificate_expiry_unix() {
             between_nodes.look(ends);

@@ -20,10 +20,10 @@ use self::store::{Kept, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, say};
-use engine::metadata::TenantPlace;
+use engine::metadata::TenantRecord;
 use engine::metadata::read_state;
-use engine::replicas::DIRECTORY;
-use engine::store::tenant_filter::TenantAlone;
+use engine::replicas::METADATA_SHARD;
+use engine::store::tenant_filter::TenantFilter;
 use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
@@ -223,7 +223,7 @@ async fn refuse_other_format(
     files: &BTreeMap<ShardId, Vec<Kept>>,
     secret: Option<&str>,
 ) -> anyhow::Result<()> {
-    let Some(newest) = files.get(&DIRECTORY).and_then(|files| files.last()) else {
+    let Some(newest) = files.get(&METADATA_SHARD).and_then(|files| files.last()) else {
         return Ok(());
     };
     let is_other_format = |error: &io::Error| error.kind() == io::ErrorKind::Unsupported;
@@ -306,7 +306,7 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
 async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
     let store = Store::at(location)?;
     let files = some_files(&store, location).await?;
-    let newest = files.get(&DIRECTORY).and_then(|files| files.last());
+    let newest = files.get(&METADATA_SHARD).and_then(|files| files.last());
     let newest = newest.with_context(|| format!("{location}: the directory, shard 0, is not in the backup"))?;
     let state = state_of(
         open(store.open(newest).await?, secret)?,
@@ -315,9 +315,9 @@ async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc
     );
     let state = state.map_err(anyhow::Error::from)?;
     let directory = read_state(&mut &state[..]).map_err(anyhow::Error::from)?;
-    let is_it = |place: &&TenantPlace| place.name == wanted || place.tenant.to_string() == wanted;
+    let is_it = |place: &&TenantRecord| place.name == wanted || place.tenant.to_string() == wanted;
     match directory.tenants.values().filter(is_it).collect::<Vec<_>>()[..] {
-        [only] => Ok(Arc::new(TenantAlone(only.tenant))),
+        [only] => Ok(Arc::new(TenantFilter(only.tenant))),
         [] => {
             let names: Vec<&str> = directory.tenants.values().map(|place| place.name.as_str()).collect();
             let names = names.join("`, `");

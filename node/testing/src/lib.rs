@@ -1,6 +1,6 @@
 //! An in-memory node for the tests of feature crates.
 //!
-//! [`Rig`] serves the core API and the given features over the real routing state machine, without a cluster or actors.
+//! [`TestNode`] serves the core API and the given features over the real routing state machine, without a cluster or actors.
 
 #![allow(missing_docs, reason = "test fixtures")]
 
@@ -30,16 +30,16 @@ use cluster::version::Versions;
 use engine::AppState;
 use engine::Feature;
 use engine::engine::encoded;
-use engine::metadata::{DirectoryCommand, DirectoryState, TenantPlace};
+use engine::metadata::{ClusterMetadata, MetadataCommand, TenantRecord};
 use engine::query::{
     self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
 };
-use engine::service::access_log::Looks;
-use engine::service::auth::{AdminKeys, AuthError, Verified, Verifier};
-use engine::service::backend::{Authority, Backend, BackupStream};
-use engine::service::commands::Core;
+use engine::service::access_log::AccessLogDedup;
+use engine::service::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
+use engine::service::backend::{Authenticator, Backend, BackupStream};
+use engine::service::commands::CommandExecutor;
 use engine::store::state_machine::{self, SharedState};
-use engine::store::tables::Sealer;
+use engine::store::tables::Encryptor;
 use parking_lot::Mutex;
 use protocol::token::{Grant, KeyAlgorithm, Role, SigningKey, TenantKey, issue_token, unix_now_s};
 use routing::command::{Command, Envelope, Explanation, IdempotencyKey, VERSION, WaitEstimate};
@@ -49,7 +49,7 @@ use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification
 use routing::state::State;
 use runtime::config::{AdminKey, AuthSettings};
 use runtime::error::EngineError;
-use runtime::rate_limit::Rates;
+use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -102,16 +102,16 @@ pub fn supervisor() -> String {
 }
 
 /// A state and its rows.
-pub type Kept = (Vec<u8>, Rows);
+pub type StoredState = (Vec<u8>, Rows);
 
 /// Rows of the one shard, by table and key.
 pub type Rows = BTreeMap<(u8, Vec<u8>), Bytes>;
 
 /// The state, as if it were replicated.
-pub struct OneNode {
+pub struct InMemoryBackend {
     pub state: SharedState,
-    rows: KeptRows,
-    directory: Mutex<DirectoryState>,
+    rows: InMemoryRowStore,
+    directory: Mutex<ClusterMetadata>,
     /// Keys that this node has not heard of yet.
     known_elsewhere: Mutex<BTreeMap<String, (TenantId, TenantKey)>>,
     pub fails_with: Mutex<Option<EngineError>>,
@@ -119,10 +119,10 @@ pub struct OneNode {
     pub last_command: AtomicBool,
     /// The time of the log, which goes on by a millisecond with each command.
     pub began_ms: AtomicU64,
-    looks: Looks,
+    access_log_dedup: AccessLogDedup,
 }
 
-impl OneNode {
+impl InMemoryBackend {
     fn apply(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Receipt, EngineError> {
         if let Some(error) = self.fails_with.lock().clone() {
             return Err(error);
@@ -143,18 +143,18 @@ impl OneNode {
             &mut events,
         );
         self.rows
-            .take(state_machine::rows(&events, index, &state, &mut Sealer::default()));
+            .take(state_machine::rows(&events, index, &state, &mut Encryptor::default()));
         result.map_err(EngineError::Rejected)
     }
 
     /// All that there is, to be put back.
-    pub fn keep(&self) -> Kept {
+    pub fn keep(&self) -> StoredState {
         let mut bytes = Vec::new();
         self.state.read().capture().write(&mut bytes).unwrap();
         (bytes, self.rows.0.lock().clone())
     }
 
-    pub fn put_back(&self, (bytes, rows): &Kept) {
+    pub fn put_back(&self, (bytes, rows): &StoredState) {
         *self.state.write() = State::read(&mut &bytes[..]).unwrap();
         *self.rows.0.lock() = rows.clone();
     }
@@ -165,15 +165,15 @@ impl OneNode {
     }
 
     /// Over all that the commands so far have left behind.
-    pub fn rows_hash(&self) -> (u64, DirectoryState) {
+    pub fn rows_hash(&self) -> (u64, ClusterMetadata) {
         (self.state.read().rows_hash(), self.directory.lock().clone())
     }
 }
 
 #[derive(Default)]
-struct KeptRows(Mutex<Rows>);
+struct InMemoryRowStore(Mutex<Rows>);
 
-impl KeptRows {
+impl InMemoryRowStore {
     fn take(&self, rows: Vec<Row>) {
         let mut kept = self.0.lock();
         for Row { table, key, value } in rows {
@@ -186,7 +186,7 @@ impl KeptRows {
 }
 
 /// As far as questions need it.
-impl RowStore for KeptRows {
+impl RowStore for InMemoryRowStore {
     fn get(&self, _: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
         Ok(self.0.lock().get(&(table, key.to_vec())).cloned())
     }
@@ -249,7 +249,7 @@ impl RowStore for KeptRows {
 }
 
 #[async_trait]
-impl Core for OneNode {
+impl CommandExecutor for InMemoryBackend {
     async fn command(
         &self,
         tenant: TenantId,
@@ -314,27 +314,27 @@ impl Core for OneNode {
         }
     }
 
-    fn looks(&self) -> Option<&Looks> {
-        Some(&self.looks)
+    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
+        Some(&self.access_log_dedup)
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let state = self.state.read();
         Some(state.tenant(tenant)?.agent(agent)?.settings)
     }
 }
 
 #[async_trait]
-impl Backend for OneNode {
+impl Backend for InMemoryBackend {
     async fn fits(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<(), EngineError> {
         encoded(tenant, key, command, VERSION).map(drop)
     }
 
-    fn directory(&self) -> Arc<DirectoryState> {
+    fn metadata(&self) -> Arc<ClusterMetadata> {
         Arc::new(self.directory.lock().clone())
     }
 
-    async fn refresh_directory(&self) -> Result<(), EngineError> {
+    async fn refresh_metadata(&self) -> Result<(), EngineError> {
         if let Some(error) = self.fails_with.lock().clone() {
             return Err(error);
         }
@@ -347,7 +347,7 @@ impl Backend for OneNode {
         self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
         // As the engine does.
         self.apply(tenant, None, Command::BeginKeys { seed: [7; 16] })?;
-        let place = TenantPlace {
+        let place = TenantRecord {
             tenant,
             name,
             shard: 1,
@@ -367,7 +367,7 @@ impl Backend for OneNode {
         Ok(())
     }
 
-    async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError> {
+    async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
         self.directory.lock().apply(command);
         Ok(())
     }
@@ -419,11 +419,11 @@ impl Backend for OneNode {
 struct Keys {
     verifier: Verifier,
     admin_keys: AdminKeys,
-    node: Arc<OneNode>,
+    node: Arc<InMemoryBackend>,
 }
 
-impl Authority for Keys {
-    fn token(&self, bearer: &str) -> Result<Verified, AuthError> {
+impl Authenticator for Keys {
+    fn token(&self, bearer: &str) -> Result<VerifiedToken, AuthError> {
         self.verifier
             .verify(bearer, |kid| self.node.directory.lock().keys.get(kid).cloned())
     }
@@ -435,14 +435,14 @@ impl Authority for Keys {
 
 /// An answer.
 #[derive(Debug)]
-pub struct Got {
+pub struct TestResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub text: String,
     pub json: Value,
 }
 
-impl Got {
+impl TestResponse {
     /// Status and code of a problem document, whose form is checked on the way.
     #[track_caller]
     pub fn problem(&self) -> (u16, &str) {
@@ -470,28 +470,28 @@ impl Got {
 }
 
 /// Both routers over one state.
-pub struct Rig {
+pub struct TestNode {
     pub state: AppState,
-    pub node: Arc<OneNode>,
-    pub authority: Arc<dyn Authority>,
+    pub node: Arc<InMemoryBackend>,
+    pub authority: Arc<dyn Authenticator>,
     pub public: Router,
     pub admin: Router,
     pub ready: Arc<AtomicBool>,
     pub drained: Arc<AtomicBool>,
 }
 
-impl Rig {
+impl TestNode {
     /// Two tenants, each with a queue, a fallback rule, two agents (only aiko serves the queue) and a supervisor.
     pub async fn new(mut features: Vec<Arc<dyn Feature>>) -> Self {
-        let node = Arc::new(OneNode {
+        let node = Arc::new(InMemoryBackend {
             state: SharedState::default(),
-            rows: KeptRows::default(),
+            rows: InMemoryRowStore::default(),
             directory: Mutex::default(),
             known_elsewhere: Mutex::default(),
             fails_with: Mutex::new(None),
             last_command: AtomicBool::new(false),
             began_ms: AtomicU64::new(1_000),
-            looks: Looks::default(),
+            access_log_dedup: AccessLogDedup::default(),
         });
         let auth = AuthSettings {
             admin_keys: Vec::new(),
@@ -500,7 +500,7 @@ impl Rig {
             leeway_s: 0,
             allowed_origins: Vec::new(),
         };
-        let authority: Arc<dyn Authority> = Arc::new(Keys {
+        let authority: Arc<dyn Authenticator> = Arc::new(Keys {
             verifier: Verifier::new(&auth),
             admin_keys: AdminKeys::new(&[AdminKey {
                 name: "ops".to_owned(),
@@ -535,7 +535,7 @@ impl Rig {
             backend: Arc::clone(&node) as Arc<dyn Backend>,
             authority: Arc::clone(&authority),
             token_claims: (&auth).into(),
-            rates: Rates::new(1_000, 10_000),
+            rates: RateLimiter::new(1_000, 10_000),
             classifier: Arc::default(),
             extensions: Arc::new(extensions),
         };
@@ -620,7 +620,7 @@ impl Rig {
     }
 
     /// Ann's conversation, waiting; its id.
-    pub async fn anns(&self) -> String {
+    pub async fn waiting_conversation(&self) -> String {
         let started = self
             .post("/v1/conversations", &customer("ann"), json!({"channel": "web_chat"}))
             .await
@@ -629,8 +629,8 @@ impl Rig {
     }
 
     /// Ann's conversation, assigned to aiko; its id and epoch.
-    pub async fn anns_with_aiko(&self) -> (String, u64) {
-        let id = self.anns().await;
+    pub async fn assigned_conversation(&self) -> (String, u64) {
+        let id = self.waiting_conversation().await;
         self.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
         let Epoch(epoch) = self.offer(&id, AIKO);
         let path = format!("/v1/conversations/{id}/offer/accept");
@@ -638,12 +638,12 @@ impl Rig {
         (id, receipt["epoch"].as_u64().unwrap())
     }
 
-    pub async fn send(router: &Router, request: Request<Body>) -> Got {
+    pub async fn send(router: &Router, request: Request<Body>) -> TestResponse {
         let response = router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
         let bytes = axum::body::to_bytes(body, 4 << 20).await.unwrap();
         let text = String::from_utf8(bytes.to_vec()).unwrap();
-        Got {
+        TestResponse {
             status: parts.status,
             headers: parts.headers,
             json: serde_json::from_str(&text).unwrap_or(Value::Null),
@@ -663,15 +663,15 @@ impl Rig {
         request.body(body.map_or_else(Body::empty, Body::from)).unwrap()
     }
 
-    pub async fn get(&self, path: &str, token: &str) -> Got {
+    pub async fn get(&self, path: &str, token: &str) -> TestResponse {
         Self::send(&self.public, Self::request("GET", path, Some(token), None)).await
     }
 
-    pub async fn post(&self, path: &str, token: &str, body: Value) -> Got {
+    pub async fn post(&self, path: &str, token: &str, body: Value) -> TestResponse {
         self.call("POST", path, token, body).await
     }
 
-    pub async fn call(&self, method: &str, path: &str, token: &str, body: Value) -> Got {
+    pub async fn call(&self, method: &str, path: &str, token: &str, body: Value) -> TestResponse {
         Self::send(
             &self.public,
             Self::request(method, path, Some(token), Some(body.to_string())),
@@ -679,7 +679,7 @@ impl Rig {
         .await
     }
 
-    pub async fn admin(&self, method: &str, path: &str, body: Option<Value>) -> Got {
+    pub async fn admin(&self, method: &str, path: &str, body: Option<Value>) -> TestResponse {
         let body = body.map(|body| body.to_string());
         Self::send(&self.admin, Self::request(method, path, Some(API_KEY), body)).await
     }

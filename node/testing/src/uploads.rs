@@ -3,12 +3,12 @@
 use axum::body::Body;
 use axum::http::Request;
 
-use crate::Rig;
+use crate::TestNode;
 
 pub const PNG: &[u8] = b"\x89PNG\r\n\x1a\nand what follows";
 
 pub async fn send(
-    rig: &Rig,
+    rig: &TestNode,
     method: &str,
     path: &str,
     token: &str,

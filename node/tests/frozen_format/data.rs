@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cluster::format::{TypeVisitor, visit_types};
-use engine::metadata::DirectoryReply;
-use engine::metadata::DirectoryState;
+use engine::metadata::ClusterMetadata;
+use engine::metadata::MetadataReply;
 use engine::rpc;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
@@ -43,8 +43,8 @@ pub(super) fn describe() -> BTreeSet<String> {
     add_frames(&mut all);
     add_row_values(&mut all);
     add_row_keys(&mut all);
-    all.visit::<DirectoryState>();
-    all.visit::<DirectoryReply>();
+    all.visit::<ClusterMetadata>();
+    all.visit::<MetadataReply>();
     all.visit::<Receipt>();
     all.visit::<Rejection>();
     all.0
@@ -66,7 +66,7 @@ fn add_frames(all: &mut Description) {
         rpc::PUSHES,
         rpc::QUERY_SETTINGS,
         rpc::RIGHTS,
-        rpc::MASKS,
+        rpc::REDACTION_RULES,
         rpc::SIGNAL,
     ];
     all.0.insert(format!("frame kinds = {kinds:?}"));
@@ -98,7 +98,7 @@ fn add_row_values(all: &mut Description) {
     }
     let keys = state.tenant(TENANT).unwrap().keys();
     let place = Place::conversation(ConversationId(2));
-    let encrypted = tables::Sealer::default().seal(TENANT, keys, place, &"text").unwrap();
+    let encrypted = tables::Encryptor::default().seal(TENANT, keys, place, &"text").unwrap();
     all.0.insert(format!("encrypted row = {encrypted:x}"));
     all.0.insert(format!("plain row = {:x}", tables::plain(&"text")));
 }

@@ -79,7 +79,7 @@ pub(crate) fn seats(view: &ConversationView) -> Vec<(AgentId, u64, SeatRole)> {
 
 /// An agent's phone; `None`: the desk is.
 pub(crate) fn phone_of(state: &AppState, tenant: TenantId, agent: AgentId) -> Option<String> {
-    match state.backend.settings_of(tenant, agent)?.attributes.get(PHONE)? {
+    match state.backend.agent_settings(tenant, agent)?.attributes.get(PHONE)? {
         Value::Text(name) => Some(name.clone()),
         Value::Number(extension) => Some(extension.to_string()),
         _ => None,
@@ -170,7 +170,10 @@ impl Line {
         let mut place = None;
         if view.phase == Phase::Waiting
             && report.caller == LegState::Up
-            && let Ok(found) = self.state.ask(self.tenant, query::QueuePosition { conversation }).await
+            && let Ok(found) = self
+                .state
+                .query(self.tenant, query::QueuePosition { conversation })
+                .await
         {
             place = found;
         }
@@ -222,7 +225,7 @@ impl Line {
             let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
             let found = self
                 .state
-                .ask(self.tenant, query::ContactsByAddress { channel, address })
+                .query(self.tenant, query::ContactsByAddress { channel, address })
                 .await?;
             if let Some(known) = found.into_iter().next() {
                 return Ok(known.customer);
@@ -294,13 +297,17 @@ impl Line {
     }
 
     async fn target(&self, name: &str) -> Result<Option<TransferTarget>, Problem> {
-        if let Some(found) = self.state.ask(self.tenant, query::AgentByName(name.to_owned())).await? {
+        if let Some(found) = self
+            .state
+            .query(self.tenant, query::AgentByName(name.to_owned()))
+            .await?
+        {
             return Ok(Some(TransferTarget::Agent {
                 agent: found.agent,
                 wait_ms: COLLEAGUE_WAIT_MS,
             }));
         }
-        let queues = self.state.ask(self.tenant, query::Queues).await?;
+        let queues = self.state.query(self.tenant, query::Queues).await?;
         let found = queues.iter().find(|queue| queue.settings.name == name);
         Ok(found.map(|found| TransferTarget::Queue(found.queue)))
     }

@@ -7,7 +7,7 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use engine::http::caller::bearer;
-use engine::http::input::{Asked, At, Given, deadline, whole};
+use engine::http::input::{JsonBody, PathParams, QueryParams, deadline, whole};
 use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
 use policy::resources::{Secret, VoiceLine};
@@ -50,8 +50,8 @@ impl FromRequestParts<AppState> for Line {
             Problem::unauthenticated("unauthenticated", detail)
         };
         let given = bearer(&parts.headers).ok_or_else(refused)?.to_owned();
-        let At((tenant, name)) = At::<(TenantId, String)>::from_request_parts(parts, state).await?;
-        if !state.backend.directory().tenants.contains_key(&tenant) {
+        let PathParams((tenant, name)) = PathParams::<(TenantId, String)>::from_request_parts(parts, state).await?;
+        if !state.backend.metadata().tenants.contains_key(&tenant) {
             return Err(refused());
         }
         let said: VoiceLine = state.resource(tenant, &name).await?.ok_or_else(refused)?;
@@ -74,7 +74,7 @@ impl FromRequestParts<AppState> for Line {
     params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = CallPlan))
 )]
-pub async fn report(line: Line, Given(report): Given<CallReport>) -> Reply<CallPlan> {
+pub async fn report(line: Line, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
 }
 
@@ -89,7 +89,7 @@ pub async fn open(line: Line) -> Reply<OpenCalls> {
     loop {
         let (filter, limit) = (ConversationFilter::All, PAGE_MAX);
         let question = query::Conversations { filter, after, limit };
-        let page = line.state.ask(line.tenant, question).await?;
+        let page = line.state.query(line.tenant, question).await?;
         let open = page
             .iter()
             .filter(|view| line.has(view) && !matches!(view.phase, Phase::Closed | Phase::WrapUp));
@@ -125,10 +125,10 @@ pub struct PlanKnown {
     params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource"), PlanKnown),
     responses((status = 204))
 )]
-pub async fn changes(line: Line, Asked(known): Asked<PlanKnown>) -> Result<StatusCode, Problem> {
+pub async fn changes(line: Line, QueryParams(known): QueryParams<PlanKnown>) -> Result<StatusCode, Problem> {
     let until = Instant::now() + WAIT_MAX;
     while Instant::now() < until {
-        let here = line.state.backend.view_here(line.tenant, known.conversation);
+        let here = line.state.backend.local_view(line.tenant, known.conversation);
         let (view, pause) = match here.filter(|view| line.has(view)) {
             Some(view) => (view, LOOK_EVERY),
             None => (line.call(known.conversation).await?, ASK_EVERY),
@@ -160,7 +160,11 @@ pub struct RecordingPart {
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204))
 )]
-pub async fn recording(line: Line, Asked(part): Asked<RecordingPart>, body: Body) -> Result<StatusCode, Problem> {
+pub async fn recording(
+    line: Line,
+    QueryParams(part): QueryParams<RecordingPart>,
+    body: Body,
+) -> Result<StatusCode, Problem> {
     let most = FILE_MAX_BYTES as usize;
     let wav = whole(body, most, deadline(most)).await?;
     line.keep(part.conversation, part.at_ms, wav).await?;

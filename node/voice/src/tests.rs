@@ -5,10 +5,10 @@ mod calls;
 use std::sync::Arc;
 
 use runtime::config::settings;
-use testing::Rig;
+use testing::TestNode;
 
-async fn rig() -> Rig {
-    Rig::new(vec![
+async fn rig() -> TestNode {
+    TestNode::new(vec![
         Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
         Arc::new(crate::VoiceFeature),
     ])

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::{Caller, Staff};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::service::commands::resources_of;
 use engine::{AppState, Reply};
 use hmac::{Hmac, Mac};
@@ -83,9 +83,9 @@ fn at_the_desk<'v>(state: &AppState, identity: &Identity, view: &'v Conversation
 pub async fn setup(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
+    PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<CallSetup> {
-    let view = state.permitted(&identity, Action::Read, conversation).await?;
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
     let softphone = at_the_desk(&state, &identity, &view).is_some();
     let mut setup = CallSetup {
         ice_servers: Vec::new(),
@@ -95,7 +95,7 @@ pub async fn setup(
     // A bot accepts anybody at once, and calls nobody.
     let owner = view
         .agent
-        .and_then(|agent| state.backend.settings_of(identity.tenant, agent));
+        .and_then(|agent| state.backend.agent_settings(identity.tenant, agent));
     let may_call =
         identity.reader().and_then(|me| other_end(me, &view)).is_some() && !owner.is_some_and(|owner| owner.is_bot());
     if !softphone && !may_call {
@@ -139,10 +139,10 @@ pub async fn setup(
 pub async fn softphone(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Given(SessionDescription { sdp }): Given<SessionDescription>,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(SessionDescription { sdp }): JsonBody<SessionDescription>,
 ) -> Reply<SessionDescription> {
-    let view = state.permitted(&identity, Action::Read, conversation).await?;
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
     let (agent, line) = at_the_desk(&state, &identity, &view).ok_or_else(|| {
         Problem::forbidden("this is for agents who are in a telephone call and have no attribute `phone`")
     })?;

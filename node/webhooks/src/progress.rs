@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use routing::ids::Millis;
 use runtime::limits::{
-    WEBHOOK_AT_ONCE, WEBHOOK_GIVEN_UP_AFTER_MS, WEBHOOK_HELD_MAX, WEBHOOK_OPEN_MAX, WEBHOOK_PARKED_MAX,
+    WEBHOOK_CONCURRENCY, WEBHOOK_HELD_MAX, WEBHOOK_OPEN_MAX, WEBHOOK_PARKED_MAX, WEBHOOK_RETRY_WINDOW_MS,
 };
 use serde::{Deserialize, Serialize};
 
@@ -188,7 +188,7 @@ impl Deliveries {
         match &self.kept.down {
             _ if self.kept.stopped.is_some() => (0, 0),
             Some(down) => (1, down.next_ms),
-            None => (WEBHOOK_AT_ONCE, 0),
+            None => (WEBHOOK_CONCURRENCY, 0),
         }
     }
 
@@ -249,7 +249,7 @@ impl Deliveries {
                 };
                 down.next_ms = down.next_ms.max(now_ms + retry_after_ms);
                 let trouble = again(trouble, answer, now_ms, DOWN_PAUSE_MAX_MS);
-                if down.since_ms + WEBHOOK_GIVEN_UP_AFTER_MS <= now_ms {
+                if down.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms {
                     self.stop(format!("no answer for three days: {}", down.answer), now_ms);
                 }
                 self.kept.down = Some(down);
@@ -261,7 +261,7 @@ impl Deliveries {
 
     /// To be tried again, unless it was for too long. A receiver that has answered nothing in that time has stopped, and loses nothing.
     fn hold(&mut self, number: u64, trouble: Trouble, now_ms: Millis) {
-        let too_long = trouble.since_ms + WEBHOOK_GIVEN_UP_AFTER_MS <= now_ms;
+        let too_long = trouble.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms;
         match too_long && self.kept.stopped.is_none() {
             true => self.park(number, trouble.answer, now_ms),
             false => _ = self.kept.open.insert(number, Some(trouble)),
@@ -453,10 +453,10 @@ mod tests {
             }
         }
         let again = due(&mut all, HOUR_MS);
-        assert_eq!(again, (1..WEBHOOK_AT_ONCE as u64).collect::<Vec<_>>());
+        assert_eq!(again, (1..WEBHOOK_CONCURRENCY as u64).collect::<Vec<_>>());
         all.answered(last, Outcome::Refused("400".to_owned()), HOUR_MS);
         let parked: Vec<_> = all.kept().parked.keys().copied().collect();
-        assert_eq!(parked, [WEBHOOK_AT_ONCE as u64], "the oldest that waits");
+        assert_eq!(parked, [WEBHOOK_CONCURRENCY as u64], "the oldest that waits");
         all.answered(1, Outcome::Refused("400".to_owned()), HOUR_MS);
         assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "it comes again");
     }

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use engine::feed::{Feed, wants};
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, FeedPage};
 use engine::service::commands::resources_of;
@@ -168,7 +168,7 @@ struct Found {
 impl Found {
     async fn of(state: &AppState, tenant: TenantId, resource: ResourceVersion) -> Result<Self, Problem> {
         let question = query::Checkpoint(resource.resource.clone());
-        let Some(checkpoint) = state.ask(tenant, question).await? else {
+        let Some(checkpoint) = state.query(tenant, question).await? else {
             return Err(unknown(&resource.resource.name));
         };
         let body = resource.body.as_deref().unwrap_or_default();
@@ -187,7 +187,7 @@ impl Found {
 
     async fn named<T: Resource>(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
         let id = id_of::<T>(name);
-        let found = state.ask(tenant, query::Resource { id, version: None }).await?;
+        let found = state.query(tenant, query::Resource { id, version: None }).await?;
         let resource = found.ok_or_else(|| unknown(name))?;
         Self::of(state, tenant, resource).await
     }
@@ -212,7 +212,11 @@ fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = WebhookStatuses))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<WebhookStatuses> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<WebhookStatuses> {
     let webhooks = statuses(&state, tenant, Webhook::KIND).await?;
     Ok(axum::Json(WebhookStatuses { webhooks }))
 }
@@ -226,7 +230,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
 pub async fn channels(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<ChannelStatuses> {
     let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
     let (policy, agents) = routing_config(&state, tenant).await?;
@@ -246,7 +250,7 @@ pub async fn channels(
 pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let FeedPage { last, .. } = state
-        .ask(
+        .query(
             tenant,
             query::Feed {
                 after: u64::MAX,
@@ -295,8 +299,8 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
 pub async fn deliveries(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
-    Asked(wanted): Asked<DeliveriesAsked>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+    QueryParams(wanted): QueryParams<DeliveriesAsked>,
 ) -> Reply<DeliveryPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let found = Found::named::<Webhook>(&state, tenant, &name).await?;
@@ -305,7 +309,7 @@ pub async fn deliveries(
     let after = wanted.after.map_or(Ok(0), |cursor| number(&feed, &cursor))?;
     // What happened before there was a webhook was never for it.
     let after = after.max(found.checkpoint.begins_after);
-    let page = state.ask(tenant, query::Feed { after, limit }).await?;
+    let page = state.query(tenant, query::Feed { after, limit }).await?;
     let next = page
         .items
         .last()
@@ -352,9 +356,9 @@ pub async fn deliveries(
 pub async fn replay(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    Given(wanted): Given<Replay>,
+    JsonBody(wanted): JsonBody<Replay>,
 ) -> Reply<ReceiptBody> {
     again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
 }
@@ -369,9 +373,9 @@ pub async fn replay(
 pub async fn replay_channel(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    Given(wanted): Given<Replay>,
+    JsonBody(wanted): JsonBody<Replay>,
 ) -> Reply<ReceiptBody> {
     again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
 }
@@ -398,7 +402,7 @@ async fn again<T: Resource>(
             expected: checkpoint.revision,
             content: progress.write(),
         };
-        match state.act(&identity, key, command).await {
+        match state.submit(&identity, key, command).await {
             // Its own deliveries were noted meanwhile.
             Err(problem) if problem.code == "stale_version" && attempt < 10 => {}
             done => return done,

@@ -8,7 +8,7 @@ use hmac::{Hmac, Mac};
 use policy::resources::{Secret, Webhook};
 use reqwest::{Client, RequestBuilder, StatusCode, Url, header, redirect};
 use runtime::clock::now_ms;
-use runtime::limits::WEBHOOK_ANSWER_MAX;
+use runtime::limits::WEBHOOK_RESPONSE_TIMEOUT;
 use sha2::Sha256;
 
 use crate::{Event, Outcome};
@@ -18,7 +18,7 @@ type Key = Hmac<Sha256>;
 /// One for all: it keeps connections open.
 static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
     let client = Client::builder()
-        .timeout(WEBHOOK_ANSWER_MAX)
+        .timeout(WEBHOOK_RESPONSE_TIMEOUT)
         .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
     // What is signed for one place is for nobody else.
     client.redirect(redirect::Policy::none()).build()
@@ -107,7 +107,7 @@ fn judge(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> Outco
 /// In the words of the last cause: those before it name the URL again.
 fn why(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return format!("no answer within {} s", WEBHOOK_ANSWER_MAX.as_secs());
+        return format!("no answer within {} s", WEBHOOK_RESPONSE_TIMEOUT.as_secs());
     }
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {

@@ -4,8 +4,8 @@ mod routes;
 
 use std::sync::Arc;
 
-use testing::Rig;
+use testing::TestNode;
 
-async fn rig() -> Rig {
-    Rig::new(vec![Arc::new(crate::WebhooksFeature)]).await
+async fn rig() -> TestNode {
+    TestNode::new(vec![Arc::new(crate::WebhooksFeature)]).await
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::reads::routing_config;
@@ -51,15 +51,15 @@ pub struct Page {
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(page): Asked<Page>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(page): QueryParams<Page>,
 ) -> Reply<AgentPage> {
     let limit = page_limit(page.limit, PAGE_MAX)?;
     let question = query::Agents {
         after: page.cursor,
         limit,
     };
-    let records = state.ask(tenant, question).await?;
+    let records = state.query(tenant, question).await?;
     let next = records.last().filter(|_| is_full(&records, limit));
     Ok(axum::Json(AgentPage {
         next_cursor: next.map(|record| record.agent.to_string()),
@@ -76,9 +76,9 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
 ) -> Reply<Agent> {
-    match state.ask(tenant, query::Agent(agent)).await? {
+    match state.query(tenant, query::Agent(agent)).await? {
         Some(record) => Ok(axum::Json(Agent::from(&record))),
         None => Err(Problem::not_found(
             "unknown_agent",
@@ -103,7 +103,7 @@ async fn strands_nobody(
     agent: AgentId,
     settings: Option<&AgentSettings>,
 ) -> Result<(), Problem> {
-    let record = state.ask(tenant, query::Agent(agent)).await?;
+    let record = state.query(tenant, query::Agent(agent)).await?;
     let Some(record) = record else { return Ok(()) };
     if settings.is_some_and(|settings| !loses(&record.settings, settings)) {
         return Ok(());
@@ -129,10 +129,10 @@ async fn strands_nobody(
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Asked(saving): Asked<AgentSaving>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    QueryParams(saving): QueryParams<AgentSaving>,
     key: RequestKey,
-    Given(settings): Given<AgentBody>,
+    JsonBody(settings): JsonBody<AgentBody>,
 ) -> Reply<ReceiptBody> {
     crate::admin::named(&settings.name)?;
     let settings = settings.into();
@@ -140,7 +140,7 @@ pub async fn put(
         strands_nobody(&state, tenant, agent, Some(&settings)).await?;
     }
     state
-        .act(&admin.within(tenant), key, Command::PutAgent { agent, settings })
+        .submit(&admin.within(tenant), key, Command::PutAgent { agent, settings })
         .await
 }
 
@@ -156,8 +156,8 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Asked(saving): Asked<AgentSaving>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    QueryParams(saving): QueryParams<AgentSaving>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     if !saving.force {
@@ -183,10 +183,10 @@ pub struct AccessBody {
 pub async fn allowed(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
 ) -> Reply<AccessBody> {
-    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
-    let disabled = state.backend.directory().is_disabled(tenant, agent);
+    let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
+    let disabled = state.backend.metadata().is_disabled(tenant, agent);
     Ok(axum::Json(AccessBody { disabled }))
 }
 
@@ -199,13 +199,15 @@ pub async fn allowed(
 pub async fn allow(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Given(access): Given<AccessBody>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    JsonBody(access): JsonBody<AccessBody>,
 ) -> Reply<AccessBody> {
     let by = Administrator(admin.0.clone()).within(tenant);
     // There must be one.
-    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
-    state.note_access(&by, agent, access.disabled).await?;
-    state.note_member((tenant, agent), Some(access.disabled), None).await?;
+    let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
+    state.audit_agent_access(&by, agent, access.disabled).await?;
+    state
+        .update_member((tenant, agent), Some(access.disabled), None)
+        .await?;
     Ok(axum::Json(access))
 }

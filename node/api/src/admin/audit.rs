@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, page_limit};
+use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::{AppState, query};
 use protocol::limits::PAGE_MAX;
 use routing::ids::TenantId;
@@ -42,11 +42,11 @@ pub struct RecordsAsked {
 pub async fn audit(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(asked): Asked<RecordsAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(asked): QueryParams<RecordsAsked>,
 ) -> Result<Response, Problem> {
     let (after, limit) = (asked.after.unwrap_or(0), page_limit(asked.limit, PAGE_MAX)?);
-    let lines = state.ask(tenant, query::AuditLog { after, limit }).await?;
+    let lines = state.query(tenant, query::AuditLog { after, limit }).await?;
     let lines: String = lines.into_iter().flat_map(|line| [line, "\n".to_owned()]).collect();
     Ok(([(header::CONTENT_TYPE, "application/jsonl")], lines).into_response())
 }

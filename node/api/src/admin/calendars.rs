@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
@@ -60,7 +60,11 @@ pub struct CalendarList {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = CalendarList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<CalendarList> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<CalendarList> {
     let (policy, _) = routing_config(&state, tenant).await?;
     let calendars = policy.calendars.iter().map(|(id, calendar)| (*id, calendar).into());
     Ok(axum::Json(CalendarList {
@@ -77,7 +81,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, calendar)): At<(TenantId, CalendarId)>,
+    PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
 ) -> Reply<CalendarView> {
     let (policy, _) = routing_config(&state, tenant).await?;
     let found = policy.calendars.get(&calendar);
@@ -97,10 +101,10 @@ pub async fn get(
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, calendar)): At<(TenantId, CalendarId)>,
-    Asked(saving): Asked<PartSaving>,
+    PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
+    QueryParams(saving): QueryParams<PartSaving>,
     key: RequestKey,
-    Given(settings): Given<CalendarBody>,
+    JsonBody(settings): JsonBody<CalendarBody>,
 ) -> Reply<PartSaved> {
     let part = Part::Calendar(calendar, settings.into());
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
@@ -115,11 +119,11 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, calendar)): At<(TenantId, CalendarId)>,
+    PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     state
-        .act(&admin.within(tenant), key, Command::RemoveCalendar { calendar })
+        .submit(&admin.within(tenant), key, Command::RemoveCalendar { calendar })
         .await
 }
 
@@ -132,7 +136,7 @@ pub async fn remove(
 pub async fn get_routing(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<RoutingBody> {
     let (policy, _) = routing_config(&state, tenant).await?;
     Ok(axum::Json((&policy.routing).into()))
@@ -148,10 +152,10 @@ pub async fn get_routing(
 pub async fn put_routing(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(saving): Asked<PartSaving>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(saving): QueryParams<PartSaving>,
     key: RequestKey,
-    Given(settings): Given<RoutingBody>,
+    JsonBody(settings): JsonBody<RoutingBody>,
 ) -> Reply<PartSaved> {
     let part = Part::Routing(settings.into());
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await

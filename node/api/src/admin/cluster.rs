@@ -13,8 +13,8 @@ use cluster::status::{ClusterStatus, Role, ShardStatus, Upgrade};
 use cluster::transport::{NoAddress, NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, Given};
-use engine::metadata::DirectoryCommand;
+use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply};
 use policy::time_zones::current;
 use protocol::status::{ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
@@ -114,7 +114,7 @@ impl From<MembershipError> for Problem {
 pub async fn init(
     State(state): State<AppState>,
     _: Administrator,
-    Given(InitBody { nodes, shards }): Given<InitBody>,
+    JsonBody(InitBody { nodes, shards }): JsonBody<InitBody>,
 ) -> Reply<InitDone> {
     if nodes.is_empty() {
         return Err(Problem::invalid("invalid", "/nodes", "a cluster has at least one node"));
@@ -198,7 +198,7 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
         shards,
         remote_shards,
     } = state.backend.status();
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     Ok(axum::Json(StatusBody {
         node: node.0,
         cluster: cluster.map(|cluster| cluster.to_string()),
@@ -248,10 +248,10 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
 pub async fn add_node(
     State(state): State<AppState>,
     _: Administrator,
-    Given(NodeBody { id, address }): Given<NodeBody>,
+    JsonBody(NodeBody { id, address }): JsonBody<NodeBody>,
 ) -> Result<StatusCode, Problem> {
     let address = reached_at(&address, "/address")?;
-    if state.backend.directory().retired.contains(&id) {
+    if state.backend.metadata().retired.contains(&id) {
         let why = format!("node {id} was removed, and its number is never used again: give the new one another");
         return Err(Problem::new(StatusCode::CONFLICT, "number_used", why));
     }
@@ -268,7 +268,7 @@ pub async fn add_node(
 pub async fn remove_node(
     State(state): State<AppState>,
     _: Administrator,
-    At(node): At<u64>,
+    PathParams(node): PathParams<u64>,
 ) -> Result<StatusCode, Problem> {
     state.backend.remove_node(NodeId(node)).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -292,15 +292,15 @@ pub struct ReplicasBody {
 pub async fn set_replicas(
     State(state): State<AppState>,
     _: Administrator,
-    Given(ReplicasBody { replicas }): Given<ReplicasBody>,
+    JsonBody(ReplicasBody { replicas }): JsonBody<ReplicasBody>,
 ) -> Result<StatusCode, Problem> {
     let replicas = replicas.unwrap_or(u16::MAX);
     if replicas < REPLICAS_MIN {
         let why = format!("{REPLICAS_MIN} or more: fewer survive the loss of none");
         return Err(Problem::invalid("invalid", "/replicas", why));
     }
-    let command = DirectoryCommand::SetReplicas { replicas };
-    state.backend.direct_and_see(command).await?;
+    let command = MetadataCommand::SetReplicas { replicas };
+    state.backend.update_metadata(command).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -321,8 +321,8 @@ pub struct LeaderBody {
 pub async fn transfer_leader(
     State(state): State<AppState>,
     _: Administrator,
-    At(shard): At<u32>,
-    Given(LeaderBody { node }): Given<LeaderBody>,
+    PathParams(shard): PathParams<u32>,
+    JsonBody(LeaderBody { node }): JsonBody<LeaderBody>,
 ) -> Result<StatusCode, Problem> {
     state.backend.transfer_leader(ShardId(shard), NodeId(node)).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -358,8 +358,8 @@ impl From<BackupError> for Problem {
 pub async fn back_up(
     State(state): State<AppState>,
     _: Administrator,
-    At(shard): At<u32>,
-    Asked(BackupWanted { after }): Asked<BackupWanted>,
+    PathParams(shard): PathParams<u32>,
+    QueryParams(BackupWanted { after }): QueryParams<BackupWanted>,
 ) -> Result<Response, Problem> {
     let stream = state.backend.back_up(ShardId(shard), after).await?;
     let stream = futures::stream::unfold(stream, |mut stream| async { Some((stream.recv().await?, stream)) });
@@ -392,7 +392,7 @@ pub struct Switched {
 pub async fn enable_version(
     State(state): State<AppState>,
     _: Administrator,
-    Given(SwitchBody { to }): Given<SwitchBody>,
+    JsonBody(SwitchBody { to }): JsonBody<SwitchBody>,
 ) -> Reply<Switched> {
     let version = state.backend.enable_version(to).await?;
     Ok(axum::Json(Switched { version }))

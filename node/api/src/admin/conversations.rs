@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::query::ConversationFilter;
 use engine::{AppState, Reply};
@@ -38,8 +38,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub async fn list(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(wanted): Asked<Wanted>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(wanted): QueryParams<Wanted>,
 ) -> Reply<ConversationPage> {
     let filter = wanted.filter()?.unwrap_or(ConversationFilter::All);
     page(&state, &admin.within(tenant), filter, &wanted).await
@@ -57,7 +57,7 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
 ) -> Reply<Conversation> {
     shown_whole(&state, &admin.within(tenant), conversation).await
 }
@@ -75,8 +75,8 @@ pub async fn get(
 pub async fn why(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
-    Asked(WhyNot { agent }): Asked<WhyNot>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
+    QueryParams(WhyNot { agent }): QueryParams<WhyNot>,
 ) -> Reply<WhyBody> {
     answer_why(&state, &admin.within(tenant), conversation, agent).await
 }
@@ -94,9 +94,9 @@ pub async fn why(
 pub async fn change(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(OverrideBody { change }): Given<OverrideBody>,
+    JsonBody(OverrideBody { change }): JsonBody<OverrideBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::OverrideConversation {
@@ -104,7 +104,7 @@ pub async fn change(
         by: identity.principal(),
         change: change.into(),
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }
 
 /// Gives it to an agent by hand.
@@ -120,9 +120,9 @@ pub async fn change(
 pub async fn assign(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(AssignBody { agent }): Given<AssignBody>,
+    JsonBody(AssignBody { agent }): JsonBody<AssignBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::AssignByHand {
@@ -130,7 +130,7 @@ pub async fn assign(
         agent,
         by: identity.principal(),
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }
 
 /// How it ends.
@@ -157,9 +157,9 @@ pub struct EndBody {
 pub async fn close(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(EndBody { disposition, resolved }): Given<EndBody>,
+    JsonBody(EndBody { disposition, resolved }): JsonBody<EndBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::Close {
@@ -168,5 +168,5 @@ pub async fn close(
         disposition,
         resolved,
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }

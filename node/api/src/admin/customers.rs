@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use routing::ids::{CustomerId, TenantId};
@@ -50,8 +50,8 @@ pub struct NewsOfCustomers {
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(wanted): Asked<CustomersAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(wanted): QueryParams<CustomersAsked>,
 ) -> Reply<CustomerPage> {
     page(&state, tenant, wanted).await
 }
@@ -65,7 +65,7 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, customer)): At<(TenantId, String)>,
+    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
 ) -> Reply<Customer> {
     Ok(axum::Json(profile(&state, tenant, customer).await?.into()))
 }
@@ -79,7 +79,7 @@ pub async fn get(
 pub async fn forget(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, customer)): At<(TenantId, String)>,
+    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
 ) -> Reply<Forgotten> {
     of_customer(&state, &admin.within(tenant), customer).await
 }
@@ -93,9 +93,9 @@ pub async fn forget(
 pub async fn tell(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
-    Given(NewsOfCustomers { customers }): Given<NewsOfCustomers>,
+    JsonBody(NewsOfCustomers { customers }): JsonBody<NewsOfCustomers>,
 ) -> Reply<ReceiptBody> {
     let fields = Fields::of(&state, tenant).await?;
     let mut news = Vec::new();

@@ -2,7 +2,7 @@
 
 use axum::extract::Path;
 use engine::http::caller::Administrator;
-use engine::http::input::Given;
+use engine::http::input::JsonBody;
 use engine::{AppState, Reply};
 use runtime::problem::Problem;
 use runtime::workers::failpoints_changed;
@@ -34,7 +34,7 @@ pub struct FailpointBody {
 pub async fn put(
     Path(name): Path<String>,
     _: Administrator,
-    Given(body): Given<FailpointBody>,
+    JsonBody(body): JsonBody<FailpointBody>,
 ) -> Reply<FailpointBody> {
     fail::cfg(name.as_str(), &body.actions).map_err(|why| Problem::invalid("invalid_failpoint", "/actions", why))?;
     failpoints_changed();

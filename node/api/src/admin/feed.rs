@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use engine::AppState;
 use engine::feed::{Feed, FeedEvent, wants};
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, page_limit};
+use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::query::{self, FeedPage};
 use futures::stream;
 use protocol::frames::close;
@@ -127,7 +127,7 @@ impl Reader {
 
     async fn read(&self, after: u64) -> Result<FeedPage, Problem> {
         self.state
-            .ask(
+            .query(
                 self.feed.tenant,
                 query::Feed {
                     after,
@@ -175,8 +175,8 @@ impl Reader {
 pub async fn feed(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(asked): Asked<FeedAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(asked): QueryParams<FeedAsked>,
     headers: HeaderMap,
     shutdown: Option<Extension<Shutdown>>,
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, moment, page_limit};
+use engine::http::input::{PathParams, QueryParams, moment, page_limit};
 use engine::query::{self, is_full};
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply};
@@ -59,8 +59,8 @@ pub struct TracePage {
 pub async fn conversations(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(period): Asked<Period>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(period): QueryParams<Period>,
 ) -> Reply<TracePage> {
     let limit = page_limit(period.limit, PAGE_MAX)?;
     let question = query::ClosedConversations {
@@ -69,7 +69,7 @@ pub async fn conversations(
         after: period.cursor,
         limit,
     };
-    let views = state.ask(tenant, question).await?;
+    let views = state.query(tenant, question).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     let of_period = |started_at_ms: Millis| (period.from_ms..period.until_ms).contains(&started_at_ms);
     let next_cursor = next.map(|view| view.conversation.to_string());
@@ -129,8 +129,8 @@ pub struct PresencePage {
 pub async fn presences(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(moments): Asked<Moments>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(moments): QueryParams<Moments>,
 ) -> Reply<PresencePage> {
     let limit = page_limit(moments.limit, PAGE_MAX)?;
     let question = query::PresenceChanges {
@@ -138,7 +138,7 @@ pub async fn presences(
         until_ms: moments.until_ms,
         limit,
     };
-    let found = state.ask(tenant, question).await?;
+    let found = state.query(tenant, question).await?;
     let changed = |(agent, at_ms, presence)| PresenceChanged { agent, at_ms, presence };
     Ok(axum::Json(PresencePage {
         more: found.len() >= limit,
@@ -152,7 +152,11 @@ pub async fn presences(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Setting))
 )]
-pub async fn setting(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Setting> {
-    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+pub async fn setting(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<Setting> {
+    let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     Ok(axum::Json(Setting { policy, agents }))
 }

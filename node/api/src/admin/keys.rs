@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given, unknown_tenant};
+use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::{AppState, Reply};
 use protocol::token::{KeyAlgorithm, KeyError, TenantKey, check_key};
 use routing::ids::TenantId;
@@ -51,8 +51,12 @@ pub struct KeyList {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = KeyList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<KeyList> {
-    let directory = state.backend.directory();
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<KeyList> {
+    let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
@@ -89,10 +93,10 @@ pub struct KeyBody {
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, kid)): At<(TenantId, String)>,
-    Given(KeyBody { algorithm, material }): Given<KeyBody>,
+    PathParams((tenant, kid)): PathParams<(TenantId, String)>,
+    JsonBody(KeyBody { algorithm, material }): JsonBody<KeyBody>,
 ) -> Result<StatusCode, Problem> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
@@ -116,7 +120,7 @@ pub async fn put(
         KeyError::KidInvalid => Problem::bad_request("bad_id", error.to_string()),
         _ => Problem::invalid("invalid", "/material", error.to_string()),
     })?;
-    state.note_change(&admin.within(tenant), "put_key", &key.kid).await?;
+    state.audit_change(&admin.within(tenant), "put_key", &key.kid).await?;
     state.backend.put_key(tenant, key).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -130,13 +134,13 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, kid)): At<(TenantId, String)>,
+    PathParams((tenant, kid)): PathParams<(TenantId, String)>,
 ) -> Result<StatusCode, Problem> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     if directory.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
         return Err(Problem::not_found("unknown_key", "the tenant has no such key"));
     }
-    state.note_change(&admin.within(tenant), "remove_key", &kid).await?;
+    state.audit_change(&admin.within(tenant), "remove_key", &kid).await?;
     state.backend.remove_key(tenant, kid).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, if_match};
+use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
 use engine::query::{self, PolicyVersionRecord};
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
@@ -156,7 +156,7 @@ pub(super) fn by_whom(by: Principal) -> String {
 }
 
 async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<PolicyVersionRecord>, Problem> {
-    state.ask(tenant, query::PolicyVersions).await
+    state.query(tenant, query::PolicyVersions).await
 }
 
 /// The one in force, or a version, if that is kept.
@@ -165,7 +165,7 @@ pub(crate) async fn policy(
     tenant: TenantId,
     version: Option<u64>,
 ) -> Result<(u64, Option<Policy>), Problem> {
-    let query::VersionedPolicy { version, policy } = state.ask(tenant, query::Policy { version }).await?;
+    let query::VersionedPolicy { version, policy } = state.query(tenant, query::Policy { version }).await?;
     Ok((version, policy.map(|policy| *policy)))
 }
 
@@ -240,7 +240,11 @@ fn refusal(findings: &[Finding]) -> Option<Problem> {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = PolicyView))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<PolicyView> {
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<PolicyView> {
     in_force(&state, tenant).await
 }
 
@@ -265,11 +269,11 @@ pub(crate) async fn in_force(state: &AppState, tenant: TenantId) -> Reply<Policy
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(saving): Asked<Saving>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(saving): QueryParams<Saving>,
     headers: HeaderMap,
     key: RequestKey,
-    Given(body): Given<PolicyBody, POLICY_MAX_BYTES>,
+    JsonBody(body): JsonBody<PolicyBody, POLICY_MAX_BYTES>,
 ) -> Reply<PolicySaved> {
     if saving.note.len() > REMARK_MAX_BYTES {
         return Err(Problem::bad_request(
@@ -319,7 +323,7 @@ pub async fn put(
             format!("calendar `{calendar}`: {error}"),
         )
     })?;
-    let axum::Json(_) = state.act(&identity, key, command).await?;
+    let axum::Json(_) = state.submit(&identity, key, command).await?;
     // It is saved, whatever becomes of this question.
     let records = records(&state, tenant).await.ok();
     let version = records.map(|records| records.last().map_or(0, |last| last.version));
@@ -340,7 +344,7 @@ pub async fn put(
 pub async fn lint_in_force(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<Findings> {
     let (policy, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &policy, &agents).await?;
@@ -356,8 +360,8 @@ pub async fn lint_in_force(
 pub async fn lint_given(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(body): Given<PolicyBody, POLICY_MAX_BYTES>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(body): JsonBody<PolicyBody, POLICY_MAX_BYTES>,
 ) -> Reply<Findings> {
     let (_, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &body.into(), &agents).await?;
@@ -370,7 +374,11 @@ pub async fn lint_given(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = VersionList))
 )]
-pub async fn versions(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<VersionList> {
+pub async fn versions(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<VersionList> {
     last_versions(&state, tenant).await
 }
 
@@ -391,8 +399,8 @@ pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<V
 pub async fn version(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, version)): At<(TenantId, u64)>,
-    Asked(Since { since }): Asked<Since>,
+    PathParams((tenant, version)): PathParams<(TenantId, u64)>,
+    QueryParams(Since { since }): QueryParams<Since>,
 ) -> Reply<VersionView> {
     let unknown = |version| Problem::not_found("unknown_version", format!("version {version} is not kept"));
     let records = records(&state, tenant).await?;

@@ -180,7 +180,7 @@ pub(super) async fn save(
     }
     let command = part.command(&before, now_ms);
     let command = command.map_err(|error| refused(error.to_string()))?;
-    let axum::Json(receipt) = state.act(identity, key, command).await?;
+    let axum::Json(receipt) = state.submit(identity, key, command).await?;
     Ok(axum::Json(PartSaved {
         receipt,
         findings: shown(&findings),

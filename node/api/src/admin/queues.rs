@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, QueueRecord};
 use engine::{AppState, Reply};
@@ -56,7 +56,7 @@ pub struct QueueList {
 }
 
 async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>, Problem> {
-    state.ask(tenant, query::Queues).await
+    state.query(tenant, query::Queues).await
 }
 
 /// All queues of a tenant.
@@ -65,7 +65,11 @@ async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = QueueList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<QueueList> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<QueueList> {
     let queues = records(&state, tenant).await?.iter().map(Queue::from).collect();
     Ok(axum::Json(QueueList { queues }))
 }
@@ -79,7 +83,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, queue)): At<(TenantId, QueueId)>,
+    PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
 ) -> Reply<Queue> {
     let records = records(&state, tenant).await?;
     let record = records.iter().find(|record| record.queue == queue);
@@ -98,10 +102,10 @@ pub async fn get(
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, queue)): At<(TenantId, QueueId)>,
-    Asked(saving): Asked<PartSaving>,
+    PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
+    QueryParams(saving): QueryParams<PartSaving>,
     key: RequestKey,
-    Given(settings): Given<QueueSettings>,
+    JsonBody(settings): JsonBody<QueueSettings>,
 ) -> Reply<PartSaved> {
     crate::admin::named(&settings.name)?;
     let part = Part::Queue(queue, Box::new(settings));
@@ -117,10 +121,10 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, queue)): At<(TenantId, QueueId)>,
+    PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     state
-        .act(&admin.within(tenant), key, Command::RemoveQueue { queue })
+        .submit(&admin.within(tenant), key, Command::RemoveQueue { queue })
         .await
 }

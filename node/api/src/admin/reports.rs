@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::{AppState, Reply};
 use routing::ids::TenantId;
 use runtime::limits::POLICY_MAX_BYTES;
@@ -40,9 +40,9 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub async fn tenant_report(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
     headers: HeaderMap,
-    Asked(wanted): Asked<Wanted>,
+    QueryParams(wanted): QueryParams<Wanted>,
 ) -> Result<Response, Problem> {
     answer(&state, tenant, &wanted, &headers).await
 }
@@ -53,7 +53,11 @@ pub async fn tenant_report(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = LiveBody))
 )]
-pub async fn tenant_live(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<LiveBody> {
+pub async fn tenant_live(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<LiveBody> {
     now(&state, tenant).await
 }
 
@@ -66,7 +70,7 @@ pub async fn tenant_live(State(state): State<AppState>, _: Administrator, At(ten
 pub async fn tenant_board(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Result<Response, Problem> {
     wallboard::answer(&state, tenant).await
 }
@@ -80,8 +84,8 @@ pub async fn tenant_board(
 pub async fn tenant_day(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(wanted): Asked<DayWanted>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(wanted): QueryParams<DayWanted>,
 ) -> Reply<DayBody> {
     intraday::answer(&state, tenant, wanted).await
 }
@@ -95,8 +99,8 @@ pub async fn tenant_day(
 pub async fn tenant_feedback(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(wanted): Asked<FeedbackWanted>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(wanted): QueryParams<FeedbackWanted>,
 ) -> Reply<FeedbackBody> {
     feedback::answer(&state, tenant, wanted).await
 }
@@ -110,8 +114,8 @@ pub async fn tenant_feedback(
 pub async fn tenant_replay(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(wanted): Given<ReplayWanted, POLICY_MAX_BYTES>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(wanted): JsonBody<ReplayWanted, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayBody> {
     replay::answer(&state, tenant, wanted).await
 }

@@ -4,7 +4,7 @@
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, Tree, if_match, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, RawJsonBody, if_match, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::{AppState, Reply};
@@ -200,7 +200,7 @@ pub(in engine::service) async fn page(
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor.unwrap_or_default();
-    let resources = state.ask(tenant, query::Resources { kind, after, limit }).await?;
+    let resources = state.query(tenant, query::Resources { kind, after, limit }).await?;
     let next = resources.last().filter(|_| is_full(&resources, limit));
     Ok(axum::Json(AnyResourcePage {
         next_cursor: next.map(|last| last.resource.name.clone()),
@@ -217,8 +217,8 @@ pub(in engine::service) async fn page(
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, kind)): At<(TenantId, String)>,
-    Asked(wanted): Asked<ResourcesAsked>,
+    PathParams((tenant, kind)): PathParams<(TenantId, String)>,
+    QueryParams(wanted): QueryParams<ResourcesAsked>,
 ) -> Reply<AnyResourcePage> {
     page(&state, tenant, kind, wanted).await
 }
@@ -235,8 +235,8 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, kind, name)): At<(TenantId, String, String)>,
-    Asked(VersionAsked { version }): Asked<VersionAsked>,
+    PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
+    QueryParams(VersionAsked { version }): QueryParams<VersionAsked>,
 ) -> Result<([(HeaderName, String); 1], axum::Json<AnyResourceVersion>), Problem> {
     known(&kind)?;
     let resource = ResourceId { kind, name };
@@ -244,7 +244,7 @@ pub async fn get(
         Some(version) => Problem::not_found("unknown_version", format!("{resource} has had no version {version}")),
         None => Problem::not_found("unknown_resource", format!("there is no {resource}")),
     };
-    let found = state.ask(tenant, query::Resource { id: resource, version }).await?;
+    let found = state.query(tenant, query::Resource { id: resource, version }).await?;
     let shown: AnyResourceVersion = found.ok_or(unknown)?.into();
     let tag = format!("\"{}\"", shown.version);
     Ok(([(header::ETAG, tag)], axum::Json(shown)))
@@ -262,8 +262,8 @@ pub async fn get(
 pub async fn versions(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, kind, name)): At<(TenantId, String, String)>,
-    Asked(wanted): Asked<VersionsAsked>,
+    PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
+    QueryParams(wanted): QueryParams<VersionsAsked>,
 ) -> Reply<AnyResourceHistory> {
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
@@ -272,7 +272,7 @@ pub async fn versions(
         after: wanted.cursor.unwrap_or(0),
         limit,
     };
-    let versions = state.ask(tenant, question).await?;
+    let versions = state.query(tenant, question).await?;
     let next = versions.last().filter(|_| is_full(&versions, limit));
     Ok(axum::Json(AnyResourceHistory {
         next_cursor: next.map(|last| last.version),
@@ -307,7 +307,7 @@ async fn save(
     let identity = admin.within(tenant);
     let by = identity.principal();
     state
-        .act(&identity, key, Command::ChangeResources { changes, by, note })
+        .submit(&identity, key, Command::ChangeResources { changes, by, note })
         .await
 }
 
@@ -324,11 +324,11 @@ async fn save(
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, kind, name)): At<(TenantId, String, String)>,
-    Asked(Noted { note }): Asked<Noted>,
+    PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
+    QueryParams(Noted { note }): QueryParams<Noted>,
     headers: HeaderMap,
     key: RequestKey,
-    Tree(tree): Tree,
+    RawJsonBody(tree): RawJsonBody,
 ) -> Reply<ReceiptBody> {
     let content = Some(read(&state, known(&kind)?, &tree, "")?);
     let only_new = headers.get(header::IF_NONE_MATCH).is_some_and(|value| value == "*");
@@ -352,8 +352,8 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, kind, name)): At<(TenantId, String, String)>,
-    Asked(Noted { note }): Asked<Noted>,
+    PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
+    QueryParams(Noted { note }): QueryParams<Noted>,
     headers: HeaderMap,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
@@ -375,9 +375,9 @@ pub async fn remove(
 pub async fn change(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
-    Given(body): Given<ResourceChanges, TENANT_MAX_BYTES>,
+    JsonBody(body): JsonBody<ResourceChanges, TENANT_MAX_BYTES>,
 ) -> Reply<ReceiptBody> {
     let change = |(at, change): (usize, ResourceChangeBody)| {
         let kind = known(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;

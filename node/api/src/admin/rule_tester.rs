@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::service::availability::Availability;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply, query};
@@ -75,8 +75,8 @@ pub struct Trial {
 pub async fn try_out(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(wanted): Given<TrialWanted, POLICY_MAX_BYTES>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(wanted): JsonBody<TrialWanted, POLICY_MAX_BYTES>,
 ) -> Reply<Trial> {
     let (in_force, agents) = routing_config(&state, tenant).await?;
     let given: Option<Policy> = wanted.policy.map(Into::into);
@@ -106,7 +106,7 @@ pub async fn try_out(
         classification: Box::new(asks.clone()),
     };
     if asks.queues.iter().all(|queue| in_force.queues.contains_key(queue)) {
-        let newcomer = state.ask(tenant, question).await?;
+        let newcomer = state.query(tenant, question).await?;
         queue = newcomer.prospect.queue.or(queue);
         availability = Some(newcomer.into());
     }

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply, query};
 use policy::rules::{RuleError, check_all};
 use policy::settings::{RuleBody, RulesBody};
@@ -26,8 +26,12 @@ pub fn routes() -> OpenApiRouter<AppState> {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = RulesBody))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<RulesBody> {
-    let query::RuleSet { rules, fallback, .. } = state.ask(tenant, query::Rules).await?;
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<RulesBody> {
+    let query::RuleSet { rules, fallback, .. } = state.query(tenant, query::Rules).await?;
     Ok(axum::Json(RulesBody {
         rules: rules.iter().map(RuleBody::from).collect(),
         fallback: fallback.as_ref().map(Into::into),
@@ -44,9 +48,9 @@ pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
-    Given(RulesBody { rules, fallback }): Given<RulesBody>,
+    JsonBody(RulesBody { rules, fallback }): JsonBody<RulesBody>,
 ) -> Reply<PartSaved> {
     let rules: Vec<Rule> = rules.into_iter().map(Into::into).collect();
     let fallback = fallback.map(Into::into);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
 use engine::{AppState, Reply, query};
 use routing::command::Command;
@@ -41,7 +41,7 @@ pub struct SkillBody {
 }
 
 async fn skills(state: &AppState, tenant: TenantId) -> Result<BTreeMap<SkillName, String>, Problem> {
-    state.ask(tenant, query::Skills).await
+    state.query(tenant, query::Skills).await
 }
 
 /// All skills of a tenant.
@@ -50,7 +50,11 @@ async fn skills(state: &AppState, tenant: TenantId) -> Result<BTreeMap<SkillName
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = SkillList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<SkillList> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<SkillList> {
     let skills = skills(&state, tenant)
         .await?
         .into_iter()
@@ -68,7 +72,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, skill)): At<(TenantId, SkillName)>,
+    PathParams((tenant, skill)): PathParams<(TenantId, SkillName)>,
 ) -> Reply<SkillBody> {
     let description = skills(&state, tenant).await?.remove(&skill);
     let description = description.ok_or_else(|| Problem::not_found("unknown_skill", "there is no such skill"))?;
@@ -84,9 +88,9 @@ pub async fn get(
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, skill)): At<(TenantId, SkillName)>,
+    PathParams((tenant, skill)): PathParams<(TenantId, SkillName)>,
     key: RequestKey,
-    Given(SkillBody { description }): Given<SkillBody>,
+    JsonBody(SkillBody { description }): JsonBody<SkillBody>,
 ) -> Reply<PartSaved> {
     let part = Part::Skill(skill, description);
     policy_edit::save(&state, &admin.within(tenant), key, PartSaving::default(), part).await
@@ -101,10 +105,10 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, skill)): At<(TenantId, SkillName)>,
+    PathParams((tenant, skill)): PathParams<(TenantId, SkillName)>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     state
-        .act(&admin.within(tenant), key, Command::RemoveSkill { skill })
+        .submit(&admin.within(tenant), key, Command::RemoveSkill { skill })
         .await
 }

@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use cluster::state_machine::ShardId;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given, unknown_tenant};
-use engine::metadata::TenantPlace;
+use engine::http::input::{JsonBody, PathParams, unknown_tenant};
+use engine::metadata::TenantRecord;
 use engine::store::tables;
 use engine::{AppState, Reply};
 use routing::ids::TenantId;
@@ -38,8 +38,8 @@ pub struct Tenant {
     pub shard: u32,
 }
 
-impl From<&TenantPlace> for Tenant {
-    fn from(place: &TenantPlace) -> Self {
+impl From<&TenantRecord> for Tenant {
+    fn from(place: &TenantRecord) -> Self {
         Self {
             id: place.tenant,
             name: place.name.clone(),
@@ -58,7 +58,7 @@ pub struct TenantList {
 /// Every tenant, as this node's copy of the directory has it.
 #[utoipa::path(get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)))]
 pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<TenantList> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     let tenants = directory.tenants.values().map(Tenant::from).collect();
     Ok(axum::Json(TenantList { tenants }))
 }
@@ -69,8 +69,12 @@ pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<Tena
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Tenant))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Tenant> {
-    let directory = state.backend.directory();
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<Tenant> {
+    let directory = state.backend.metadata();
     let place = directory.tenants.get(&tenant).ok_or_else(unknown)?;
     Ok(axum::Json(place.into()))
 }
@@ -117,10 +121,14 @@ pub struct Kept {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = DiskUse))
 )]
-pub async fn disk(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<DiskUse> {
+pub async fn disk(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<DiskUse> {
     let place = state
         .backend
-        .directory()
+        .metadata()
         .tenants
         .get(&tenant)
         .cloned()
@@ -169,8 +177,8 @@ pub struct TenantBody {
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Given(TenantBody { name }): Given<TenantBody>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(TenantBody { name }): JsonBody<TenantBody>,
 ) -> Result<StatusCode, Problem> {
     if name.is_empty() || name.len() > NAME_MAX_BYTES {
         return Err(Problem::invalid(

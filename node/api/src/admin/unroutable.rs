@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, ConversationFilter};
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
@@ -15,7 +15,7 @@ use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, TenantId};
 use routing::settings::Policy;
-use runtime::limits::{STRANDED_LOOK_MAX, TENANT_MAX_BYTES};
+use runtime::limits::{TENANT_MAX_BYTES, UNROUTABLE_SCAN_MAX};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -55,8 +55,8 @@ pub struct StrandedList {
 pub async fn look(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(WouldBe { policy, agents }): Given<WouldBe, TENANT_MAX_BYTES>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(WouldBe { policy, agents }): JsonBody<WouldBe, TENANT_MAX_BYTES>,
 ) -> Reply<StrandedList> {
     let (before, there) = routing_config(&state, tenant).await?;
     let policy: Policy = policy.into();
@@ -90,19 +90,19 @@ pub(super) async fn refuse(
     Err(Problem::new(StatusCode::CONFLICT, "would_strand", detail))
 }
 
-/// Who waits, the oldest conversations first; at most [`STRANDED_LOOK_MAX`] of a queue.
+/// Who waits, the oldest conversations first; at most [`UNROUTABLE_SCAN_MAX`] of a queue.
 async fn waiting(state: &AppState, tenant: TenantId) -> Result<Vec<ConversationView>, Problem> {
-    let queues = state.ask(tenant, query::Queues).await?;
+    let queues = state.query(tenant, query::Queues).await?;
     let mut waiting = Vec::new();
     for queue in queues.iter().filter(|queue| queue.waiting > 0) {
         let (mut after, mut seen) = (None, 0);
-        while seen < STRANDED_LOOK_MAX {
+        while seen < UNROUTABLE_SCAN_MAX {
             let question = query::Conversations {
                 filter: ConversationFilter::Queue(queue.queue),
                 after,
                 limit: PAGE_MAX,
             };
-            let page = state.ask(tenant, question).await?;
+            let page = state.query(tenant, question).await?;
             let full = page.len() == PAGE_MAX;
             (after, seen) = (page.last().map(|view| view.conversation), seen + page.len());
             waiting.extend(page);

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use engine::feedback::{self, Heard};
+use engine::feedback::{self, FeedbackRow};
 use engine::http::input::moment;
-use engine::reports::{Grouping, ReportQuestion, within};
+use engine::reports::{Grouping, ReportQuery, within};
 use engine::{AppState, Reply, query};
 use routing::customers::Verdict;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
@@ -119,7 +119,7 @@ pub struct FeedbackBody {
 
 impl FeedbackFigures {
     /// Rows of one conversation come one after another.
-    fn add(&mut self, heard: &Heard) {
+    fn add(&mut self, heard: &FeedbackRow) {
         match &heard.feedback.verdict {
             Verdict::Opinion { rating, nps, .. } => {
                 self.ratings += u64::from(rating.is_some());
@@ -156,7 +156,7 @@ fn or_empty(key: Option<impl ToString>) -> String {
 }
 
 impl FeedbackBody {
-    fn add(&mut self, heard: Heard, wanted: &FeedbackWanted) {
+    fn add(&mut self, heard: FeedbackRow, wanted: &FeedbackWanted) {
         let lines = match wanted.by.unwrap_or_default() {
             FeedbackBy::Queue => vec![or_empty(heard.queue)],
             FeedbackBy::Channel => vec![heard.channel.0.clone()],
@@ -197,7 +197,7 @@ impl FeedbackBody {
 pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackWanted) -> Reply<FeedbackBody> {
     let past = Past::new(state, tenant, (wanted.from_ms, wanted.until_ms), FEEDBACK_HOURS_MAX)?;
     let (mut body, mut read) = (FeedbackBody::default(), 0);
-    let take = |heard: Heard| {
+    let take = |heard: FeedbackRow| {
         read += 1;
         if past.has(heard.started_at_ms) {
             body.add(heard, &wanted);
@@ -232,7 +232,7 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackW
 
 /// How many were answered, by the lines that have any.
 async fn answered(past: &Past<'_>, by: Option<FeedbackBy>) -> Result<BTreeMap<String, u64>, Problem> {
-    let question = ReportQuestion {
+    let question = ReportQuery {
         from_ms: past.from_ms,
         until_ms: past.until_ms,
         by: Grouping {
@@ -241,9 +241,9 @@ async fn answered(past: &Past<'_>, by: Option<FeedbackBy>) -> Result<BTreeMap<St
             agent: by == Some(FeedbackBy::Agent),
             channel: by == Some(FeedbackBy::Channel),
         },
-        ..ReportQuestion::default()
+        ..ReportQuery::default()
     };
-    let lines = past.state.ask(past.tenant, query::Report(question)).await?;
+    let lines = past.state.query(past.tenant, query::Report(question)).await?;
     let lines = lines.into_iter().map(|line| {
         let channel = line.key.channel.map(|channel| channel.0);
         let key = [

@@ -71,7 +71,7 @@ impl<'a> Past<'a> {
     ) -> Result<BTreeMap<ConversationId, T>, Problem> {
         let (mut all, mut after) = (BTreeMap::new(), None);
         loop {
-            let page = self.state.ask(self.tenant, page_after(after)).await?;
+            let page = self.state.query(self.tenant, page_after(after)).await?;
             after = page.last().map(|view| view.conversation);
             let is_last = !is_full(&page, PAGE_MAX) || after >= Some(self.ids().1);
             let page = page.into_iter().filter(|view| self.has(view.started_at_ms));
@@ -94,7 +94,7 @@ impl<'a> Past<'a> {
                 until_ms,
                 limit,
             };
-            let page = self.state.ask(self.tenant, question).await?;
+            let page = self.state.query(self.tenant, question).await?;
             // A page may end within a millisecond; the next has all of that one, if it fits.
             from_ms = page.get(PAGE_MAX - 1).map_or(until_ms, |last| last.1.max(from_ms + 1));
             for change in page.into_iter().filter(|change| change.1 < from_ms) {

@@ -154,7 +154,7 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: ReplayWan
 }
 
 async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
-    let query::TenantSettings { policy, agents } = past.state.ask(past.tenant, query::Settings).await?;
+    let query::TenantSettings { policy, agents } = past.state.query(past.tenant, query::Settings).await?;
     let mut conversations = Vec::new();
     for (id, view) in past
         .conversations(|after| past.closed(after), REPLAY_CONVERSATIONS_MAX, Some)

@@ -3,13 +3,13 @@
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::reports::wallboard::{Board, BoardAgent, BoardCounts, BoardWaiting};
+use engine::reports::wallboard::{BoardAgent, BoardCounts, BoardWaiting, WallboardSnapshot};
 use engine::{AppState, query};
 use routing::ids::{ConversationId, QueueId, TenantId};
 use routing::report::Figures;
 use runtime::cache::TtlCache;
 use runtime::clock::now_ms;
-use runtime::limits::BOARD_KEPT_FOR;
+use runtime::limits::WALLBOARD_CACHE_TTL;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -86,7 +86,7 @@ impl From<&Figures> for BoardFigures {
 }
 
 impl BoardBody {
-    fn of(board: Board, nodes: Vec<String>) -> Self {
+    fn of(board: WallboardSnapshot, nodes: Vec<String>) -> Self {
         let queues = board.live.queues.into_iter().zip(board.queues);
         let queues = queues.map(|(lately, queue)| BoardQueue {
             id: lately.queue,
@@ -117,7 +117,7 @@ pub struct Boards(TtlCache<TenantId, Bytes>);
 
 impl Default for Boards {
     fn default() -> Self {
-        Self(TtlCache::new(BOARD_KEPT_FOR))
+        Self(TtlCache::new(WALLBOARD_CACHE_TTL))
     }
 }
 
@@ -131,8 +131,8 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Respons
 }
 
 async fn load(state: &AppState, tenant: TenantId) -> Result<Bytes, Problem> {
-    let board = state.ask(tenant, query::Wallboard { now_ms: now_ms() }).await?;
-    let body = BoardBody::of(*board, state.backend.directory().nodes.values().cloned().collect());
+    let board = state.query(tenant, query::Wallboard { now_ms: now_ms() }).await?;
+    let body = BoardBody::of(*board, state.backend.metadata().nodes.values().cloned().collect());
     let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
     Ok(json.into())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::service::commands::Core;
+use engine::service::commands::CommandExecutor;
 use engine::service::message_text::{RICH, text_and_choices};
 use engine::{AppState, query};
 use policy::language::{detect, folded, is_code};
@@ -129,7 +129,11 @@ pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
 }
 
 /// The last entries, up to where the view is.
-pub(crate) async fn recent(core: &dyn Core, tenant: TenantId, view: &ConversationView) -> Result<Vec<Entry>, Problem> {
+pub(crate) async fn recent(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    view: &ConversationView,
+) -> Result<Vec<Entry>, Problem> {
     let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT as u64));
     while after < view.last_seq {
         let question = query::Entries {
@@ -191,7 +195,7 @@ pub(super) async fn serve(
     conversation: ConversationId,
 ) -> Result<Option<Duration>, Problem> {
     let core = &*state.backend;
-    let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
+    let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
         return Err(Problem::no_such_conversation());
     };
     let (epoch, is_its) = (view.epoch, view.agent == Some(agent));
@@ -283,7 +287,7 @@ async fn follow(
     };
     let resource = id_of::<Flow>(&name);
     let found = state
-        .ask(talk.tenant, query::Resource { id: resource, version })
+        .query(talk.tenant, query::Resource { id: resource, version })
         .await?;
     // The bot may be a member of the same queue, and must not count as its staff.
     let question = query::Availability {
@@ -295,7 +299,7 @@ async fn follow(
             ..Classification::default()
         }),
     };
-    let people = state.ask(talk.tenant, question).await?;
+    let people = state.query(talk.tenant, question).await?;
     let read = found.and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
     let Some((version, flow)) = read else {
         return Ok(Err(format!("the flow `{name}` is gone")));

@@ -89,14 +89,14 @@ pub(super) async fn ask(
     let Some(to) = reply.hand_over else { return Ok(Ok(())) };
     let (mut queue, mut agent) = (bot.handoff_queue, None);
     if let Some(name) = to.queue {
-        let all = state.ask(tenant, query::Queues).await?;
+        let all = state.query(tenant, query::Queues).await?;
         match all.iter().find(|one| one.settings.name == name) {
             Some(found) => queue = found.queue,
             None => return Ok(Err(format!("the bot names a queue `{name}`, and there is none"))),
         }
     }
     if let Some(name) = to.agent {
-        let found = state.ask(tenant, query::AgentByName(name)).await?;
+        let found = state.query(tenant, query::AgentByName(name)).await?;
         agent = found.map(|found| found.agent);
     }
     talk.moves.then = Then::HandOver { queue, agent };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
-use engine::service::commands::{Continues, Core, Start};
+use engine::service::commands::{CommandExecutor, ContinueTarget, Start};
 use policy::language::detect;
 use protocol::attribute::origin::for_rules;
 use routing::event::ConversationView;
@@ -111,8 +111,8 @@ impl Helper<'_> {
         let all = self.core.query(self.tenant, question).await?;
         let mut open = all.into_iter().rev().filter(|one| one.ended_at_ms.is_none());
         Ok(open.find(|one| match continues {
-            Continues::Thread(id) => one.conversation == id,
-            Continues::Last => one.channel == start.channel,
+            ContinueTarget::Thread(id) => one.conversation == id,
+            ContinueTarget::Last => one.channel == start.channel,
         }))
     }
 
@@ -206,7 +206,7 @@ pub(crate) struct ModelLabeler;
 impl Labeler for ModelLabeler {
     async fn label(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
@@ -219,7 +219,7 @@ impl Labeler for ModelLabeler {
 
     fn escalate(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,

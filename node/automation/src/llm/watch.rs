@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engine::actors::effect::{EffectError, Effects};
 use engine::actors::sink::{Sink, Subscription};
-use engine::service::commands::Core;
+use engine::service::commands::CommandExecutor;
 use engine::{counters, query};
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};
@@ -45,7 +45,7 @@ struct Due {
 
 /// The sink for assistants. Model calls for a conversation run in its actor.
 pub struct Assistants {
-    pub core: Arc<dyn Core>,
+    pub core: Arc<dyn CommandExecutor>,
 }
 
 #[async_trait]
@@ -203,7 +203,9 @@ impl Helper<'_> {
 
     /// Whether it mattered how they feel.
     async fn feel(&self, view: &ConversationView, messages: &[Entry]) -> Result<bool, Problem> {
-        let owner = view.agent.and_then(|agent| self.core.settings_of(self.tenant, agent));
+        let owner = view
+            .agent
+            .and_then(|agent| self.core.agent_settings(self.tenant, agent));
         // With a person, a priority decides nothing.
         let matters = view.ended_at_ms.is_none()
             && (matches!(view.phase, Phase::Waiting | Phase::Offered) || owner.is_some_and(|owner| owner.is_bot()));

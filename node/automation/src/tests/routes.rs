@@ -6,9 +6,9 @@ use axum::routing::post;
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{OURS, Rig, agent, customer, supervisor};
+use testing::{OURS, TestNode, agent, customer, supervisor};
 
-async fn put(rig: &Rig, kind: &str, name: &str, resource: Value) {
+async fn put(rig: &TestNode, kind: &str, name: &str, resource: Value) {
     let changes = json!({ "changes": [{ "kind": kind, "name": name, "resource": resource }] });
     rig.admin("POST", &format!("/v1/admin/tenants/{OURS}/resources"), Some(changes))
         .await
@@ -21,7 +21,7 @@ fn day() -> u64 {
 }
 
 /// A model that says these things one after the other, and then nothing ever. What it was asked.
-async fn model(rig: &Rig, answers: &'static [&'static str]) -> Arc<Mutex<Vec<String>>> {
+async fn model(rig: &TestNode, answers: &'static [&'static str]) -> Arc<Mutex<Vec<String>>> {
     let asked = Arc::new(Mutex::new(Vec::new()));
     let kept = asked.clone();
     let answer = move |body: String| async move {
@@ -46,11 +46,11 @@ async fn model(rig: &Rig, answers: &'static [&'static str]) -> Arc<Mutex<Vec<Str
 }
 
 /// As staff sees it. The same customer twice is a retry.
-async fn begin(rig: &Rig, who: &str, text: &str) -> Value {
+async fn begin(rig: &TestNode, who: &str, text: &str) -> Value {
     let body = json!({ "channel": "web_chat", "message": { "text": text } }).to_string();
-    let mut request = Rig::request("POST", "/v1/conversations", Some(&customer(who)), Some(body));
+    let mut request = TestNode::request("POST", "/v1/conversations", Some(&customer(who)), Some(body));
     request.headers_mut().insert("idempotency-key", "1-1".parse().unwrap());
-    let begun = Rig::send(&rig.public, request).await;
+    let begun = TestNode::send(&rig.public, request).await;
     assert!(begun.status.is_success() && !begun.text.contains("staff."), "{begun:?}");
     rig.get(begun.header("location").unwrap(), &supervisor()).await.ok()
 }
@@ -211,7 +211,7 @@ async fn articles_need_no_model_and_internal_ones_stay_inside() {
 }
 
 /// The last turn.
-async fn tried(rig: &Rig, steps: &Value, said: &[&str]) -> Value {
+async fn tried(rig: &TestNode, steps: &Value, said: &[&str]) -> Value {
     let mut last = json!({ "attributes": { "staff.risk": "high" } });
     for text in said {
         let trial = json!({ "flow": { "steps": steps }, "text": text, "flow_state": last["flow_state"], "attributes": last["attributes"] });

@@ -43,7 +43,7 @@ pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
             continue;
         }
         let status = state.backend.status();
-        let directory = state.backend.directory();
+        let directory = state.backend.metadata();
         let leads = |one: &TenantMailbox| {
             let shard = directory.shard_of(one.tenant);
             let mut shards = status.shards.iter();

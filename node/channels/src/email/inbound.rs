@@ -52,7 +52,7 @@ impl MailboxCache {
 
     async fn load(state: &AppState) -> Result<ByAddress, Problem> {
         let mut boxes = HashMap::new();
-        let mut tenants: Vec<TenantId> = state.backend.directory().tenants.keys().copied().collect();
+        let mut tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
         tenants.sort_unstable();
         for tenant in tenants {
             for resource in resources_of(&*state.backend, tenant, ChannelAccount::KIND).await? {

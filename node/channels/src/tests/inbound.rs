@@ -1,7 +1,7 @@
 //! Messages from asynchronous channels are always accepted, and a channel that no agent takes is reported.
 
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, Rig, customer, supervisor};
+use testing::{AIKO, OURS, QUEUE, TestNode, customer, supervisor};
 
 use crate::email::inbound::{Intake, MailboxCache, TenantMailbox, take};
 
@@ -9,16 +9,16 @@ fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/{rest}")
 }
 
-async fn put(rig: &Rig, rest: &str, body: Value) {
+async fn put(rig: &TestNode, rest: &str, body: Value) {
     rig.admin("PUT", &path(rest), Some(body)).await.ok();
 }
 
-async fn get(rig: &Rig, rest: &str) -> Value {
+async fn get(rig: &TestNode, rest: &str) -> Value {
     rig.admin("GET", &path(rest), None).await.ok()
 }
 
 /// Returns a tenant with an SMS account and a mailbox. Its only agent takes `web_chat` alone.
-async fn with_accounts() -> Rig {
+async fn with_accounts() -> TestNode {
     let rig = crate::tests::rig().await;
     put(&rig, "resources/secret/key", json!({"value": "ours"})).await;
     let sms = json!({"channel": "sms", "http": {
@@ -52,10 +52,10 @@ async fn a_new_mailbox_is_known_at_once() {
 }
 
 /// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.
-async fn both_are_queued(rig: &Rig, sender: &str) {
+async fn both_are_queued(rig: &TestNode, sender: &str) {
     let before = waiting(rig).await;
     let url = format!("/v1/channels/{OURS}/texts?key=ours&id={sender}&from={sender}&text=hello");
-    let got = Rig::send(&rig.public, Rig::request("GET", &url, None, None)).await;
+    let got = TestNode::send(&rig.public, TestNode::request("GET", &url, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 
     // LMTP and IMAP both deliver through `take`.
@@ -75,13 +75,13 @@ async fn both_are_queued(rig: &Rig, sender: &str) {
     assert_eq!(waiting(rig).await, before + 2);
 }
 
-async fn waiting(rig: &Rig) -> usize {
+async fn waiting(rig: &TestNode) -> usize {
     let page = rig.get("/v1/conversations", &supervisor()).await.ok();
     let all = page["conversations"].as_array().unwrap();
     all.iter().filter(|one| one["phase"] == "waiting").count()
 }
 
-async fn chat_refusal(rig: &Rig) -> String {
+async fn chat_refusal(rig: &TestNode) -> String {
     let start = json!({"channel": "web_chat"});
     let got = rig.post("/v1/conversations", &customer("zoe"), start).await;
     got.problem().1.to_owned()

@@ -3,14 +3,14 @@
 use routing::channels::{Fate, Reach, Route, Sent, provider_id};
 use routing::command::Command;
 use serde_json::{Value, json};
-use testing::{AIKO, Got, OURS, Rig, agent, customer, supervisor};
+use testing::{AIKO, OURS, TestNode, TestResponse, agent, customer, supervisor};
 
-async fn put(rig: &Rig, resource: &str, body: Value) {
+async fn put(rig: &TestNode, resource: &str, body: Value) {
     let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
     rig.admin("PUT", &path, Some(body)).await.ok();
 }
 
-async fn delete(rig: &Rig, resource: &str) {
+async fn delete(rig: &TestNode, resource: &str) {
     let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
     rig.admin("DELETE", &path, None).await.ok();
 }
@@ -20,7 +20,7 @@ fn mailbox(paused: bool) -> Value {
 }
 
 /// Adds the account `gateway`, which knows customers by their Japanese phone numbers.
-async fn add_gateway(rig: &Rig, channel: &str) {
+async fn add_gateway(rig: &TestNode, channel: &str) {
     put(rig, "secret/key", json!({"value": "ours"})).await;
     let gateway = json!({"channel": channel, "http": {
         "secrets": {"key": "key"}, "country": "81",
@@ -32,25 +32,25 @@ async fn add_gateway(rig: &Rig, channel: &str) {
     put(rig, "channel/gateway", gateway).await;
 }
 
-async fn gateway_calls(rig: &Rig, query: &str) {
+async fn gateway_calls(rig: &TestNode, query: &str) {
     let path = format!("/v1/channels/{OURS}/gateway?key=ours&{query}");
-    let got = Rig::send(&rig.public, Rig::request("GET", &path, None, None)).await;
+    let got = TestNode::send(&rig.public, TestNode::request("GET", &path, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 }
 
-async fn start(rig: &Rig, channel: &str, customer: &str, mut body: Value) -> Got {
+async fn start(rig: &TestNode, channel: &str, customer: &str, mut body: Value) -> TestResponse {
     body["channel"] = json!(channel);
     body["customer"] = json!(customer);
     body["message"] = json!({"text": "It is ready."});
     rig.post("/v1/conversations", &agent("aiko"), body).await
 }
 
-fn id_of(started: Got) -> String {
+fn id_of(started: TestResponse) -> String {
     started.ok()["receipt"]["conversation"].as_str().unwrap().to_owned()
 }
 
 /// Returns `account address` if the entry is waiting to be sent.
-fn unsent(rig: &Rig, conversation: &str, seq: u64) -> Option<String> {
+fn unsent(rig: &TestNode, conversation: &str, seq: u64) -> Option<String> {
     let state = rig.node.state.read();
     match state.tenant(OURS).unwrap().route(conversation.parse().unwrap(), seq) {
         Route::Unsent(Reach { account, address }) => Some(format!("{account} {address}")),
@@ -58,14 +58,14 @@ fn unsent(rig: &Rig, conversation: &str, seq: u64) -> Option<String> {
     }
 }
 
-async fn contents(rig: &Rig, conversation: &str) -> Vec<Value> {
+async fn contents(rig: &TestNode, conversation: &str) -> Vec<Value> {
     let path = format!("/v1/conversations/{conversation}/entries");
     let page = rig.get(&path, &supervisor()).await.ok();
     let entries = page["entries"].as_array().unwrap().iter();
     entries.map(|entry| entry["content"].clone()).collect()
 }
 
-async fn add_address(rig: &Rig, customer: &str, channel: &str, address: &str) {
+async fn add_address(rig: &TestNode, customer: &str, channel: &str, address: &str) {
     let news = json!({"add_addresses": [{"channel": channel, "address": address}]});
     let path = format!("/v1/customers/{customer}");
     rig.call("PATCH", &path, &supervisor(), news).await.ok();

@@ -4,11 +4,11 @@ use axum::body::Body;
 use axum::http::Request;
 use engine::service::auth::origin_in;
 use serde_json::{Value, json};
-use testing::{Got, OURS, Rig};
+use testing::{OURS, TestNode, TestResponse};
 
 const SHOP: &str = "https://shop.example";
 
-async fn ask(rig: &Rig, method: &str, name: &str, origin: &str, body: Value) -> Got {
+async fn ask(rig: &TestNode, method: &str, name: &str, origin: &str, body: Value) -> TestResponse {
     let path = format!("/v1/widgets/{OURS}/{name}");
     let request = Request::builder().method(method).uri(path).header("origin", origin);
     let request = request.header("content-type", "application/json");
@@ -17,7 +17,7 @@ async fn ask(rig: &Rig, method: &str, name: &str, origin: &str, body: Value) -> 
     } else {
         Body::from(body.to_string())
     };
-    Rig::send(&rig.public, request.body(body).unwrap()).await
+    TestNode::send(&rig.public, request.body(body).unwrap()).await
 }
 
 #[tokio::test]

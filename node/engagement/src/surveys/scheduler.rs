@@ -62,7 +62,7 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
     let Some(sender) = Sender::load(state, tenant, &name).await?.map(Arc::new) else {
         return Ok(());
     };
-    let Some(checkpoint) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
+    let Some(checkpoint) = state.query(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
         return Ok(());
     };
     let mut revision = checkpoint.revision;
@@ -140,7 +140,9 @@ async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Res
     let (mut since_ms, mut after) = (None, 0);
     loop {
         let (id, limit) = (id_of::<Survey>(name), PAGE);
-        let versions = state.ask(tenant, query::ResourceVersions { id, after, limit }).await?;
+        let versions = state
+            .query(tenant, query::ResourceVersions { id, after, limit })
+            .await?;
         for one in &versions {
             let said = one
                 .body
@@ -215,7 +217,7 @@ impl Sender {
     /// `None`: this customer is not asked, or cannot be reached.
     async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
         let (state, tenant) = (&self.state, self.tenant);
-        let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
+        let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
         };
         // What was opened again has another end to come.
@@ -243,7 +245,7 @@ impl Sender {
             conversation,
             survey,
         };
-        let first_node = || state.backend.directory().nodes.values().next().cloned();
+        let first_node = || state.backend.metadata().nodes.values().next().cloned();
         let site = self.later.base_url.clone().or_else(first_node).unwrap_or_default();
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
         let mut values = template_values(&self.campaign, &customer, link);

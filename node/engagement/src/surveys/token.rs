@@ -28,7 +28,7 @@ impl Ticket {
     /// In Base64 for URLs: signature, tenant, conversation, name.
     pub(crate) async fn signed(&self, state: &AppState) -> Result<String, Problem> {
         let Some(key) = state
-            .ask(self.tenant, query::ConversationKey(self.conversation))
+            .query(self.tenant, query::ConversationKey(self.conversation))
             .await?
         else {
             return Err(unknown());
@@ -42,7 +42,7 @@ impl Ticket {
 
     /// What [`Self::signed`] has made.
     pub(crate) async fn verified(state: &AppState, text: &str) -> Result<Self, Problem> {
-        let is_known = |ticket: &Self| state.backend.directory().tenants.contains_key(&ticket.tenant);
+        let is_known = |ticket: &Self| state.backend.metadata().tenants.contains_key(&ticket.tenant);
         let ticket = Self::claimed(text).filter(is_known).ok_or_else(unknown)?;
         let is_ours = ticket.signed(state).await?.as_bytes().ct_eq(text.as_bytes());
         bool::from(is_ours).then_some(ticket).ok_or_else(unknown)

@@ -7,10 +7,10 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{Got, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{OURS, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
 
-impl Rig {
-    async fn resource(&self, kind: &str, name: &str, said: Value) -> Got {
+impl TestNode {
+    async fn resource(&self, kind: &str, name: &str, said: Value) -> TestResponse {
         let path = format!("/v1/admin/tenants/{OURS}/resources/{kind}/{name}");
         self.admin("PUT", &path, Some(said)).await
     }
@@ -37,7 +37,7 @@ impl Rig {
 async fn a_driver_takes_part_by_a_channel() {
     let rig = crate::tests::rig().await;
     rig.with_pigeons().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let participants = format!("{path}/external-participants");
     let driver = json!({"name": "driver", "at": {"account": "pigeon", "address": "090-1234-5678"}});
@@ -111,7 +111,7 @@ async fn a_shop_shows_orders_and_takes_notes() {
     let wrong = json!({"lookup": {"url": "'x'", "cards": "anser.orders"}});
     assert_eq!(rig.resource("integration", "wrong", wrong).await.status, 422);
 
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}/system");
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
@@ -211,7 +211,7 @@ async fn a_text_message_is_counted_before_it_is_sent() {
 #[tokio::test]
 async fn a_conversation_is_mailed_to_its_customer() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let note = json!({"body": {"text": "between us"}});
     rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();

@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{AIKO, OURS, QUEUE, TestNode, agent, customer, supervisor};
 
 const DAY_MS: u64 = 86_400_000;
 
 /// Ann's conversation, which aiko has answered and closed so long ago; and where its survey is answered.
-async fn served(ago_ms: u64) -> (Rig, String, String) {
+async fn served(ago_ms: u64) -> (TestNode, String, String) {
     let rig = crate::tests::rig().await;
     rig.node.began_ms.store(now_ms() - ago_ms, Ordering::Relaxed);
     let questions =
@@ -18,7 +18,7 @@ async fn served(ago_ms: u64) -> (Rig, String, String) {
     rig.admin("PUT", &path, Some(json!({"questions": questions})))
         .await
         .ok();
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let its = |what: &str| format!("/v1/conversations/{id}/{what}");
     rig.post(&its("messages"), &agent("aiko"), json!({"body": {"text": "Yes."}}))
         .await
@@ -29,7 +29,7 @@ async fn served(ago_ms: u64) -> (Rig, String, String) {
     (rig, id, path)
 }
 
-async fn report(rig: &Rig, by: &str) -> Value {
+async fn report(rig: &TestNode, by: &str) -> Value {
     let (from_ms, until_ms) = (now_ms() - DAY_MS, now_ms() + DAY_MS);
     let path = format!("/v1/reports/feedback?from_ms={from_ms}&until_ms={until_ms}&by={by}");
     rig.get(&path, &supervisor()).await.ok()

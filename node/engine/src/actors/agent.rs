@@ -22,7 +22,7 @@ pub const ACTOR_TYPE: &str = "agent";
 /// How long the last connection may be gone before the lease begins to run: a page reload is no loss.
 const CONNECTION_GRACE: Duration = Duration::from_secs(1);
 /// The same for an agent whom a new leader finds signed in: time for every node to say who is connected.
-const REIGN_GRACE: Duration = Duration::from_secs(6);
+const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 
 /// Messages of the actor.
 #[derive(Debug)]
@@ -130,7 +130,7 @@ impl Actor for Agent {
     async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Connected, ActorProcessingErr> {
         let mut state = Connected::default();
         // A new leader gives every signed-in agent a fresh lease.
-        self.start_grace(REIGN_GRACE, &myself, &mut state);
+        self.start_grace(NEW_TERM_GRACE, &myself, &mut state);
         Ok(state)
     }
 

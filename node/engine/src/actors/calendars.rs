@@ -15,7 +15,7 @@ use routing::ids::{CalendarId, Millis, TenantId};
 use routing::settings::{Calendar, RoutingSettings};
 use routing::state::State;
 use runtime::clock::now_ms;
-use runtime::limits::CALENDAR_LOOK;
+use runtime::limits::CALENDAR_POLL_INTERVAL;
 
 use super::supervisor::LeaderContext;
 
@@ -37,7 +37,7 @@ pub async fn keep(leader: Arc<LeaderContext>) {
                 }
             }
         }
-        tokio::time::sleep(CALENDAR_LOOK).await;
+        tokio::time::sleep(CALENDAR_POLL_INTERVAL).await;
     }
 }
 

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use routing::event::{Event, TenantEvent};
 use routing::ids::{ConversationId, TenantId};
 use routing::resources::ResourceId;
-use runtime::keyed_mutex::OneAtATime;
+use runtime::keyed_mutex::KeyedMutex;
 use runtime::metrics;
 use runtime::workers::RestartPolicy;
 use tokio::sync::broadcast::error::RecvError;
@@ -37,16 +37,16 @@ pub struct Consumer {
     leader: Arc<LeaderContext>,
     supervisor: Mailbox<SupervisorMessage>,
     sinks: Sinks,
-    directory_changes: watch::Receiver<()>,
+    metadata_changes: watch::Receiver<()>,
     batches: broadcast::Sender<Arc<EventBatch>>,
     /// Tenants with a running subscription. Events of other tenants never reach the consumer, except changes to resources.
     subscribed: Mutex<BTreeSet<TenantId>>,
     /// Makes a subscription wait for its predecessor, which may still be finishing a delivery.
-    exclusive: OneAtATime<(TenantId, ResourceId)>,
+    exclusive: KeyedMutex<(TenantId, ResourceId)>,
 }
 
 /// The subscriptions of one tenant.
-struct Subscriptions {
+struct TenantSubscriptions {
     running: HashMap<ResourceId, Running>,
     changes: broadcast::Sender<Changes>,
 }
@@ -58,7 +58,7 @@ struct Running {
     _stop: DropGuard,
 }
 
-type Tenants = HashMap<TenantId, Subscriptions>;
+type Tenants = HashMap<TenantId, TenantSubscriptions>;
 
 impl Consumer {
     /// Starts the consumer as a worker that stops with the term.
@@ -71,10 +71,10 @@ impl Consumer {
             leader,
             supervisor,
             sinks: shard.sinks.clone(),
-            directory_changes: shard.directory_changes.clone(),
+            metadata_changes: shard.metadata_changes.clone(),
             batches: broadcast::Sender::new(BATCHES_MAX),
             subscribed: Mutex::default(),
-            exclusive: OneAtATime::new(),
+            exclusive: KeyedMutex::new(),
         });
         let worker = consumer.clone();
         consumer
@@ -99,7 +99,7 @@ impl Consumer {
         // Subscribe before reading the state, so that no change falls between the two.
         let mut batches = self.batches.subscribe();
         let mut tenants = Tenants::new();
-        let mut directory_changes = self.directory_changes.clone();
+        let mut metadata_changes = self.metadata_changes.clone();
         self.resynchronize(&mut tenants).await;
         loop {
             tokio::select! {
@@ -114,7 +114,7 @@ impl Consumer {
                     }
                 }
                 // The directory records which agents are disabled.
-                Ok(()) = directory_changes.changed() => {
+                Ok(()) = metadata_changes.changed() => {
                     for tenant in tenants.keys() {
                         self.notify(*tenant, Changes::default(), &tenants);
                     }
@@ -177,7 +177,7 @@ impl Consumer {
         }
         // Before any subscription reads the state, so that it is notified of every later event.
         self.subscribed.lock().insert(tenant);
-        let subscriptions = tenants.entry(tenant).or_insert_with(|| Subscriptions {
+        let subscriptions = tenants.entry(tenant).or_insert_with(|| TenantSubscriptions {
             running: HashMap::new(),
             changes: broadcast::Sender::new(CHANGES_MAX),
         });

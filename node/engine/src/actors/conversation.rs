@@ -120,7 +120,7 @@ impl Conversation {
         } else if before > 0 {
             Self::start_grace(myself, state);
         }
-        self.say_when_idle(state);
+        self.report_if_idle(state);
     }
 
     fn start_grace(myself: &ActorRef<Posted<ConversationMessage>>, state: &mut ConversationState) {
@@ -194,7 +194,7 @@ impl Conversation {
     }
 
     /// Nobody listens and nothing is driven: the supervisor may end this actor.
-    fn say_when_idle(&self, state: &ConversationState) {
+    fn report_if_idle(&self, state: &ConversationState) {
         let has_effects = !state.effects.is_empty() || state.linger.is_some();
         if !has_effects && state.nodes.is_empty() && !self.customer_seen.load(Ordering::Relaxed) {
             // A full mailbox only delays the end.
@@ -236,7 +236,7 @@ impl Actor for Conversation {
             ConversationMessage::EffectDone(destination) => Self::effect_done(&destination, &myself, state),
             ConversationMessage::LingerOver => {
                 state.linger = None;
-                self.say_when_idle(state);
+                self.report_if_idle(state);
             }
             ConversationMessage::Typing(who, typing) => {
                 let what = WirePushKind::Typing(self.conversation, who, typing);
@@ -263,7 +263,7 @@ impl Actor for Conversation {
                             conversation: self.conversation,
                         },
                     );
-                    self.say_when_idle(state);
+                    self.report_if_idle(state);
                 }
             }
         }

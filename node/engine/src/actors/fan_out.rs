@@ -14,7 +14,7 @@ use cluster::transport::NodeId;
 use parking_lot::Mutex;
 
 use crate::rpc::{PUSHES, PushHead, WirePush, WirePushRef};
-use crate::subscriptions::Hub;
+use crate::subscriptions::Subscriptions;
 
 /// A frame with so much in it is sent without waiting for more.
 const FRAME_FULL_BYTES: usize = 256 << 10;
@@ -24,7 +24,7 @@ const OWN_FULL: usize = 1_024;
 /// One term's pushes of one shard.
 pub struct FanOut {
     shards: Shards,
-    hub: Hub,
+    subscriptions: Subscriptions,
     shard: ShardId,
     term: u64,
     rows: Mutex<BTreeMap<NodeId, Row>>,
@@ -48,10 +48,10 @@ pub struct Gathering<'a> {
 
 impl FanOut {
     /// None sent yet.
-    pub fn new(shards: Shards, hub: Hub, shard: ShardId, term: u64) -> Self {
+    pub fn new(shards: Shards, subscriptions: Subscriptions, shard: ShardId, term: u64) -> Self {
         Self {
             shards,
-            hub,
+            subscriptions,
             shard,
             term,
             rows: Mutex::default(),
@@ -74,7 +74,7 @@ impl FanOut {
 
     fn give_own(&self, pushes: &mut Vec<WirePush>) {
         self.numbered(self.shards.node(), |head| {
-            self.hub.take(head, pushes.drain(..).map(Some));
+            self.subscriptions.take(head, pushes.drain(..).map(Some));
             true
         });
     }

@@ -71,7 +71,7 @@ impl<M: Send + 'static> Clone for Mailbox<M> {
 
 /// Why a message was not taken; it was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotPosted {
+pub enum PostError {
     /// The mailbox is at its bound.
     #[error("the mailbox is full")]
     Full,
@@ -92,12 +92,12 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 
     /// Sends a message, unless the mailbox is full.
-    pub fn post(&self, message: M) -> Result<(), NotPosted> {
+    pub fn post(&self, message: M) -> Result<(), PostError> {
         let waiting = self.depth.fetch_add(1, Ordering::Relaxed);
         let place = Place(self.depth.clone());
         if waiting >= self.limit {
             runtime::metrics::actor_mailbox_rejected(self.actor_type);
-            return Err(NotPosted::Full);
+            return Err(PostError::Full);
         }
         self.actor
             .cast(Posted {
@@ -105,7 +105,7 @@ impl<M: Send + 'static> Mailbox<M> {
                 posted_at: Instant::now(),
                 _place: place,
             })
-            .map_err(|_| NotPosted::Ended)
+            .map_err(|_| PostError::Ended)
     }
 
     /// Messages that wait.

@@ -30,9 +30,9 @@ const DECISION_DEADLINE: Duration = Duration::from_secs(5);
 /// How long the read barrier may take that tells what became of an unknown decision, before it is tried again.
 const BARRIER_DEADLINE: Duration = Duration::from_secs(2);
 /// Between two reports of the queues' figures.
-const FIGURES_EVERY: Duration = Duration::from_secs(2);
+const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 /// Every so many of them, the KPIs are reported too: they take a look at every conversation.
-const KPIS_EVERY: u32 = 5;
+const KPI_INTERVAL: u32 = 5;
 
 /// Messages of the actor.
 #[derive(Debug)]
@@ -227,7 +227,7 @@ impl QueueManager {
 
     fn report(&self, state: &mut Deciding) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
-        let with_kpis = state.reports.is_multiple_of(KPIS_EVERY);
+        let with_kpis = state.reports.is_multiple_of(KPI_INTERVAL);
         state.reports = state.reports.wrapping_add(1);
         let (names, kpis): (BTreeMap<QueueId, String>, _) = {
             let shared = self.leader.state.read();
@@ -283,7 +283,7 @@ impl Actor for QueueManager {
         let figures = tokio::spawn(async move {
             loop {
                 let _ = mailbox.post(QueueManagerMessage::Figures);
-                tokio::time::sleep(FIGURES_EVERY).await;
+                tokio::time::sleep(METRICS_INTERVAL).await;
             }
         });
         let mut state = Deciding {

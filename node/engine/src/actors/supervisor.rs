@@ -18,7 +18,7 @@ use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
-use runtime::limits::LISTENER_SILENCE;
+use runtime::limits::LISTENER_TIMEOUT;
 use runtime::workers::Workers;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -34,11 +34,11 @@ use super::fan_out::FanOut;
 use super::mailbox::{Mailbox, Posted};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
-use super::telemetry::{ActorFigures, Measures};
-use crate::metadata::SharedDirectory;
+use super::telemetry::{ActorMetrics, Measures};
+use crate::metadata::SharedMetadata;
 use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
 use crate::store::state_machine::SharedState;
-use crate::subscriptions::Hub;
+use crate::subscriptions::Subscriptions;
 
 pub use crate::actors::supervisor::leader_context::LeaderContext;
 
@@ -83,7 +83,7 @@ pub struct ShardSupervisor {
     /// The cluster.
     pub shards: Shards,
     /// This node's own listeners.
-    pub hub: Hub,
+    pub subscriptions: Subscriptions,
     /// Which shard.
     pub shard: ShardId,
     /// Its state.
@@ -91,11 +91,11 @@ pub struct ShardSupervisor {
     /// Its events.
     pub feed: EventFeed,
     /// Names of tenants.
-    pub directory: SharedDirectory,
+    pub directory: SharedMetadata,
     /// Signaled when the directory may have changed.
-    pub directory_changes: watch::Receiver<()>,
+    pub metadata_changes: watch::Receiver<()>,
     /// Figures of all shards together.
-    pub figures: ActorFigures,
+    pub figures: ActorMetrics,
     /// The node's background workers.
     pub workers: Workers,
     /// The features that react to events.
@@ -117,15 +117,15 @@ impl ShardSupervisor {
         match (now.ready, leads) {
             (true, Some(term)) if term == now.term => {}
             (true, _) => {
-                self.end_reign(state);
-                self.begin_reign(now.term, state).await;
+                self.end_term(state);
+                self.begin_term(now.term, state).await;
             }
-            (false, Some(_)) => self.end_reign(state),
+            (false, Some(_)) => self.end_term(state),
             (false, None) => {}
         }
     }
 
-    async fn begin_reign(&self, term: u64, state: &mut Supervising) {
+    async fn begin_term(&self, term: u64, state: &mut Supervising) {
         tracing::info!(shard = %self.shard, term, "leading: actors start");
         self.feed.open();
         let leader = Arc::new(LeaderContext {
@@ -134,7 +134,7 @@ impl ShardSupervisor {
             term,
             state: self.state.clone(),
             feed: self.feed.clone(),
-            fan_out: FanOut::new(self.shards.clone(), self.hub.clone(), self.shard, term),
+            fan_out: FanOut::new(self.shards.clone(), self.subscriptions.clone(), self.shard, term),
             ended: CancellationToken::new(),
             workers: self.workers.child(),
             tenant_added: Notify::new(),
@@ -168,7 +168,7 @@ impl ShardSupervisor {
         }
     }
 
-    fn end_reign(&self, state: &mut Supervising) {
+    fn end_term(&self, state: &mut Supervising) {
         let Some(actors) = state.actors.take() else { return };
         tracing::info!(shard = %self.shard, term = actors.leader.term, "no longer leading: actors stop");
         drop(actors);
@@ -238,7 +238,7 @@ impl ShardSupervisor {
             .filter_map(|(node, listening)| Some((*node, *listening.counts.get(&(tenant, followed))?)))
             .collect();
         for (node, listeners) in listeners {
-            actors.tell_listeners(tenant, followed, node, listeners);
+            actors.notify_listeners(tenant, followed, node, listeners);
         }
     }
 
@@ -249,8 +249,8 @@ impl ShardSupervisor {
                     return;
                 };
                 tracing::warn!(shard = %self.shard, "events were lost between the state and its actors: starting again");
-                self.end_reign(state);
-                self.begin_reign(term, state).await;
+                self.end_term(state);
+                self.begin_term(term, state).await;
             }
             Fed::Batches(batches) => {
                 if let Some(actors) = &state.actors {
@@ -355,10 +355,10 @@ impl ShardSupervisor {
             listening.counts.remove(&(tenant, followed))
         };
         if listened.is_some() != listens {
-            actors.note_listening(tenant, followed, node, listens);
+            actors.record_listeners(tenant, followed, node, listens);
         }
         if actors.has_actor(tenant, followed) {
-            actors.tell_listeners(tenant, followed, node, listeners);
+            actors.notify_listeners(tenant, followed, node, listeners);
         } else if !listeners.none() {
             self.start_followed(tenant, followed, state).await;
         }
@@ -369,7 +369,7 @@ impl ShardSupervisor {
         let silent: Vec<NodeId> = actors
             .nodes
             .iter()
-            .filter(|(_, listening)| listening.heard_at.elapsed() > LISTENER_SILENCE)
+            .filter(|(_, listening)| listening.heard_at.elapsed() > LISTENER_TIMEOUT)
             .map(|(node, _)| *node)
             .collect();
         for node in silent {

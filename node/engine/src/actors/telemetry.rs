@@ -166,11 +166,11 @@ pub fn report_kpis(tenant: &str, live: &LiveReport) {
 
 /// Actors of all shards together, by type: (how many, messages in their mailboxes).
 #[derive(Clone, Default)]
-pub struct ActorFigures(Arc<Mutex<BTreeMap<&'static str, ByShard>>>);
+pub struct ActorMetrics(Arc<Mutex<BTreeMap<&'static str, ByShard>>>);
 
 type ByShard = BTreeMap<ShardId, (usize, usize)>;
 
-impl ActorFigures {
+impl ActorMetrics {
     /// Replaces one shard's figures and reports the sums.
     pub fn report(&self, shard: ShardId, actor_type: &'static str, count: usize, depth: usize) {
         let mut types = self.0.lock();

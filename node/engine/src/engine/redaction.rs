@@ -25,7 +25,7 @@ use runtime::error::EngineError;
 
 use super::Engine;
 use crate::feedback::SURVEY_INVITATION;
-use crate::rpc::MASKS;
+use crate::rpc::REDACTION_RULES;
 use crate::service::commands::resources_of;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
@@ -38,7 +38,7 @@ type Mark = (usize, u64);
 
 /// Those that this node has read, also of tenants who have none.
 #[derive(Default)]
-pub(super) struct KnownMasks(RwLock<HashMap<TenantId, Known>>);
+pub(super) struct RedactionCache(RwLock<HashMap<TenantId, Known>>);
 
 struct Known {
     masks: Arc<Redactor>,
@@ -143,16 +143,16 @@ impl Engine {
     ) -> Result<(), EngineError> {
         let written = written(command);
         if !written.is_empty() {
-            let masks = match self.known_masks(tenant, shard) {
+            let masks = match self.cached_redaction_rules(tenant, shard) {
                 Some(masks) => masks,
-                None => Box::pin(self.read_masks(tenant)).await?,
+                None => Box::pin(self.load_redaction_rules(tenant)).await?,
             };
             written.into_iter().for_each(|text| masks.hide(text));
         }
         Ok(())
     }
 
-    fn known_masks(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
+    fn cached_redaction_rules(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
         let state = self.inner.replicas.state(shard);
         let state = state.filter(|_| self.inner.shards.is_here(shard));
         let state = state.as_ref().map(|state| state.read());
@@ -166,7 +166,7 @@ impl Engine {
     }
 
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
-    async fn read_masks(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
+    async fn load_redaction_rules(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
         let resources = resources_of(self, tenant, RedactionRule::KIND).await?;
         let mark = mark(resources.iter().map(|resource| resource.version));
@@ -191,22 +191,25 @@ impl Engine {
     }
 
     /// They have changed.
-    pub(super) async fn learn_masks(&self, tenant: TenantId) {
+    pub(super) async fn refresh_redaction_rules(&self, tenant: TenantId) {
         self.inner.masks.0.write().remove(&tenant);
-        if let Err(error) = self.read_masks(tenant).await {
+        if let Err(error) = self.load_redaction_rules(tenant).await {
             tracing::debug!(%tenant, %error, "its masks are read with the next message");
         }
     }
 
     /// Has every node read them, this one too: its own replica may be behind.
-    pub(super) async fn tell_of_masks(&self, tenant: TenantId) {
+    pub(super) async fn broadcast_redaction_rules(&self, tenant: TenantId) {
         let tell = async |node| {
-            let told = self.inner.shards.call(node, MASKS, codec::encode(&tenant), TELLING);
+            let told = self
+                .inner
+                .shards
+                .call(node, REDACTION_RULES, codec::encode(&tenant), TELLING);
             if let Err(error) = told.await {
                 tracing::warn!(%tenant, %node, %error, "this node has the new masks when it has caught up");
             }
         };
-        let directory = self.directory();
+        let directory = self.metadata();
         join_all(directory.nodes.keys().map(|node| tell(NodeId(*node)))).await;
     }
 }

@@ -20,7 +20,7 @@ use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS, SEARCH_SPAN_CONVE
 
 use crate::query::{self, Excerpt, SearchHit, SearchResult, SearchScope, dated_from, internal, is_full};
 use crate::store::state_machine::SharedState;
-use crate::store::tables::{CLOSED, ENTRIES, Opener, conversation_key, entry_key};
+use crate::store::tables::{CLOSED, Decryptor, ENTRIES, conversation_key, entry_key};
 
 /// Characters of an excerpt before what was found, and in all.
 const EXCERPT: (usize, usize) = (40, 160);
@@ -91,7 +91,7 @@ impl SearchScope {
 pub(crate) struct Search<'a> {
     pub state: &'a SharedState,
     pub rows: &'a dyn RowStore,
-    pub opener: &'a Opener,
+    pub opener: &'a Decryptor,
     pub shard: ShardId,
     pub tenant: TenantId,
 }

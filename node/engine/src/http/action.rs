@@ -11,15 +11,15 @@ use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
 use super::caller::{Caller, RequestKey};
-use super::input::{At, Given};
+use super::input::{JsonBody, PathParams};
 use super::receipt::ReceiptBody;
 use crate::service::{AppState, Reply};
 
 /// An act and the body of its request.
-pub struct Act<T>(pub Acting, pub T);
+pub struct ActionRequest<T>(pub ActionContext, pub T);
 
 /// Who acts on which conversation.
-pub struct Acting {
+pub struct ActionContext {
     /// Who.
     pub identity: Identity,
     /// Of the path.
@@ -28,16 +28,16 @@ pub struct Acting {
     state: AppState,
 }
 
-impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for Act<T> {
+impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for ActionRequest<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &AppState) -> Result<Self, Problem> {
         let (mut parts, body) = request.into_parts();
         let Caller(identity) = Caller::from_request_parts(&mut parts, state).await?;
-        let At(conversation) = At::from_request_parts(&mut parts, state).await?;
+        let PathParams(conversation) = PathParams::from_request_parts(&mut parts, state).await?;
         let key = RequestKey::from_request_parts(&mut parts, state).await?;
-        let Given(body) = Given::<T>::from_request(Request::from_parts(parts, body), state).await?;
-        let acting = Acting {
+        let JsonBody(body) = JsonBody::<T>::from_request(Request::from_parts(parts, body), state).await?;
+        let acting = ActionContext {
             identity,
             conversation,
             key,
@@ -47,24 +47,24 @@ impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for Act<T> 
     }
 }
 
-impl Acting {
+impl ActionContext {
     /// The number of its idempotency key, as frames have it.
     pub(super) fn number(&self) -> u64 {
         self.key.number
     }
 
     /// The conversation, if they may do this to it.
-    pub(super) async fn permitted(&self, action: Action) -> Result<ConversationView, Problem> {
-        self.state.permitted(&self.identity, action, self.conversation).await
+    pub(super) async fn authorize(&self, action: Action) -> Result<ConversationView, Problem> {
+        self.state.authorize(&self.identity, action, self.conversation).await
     }
 
     /// Has it carried out, as a WebSocket client's frame is.
-    pub(super) async fn carry_out(self, frame: ClientFrame) -> Reply<ReceiptBody> {
-        self.state.carry_out(&self.identity, self.key, frame).await
+    pub(super) async fn execute(self, frame: ClientFrame) -> Reply<ReceiptBody> {
+        self.state.execute(&self.identity, self.key, frame).await
     }
 
-    /// Has a command carried out for which there is no frame: see [`Self::permitted`].
+    /// Has a command carried out for which there is no frame: see [`Self::authorize`].
     pub(super) async fn submit(self, command: Command) -> Reply<ReceiptBody> {
-        self.state.act(&self.identity, self.key, command).await
+        self.state.submit(&self.identity, self.key, command).await
     }
 }

@@ -18,8 +18,8 @@ use tokio::time::Instant;
 
 use crate::query;
 use crate::service::AppState;
-use crate::service::auth::{AuthError, Verified};
-use crate::service::backend::{Authority, Backend};
+use crate::service::auth::{AuthError, VerifiedToken};
+use crate::service::backend::{Authenticator, Backend};
 
 /// A customer, agent or supervisor, by their token.
 pub struct Caller(pub Identity);
@@ -132,13 +132,13 @@ impl From<AuthError> for Problem {
 /// What a token proves. A key that is not known here is looked for once more when the local directory is up to date: a client
 /// that comes back as soon as a node has started is not sent away for good.
 pub async fn verify(
-    authority: &dyn Authority,
+    authority: &dyn Authenticator,
     backend: &dyn Backend,
     bearer: &str,
-) -> Result<Result<Verified, AuthError>, EngineError> {
+) -> Result<Result<VerifiedToken, AuthError>, EngineError> {
     match authority.token(bearer) {
         Err(AuthError::UnknownKey) => {
-            backend.refresh_directory().await?;
+            backend.refresh_metadata().await?;
             Ok(authority.token(bearer))
         }
         known => Ok(known),
@@ -146,8 +146,8 @@ pub async fn verify(
 }
 
 /// Finds the agent whom a token names; a customer is who the token says. For the gateway too.
-pub async fn identify(backend: &dyn Backend, verified: Verified) -> Result<Identity, Problem> {
-    let Verified {
+pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<Identity, Problem> {
+    let VerifiedToken {
         tenant,
         role,
         subject,
@@ -166,7 +166,7 @@ pub async fn identify(backend: &dyn Backend, verified: Verified) -> Result<Ident
     };
     let record = record.ok_or(AuthError::UnknownAgent)?;
     let (agent, settings) = (record.agent, Arc::clone(&record.settings));
-    if backend.directory().is_disabled(tenant, agent) {
+    if backend.metadata().is_disabled(tenant, agent) {
         return Err(AuthError::Disabled.into());
     }
     let who = match role {
@@ -188,13 +188,13 @@ impl FromRequestParts<AppState> for Caller {
         let token = bearer(&parts.headers).ok_or(AuthError::Missing)?;
         let verified = verify(&*state.authority, &*state.backend, token).await??;
         let identity = identify(&*state.backend, verified).await?;
-        within_rate(state, &identity)?;
+        check_rate_limit(state, &identity)?;
         Ok(Self(identity))
     }
 }
 
 /// Counts a request of theirs.
-pub fn within_rate(state: &AppState, identity: &Identity) -> Result<(), Problem> {
+pub fn check_rate_limit(state: &AppState, identity: &Identity) -> Result<(), Problem> {
     state.rates.of(identity).take(Instant::now()).map_err(|retry_after_ms| {
         metrics::rate_limited("requests");
         let detail = "too many requests at once; this goes for all connections together";
@@ -206,7 +206,7 @@ pub fn within_rate(state: &AppState, identity: &Identity) -> Result<(), Problem>
 }
 
 /// Supervisors only.
-pub fn oversees(identity: &Identity) -> Result<(), Problem> {
+pub fn require_supervisor(identity: &Identity) -> Result<(), Problem> {
     if identity.oversees() {
         return Ok(());
     }
@@ -218,7 +218,7 @@ impl FromRequestParts<AppState> for Supervisor {
 
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let Caller(identity) = Caller::from_request_parts(parts, state).await?;
-        oversees(&identity).map(|()| Self(identity))
+        require_supervisor(&identity).map(|()| Self(identity))
     }
 }
 

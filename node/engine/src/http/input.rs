@@ -18,10 +18,10 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 /// Of all that is wrong with a body, so much is told.
-const FAULTS_TOLD_MAX: usize = 20;
+const FIELD_ERRORS_MAX: usize = 20;
 
 /// The JSON body of a request, of at most `MOST` bytes. An empty one is read as `{}`, but for PUT: nothing is replaced by nothing by mistake.
-pub struct Given<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
+pub struct JsonBody<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
 
 /// Reads a moment in the query, Unix milliseconds.
 ///
@@ -50,7 +50,7 @@ pub fn optional_integer<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64
 }
 
 /// The JSON body of a request as it is, for a type that is known only when it is looked at.
-pub struct Tree(pub Item);
+pub struct RawJsonBody(pub Item);
 
 /// The version that `If-Match` names.
 ///
@@ -68,12 +68,12 @@ pub fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
 }
 
 /// The parameters in the path.
-pub struct At<T>(pub T);
+pub struct PathParams<T>(pub T);
 
 /// The parameters in the query.
-pub struct Asked<T>(pub T);
+pub struct QueryParams<T>(pub T);
 
-impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize> FromRequest<S> for Given<T, MOST> {
+impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize> FromRequest<S> for JsonBody<T, MOST> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
@@ -81,7 +81,7 @@ impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize
     }
 }
 
-impl<S: Send + Sync> FromRequest<S> for Tree {
+impl<S: Send + Sync> FromRequest<S> for RawJsonBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
@@ -179,7 +179,7 @@ impl FromIterator<Fault> for Problem {
     /// The first says what it is; all are in its list.
     fn from_iter<I: IntoIterator<Item = Fault>>(faults: I) -> Self {
         let mut problem: Option<Self> = None;
-        for fault in faults.into_iter().take(FAULTS_TOLD_MAX) {
+        for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {
             let detail = match fault.right.as_str() {
                 "" => fault.wrong,
                 right => format!("{}: {right}", fault.wrong),
@@ -219,7 +219,7 @@ fn code_of(text: &str) -> &'static str {
     }
 }
 
-impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for At<T> {
+impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for PathParams<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
@@ -238,7 +238,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for At<T> {
     }
 }
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Asked<T> {
+impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {

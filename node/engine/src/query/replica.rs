@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use super::{AnyQuery, Query};
 use crate::customers::CustomerRows;
 use crate::store::state_machine::SharedState;
-use crate::store::tables::{CLOSED, Opener, conversation_key};
+use crate::store::tables::{CLOSED, Decryptor, conversation_key};
 
 /// One tenant's state and stored rows on this node.
 ///
@@ -20,7 +20,7 @@ use crate::store::tables::{CLOSED, Opener, conversation_key};
 pub struct Replica<'a> {
     pub(super) state: &'a SharedState,
     pub(super) rows: &'a dyn RowStore,
-    pub(super) opener: Opener,
+    pub(super) opener: Decryptor,
     pub(super) shard: ShardId,
     pub(super) tenant: TenantId,
 }
@@ -40,7 +40,7 @@ impl<'a> Replica<'a> {
         Ok(Self {
             state,
             rows,
-            opener: Opener::new(keys.ok_or(EngineError::UnknownTenant)?),
+            opener: Decryptor::new(keys.ok_or(EngineError::UnknownTenant)?),
             shard,
             tenant,
         })

@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::replica::Replica;
 use crate::feedback::{self, FeedbackPage, Position};
-use crate::reports::wallboard::{Board, board};
-use crate::reports::{self, LiveReport, ReportLine, ReportQuestion};
+use crate::reports::wallboard::{WallboardSnapshot, board};
+use crate::reports::{self, LiveReport, ReportLine, ReportQuery};
 
 /// Returns the metrics of a period.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report(pub ReportQuestion);
+pub struct Report(pub ReportQuery);
 
 impl Report {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ReportLine>, EngineError> {
@@ -39,7 +39,7 @@ pub struct Wallboard {
 }
 
 impl Wallboard {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<Board>, EngineError> {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<WallboardSnapshot>, EngineError> {
         let at_ms = replica.state.read().at_ms().max(self.now_ms);
         replica.with_tenant(|tenant| Box::new(board(tenant, at_ms)))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use routing::state::{PhaseCounts, Tenant};
 use routing::view::Presence;
-use runtime::limits::{BOARD_AGENTS_MAX, BOARD_LONGEST};
+use runtime::limits::{WALLBOARD_AGENTS_MAX, WALLBOARD_LONGEST_WAITS};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -14,11 +14,11 @@ use super::{LiveReport, live};
 /// A tenant now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
-pub struct Board {
+pub struct WallboardSnapshot {
     pub live: LiveReport,
     pub counts: BoardCounts,
     /// In the order of those of `live`.
-    pub queues: Vec<QueueNow>,
+    pub queues: Vec<WallboardQueue>,
     pub agents: Vec<BoardAgent>,
     pub longest: Vec<BoardWaiting>,
 }
@@ -26,7 +26,7 @@ pub struct Board {
 /// A queue now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
-pub struct QueueNow {
+pub struct WallboardQueue {
     pub open: bool,
     pub sla_threshold_ms: u64,
     pub first: Option<ConversationId>,
@@ -75,7 +75,7 @@ pub struct BoardWaiting {
 }
 
 /// Of a tenant's state.
-pub fn board(tenant: &Tenant, at_ms: Millis) -> Board {
+pub fn board(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
     let live = live(tenant, at_ms);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();
     let mut agents = Vec::new();
@@ -90,9 +90,9 @@ pub fn board(tenant: &Tenant, at_ms: Millis) -> Board {
             load: view.load.into_values().map(u32::from).sum(),
         });
     }
-    if agents.len() > BOARD_AGENTS_MAX {
+    if agents.len() > WALLBOARD_AGENTS_MAX {
         agents.sort_by_key(|agent| agent.presence == Presence::Offline);
-        agents.truncate(BOARD_AGENTS_MAX);
+        agents.truncate(WALLBOARD_AGENTS_MAX);
     }
     let counts = |phases: PhaseCounts, available, first: Option<&(Millis, ConversationId)>| BoardCounts {
         waiting: phases.in_queue(),
@@ -103,9 +103,9 @@ pub fn board(tenant: &Tenant, at_ms: Millis) -> Board {
     };
     let (mut queues, mut longest) = (Vec::new(), Vec::new());
     for view in tenant.queues() {
-        let oldest = tenant.longest_waiting(view.queue, BOARD_LONGEST);
+        let oldest = tenant.longest_waiting(view.queue, WALLBOARD_LONGEST_WAITS);
         let available = available.get(&view.queue).copied().unwrap_or_default();
-        queues.push(QueueNow {
+        queues.push(WallboardQueue {
             open: view.open,
             sla_threshold_ms: view.settings.sla_threshold_ms,
             first: oldest.first().map(|(_, conversation)| *conversation),
@@ -123,9 +123,13 @@ pub fn board(tenant: &Tenant, at_ms: Millis) -> Board {
             waited_ms: at_ms.saturating_sub(since_ms),
         })
     };
-    Board {
+    WallboardSnapshot {
         counts: counts(tenant.counts(), live.agents[0], longest.first()),
-        longest: longest.iter().take(BOARD_LONGEST).filter_map(waiting).collect(),
+        longest: longest
+            .iter()
+            .take(WALLBOARD_LONGEST_WAITS)
+            .filter_map(waiting)
+            .collect(),
         live,
         queues,
         agents,

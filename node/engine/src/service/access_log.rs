@@ -6,25 +6,25 @@ use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use routing::command::Principal;
 use routing::ids::{ConversationId, TenantId};
-use runtime::limits::LOOK_HOLDS;
+use runtime::limits::ACCESS_LOG_DEDUP_WINDOW;
 
 /// Evicting a view early only causes one more audit record.
 const VIEWS_MAX: u64 = 100_000;
 
 /// A view of a conversation by a principal.
-pub type Look = (TenantId, Principal, ConversationId);
+pub type ConversationAccess = (TenantId, Principal, ConversationId);
 
-/// The views that this node recorded in the audit log within the last [`LOOK_HOLDS`].
+/// The views that this node recorded in the audit log within the last [`ACCESS_LOG_DEDUP_WINDOW`].
 #[derive(Debug)]
-pub struct Looks(Cache<Look, ()>);
+pub struct AccessLogDedup(Cache<ConversationAccess, ()>);
 
-impl Default for Looks {
+impl Default for AccessLogDedup {
     fn default() -> Self {
-        Self::new(LOOK_HOLDS)
+        Self::new(ACCESS_LOG_DEDUP_WINDOW)
     }
 }
 
-impl Looks {
+impl AccessLogDedup {
     fn new(ttl: Duration) -> Self {
         let cache = Cache::builder()
             .max_capacity(VIEWS_MAX)
@@ -35,12 +35,12 @@ impl Looks {
     }
 
     /// Returns whether the view was recorded recently.
-    pub fn has(&self, look: &Look) -> bool {
+    pub fn has(&self, look: &ConversationAccess) -> bool {
         self.0.contains_key(look)
     }
 
     /// Remembers that the view is in the audit log.
-    pub fn noted(&self, look: Look) {
+    pub fn noted(&self, look: ConversationAccess) {
         self.0.insert(look, ());
     }
 }
@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
 
-    fn view(conversation: u128) -> Look {
+    fn view(conversation: u128) -> ConversationAccess {
         (
             TenantId(1),
             Principal::Admin("root".to_owned()),
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn a_view_is_remembered_for_its_conversation_only() {
-        let views = Looks::default();
+        let views = AccessLogDedup::default();
         assert!(!views.has(&view(1)));
         views.noted(view(1));
         assert!(views.has(&view(1)) && !views.has(&view(2)));
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn a_view_expires() {
         let ttl = Duration::from_millis(20);
-        let (views, noted) = (Looks::new(ttl), Instant::now());
+        let (views, noted) = (AccessLogDedup::new(ttl), Instant::now());
         views.noted(view(1));
         while views.has(&view(1)) {
             assert!(noted.elapsed() < Duration::from_secs(30), "the view did not expire");

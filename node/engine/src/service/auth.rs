@@ -30,7 +30,7 @@ pub const TOKEN_MAX_BYTES: usize = 4 << 10;
 
 /// What a token proves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verified {
+pub struct VerifiedToken {
     /// The tenant, by the key and the token alike.
     pub tenant: TenantId,
     /// The role.
@@ -201,7 +201,7 @@ impl Verifier {
         &self,
         token: &str,
         lookup: impl Fn(&str) -> Option<(TenantId, TenantKey)>,
-    ) -> Result<Verified, AuthError> {
+    ) -> Result<VerifiedToken, AuthError> {
         if token.is_empty() {
             return Err(AuthError::Missing);
         }
@@ -242,7 +242,7 @@ impl Verifier {
         validation
     }
 
-    fn verified(&self, owner: TenantId, signed_by: SignedBy, claims: &Claims) -> Result<Verified, AuthError> {
+    fn verified(&self, owner: TenantId, signed_by: SignedBy, claims: &Claims) -> Result<VerifiedToken, AuthError> {
         let tenant: TenantId = text(claims, "tenant")?
             .parse()
             .map_err(|_| AuthError::ClaimInvalid("tenant"))?;
@@ -270,7 +270,7 @@ impl Verifier {
             .unwrap_or_else(|| serde_json::json!({}));
         let attributes = without_nulls(attributes).map_err(|_| AuthError::ClaimInvalid("attributes"))?;
         let origin = claims.contains_key("origin").then(|| text(claims, "origin"));
-        Ok(Verified {
+        Ok(VerifiedToken {
             attributes,
             origin: origin.transpose()?.map(str::to_owned),
             tenant,

@@ -66,6 +66,6 @@ pub async fn prospect(
         channel: start.channel,
         classification: Box::new(classification),
     };
-    let newcomer = state.ask(identity.tenant, question).await?;
+    let newcomer = state.query(identity.tenant, question).await?;
     Ok(newcomer.into())
 }

@@ -18,28 +18,28 @@ use routing::settings::AgentSettings;
 use runtime::error::EngineError;
 use tokio::sync::mpsc;
 
-use super::access_log::Looks;
-use super::auth::{AdminKeys, AuthError, Verified, Verifier};
-use super::commands::Core;
+use super::access_log::AccessLogDedup;
+use super::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
+use super::commands::CommandExecutor;
 use crate::engine::Engine;
-use crate::metadata::{DirectoryCommand, DirectoryState};
+use crate::metadata::{ClusterMetadata, MetadataCommand};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};
 
 /// The engine, and the cluster beneath it. See [`Engine`] and [`cluster::shards::Shards`] for what each call means.
 #[async_trait]
 #[allow(missing_docs)]
-pub trait Backend: Core {
+pub trait Backend: CommandExecutor {
     async fn fits(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<(), EngineError>;
-    fn directory(&self) -> Arc<DirectoryState>;
-    async fn refresh_directory(&self) -> Result<(), EngineError>;
+    fn metadata(&self) -> Arc<ClusterMetadata>;
+    async fn refresh_metadata(&self) -> Result<(), EngineError>;
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError>;
     async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError>;
     async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError>;
-    async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError>;
+    async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError>;
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
     fn status(&self) -> ClusterStatus;
-    fn view_here(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
+    fn local_view(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
         None
     }
     async fn wait_for_feed(&self, _tenant: TenantId, _after: u64) -> bool {
@@ -67,7 +67,7 @@ impl dyn Backend {
 pub type BackupStream = mpsc::Receiver<std::io::Result<Bytes>>;
 
 #[async_trait]
-impl Core for Engine {
+impl CommandExecutor for Engine {
     async fn command(
         &self,
         tenant: TenantId,
@@ -81,12 +81,12 @@ impl Core for Engine {
         Engine::query_any(self, tenant, query).await
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        self.settings_here(tenant, agent)
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.local_agent_settings(tenant, agent)
     }
 
-    fn looks(&self) -> Option<&Looks> {
-        Some(Engine::looks(self))
+    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
+        Some(Engine::access_log_dedup(self))
     }
 }
 
@@ -96,12 +96,12 @@ impl Backend for Engine {
         Engine::fits(self, tenant, key, command).await
     }
 
-    fn directory(&self) -> Arc<DirectoryState> {
-        Engine::directory(self)
+    fn metadata(&self) -> Arc<ClusterMetadata> {
+        Engine::metadata(self)
     }
 
-    async fn refresh_directory(&self) -> Result<(), EngineError> {
-        Engine::refresh_directory(self).await
+    async fn refresh_metadata(&self) -> Result<(), EngineError> {
+        Engine::refresh_metadata(self).await
     }
 
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
@@ -116,16 +116,16 @@ impl Backend for Engine {
         Engine::remove_key(self, tenant, kid).await
     }
 
-    async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError> {
-        Engine::direct_and_see(self, command).await
+    async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
+        Engine::update_metadata(self, command).await
     }
 
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError> {
         self.shards().init(nodes, shards).await
     }
 
-    fn view_here(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
-        Engine::view_here(self, tenant, conversation)
+    fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
+        Engine::local_view(self, tenant, conversation)
     }
 
     async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
@@ -137,7 +137,7 @@ impl Backend for Engine {
     }
 
     async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
-        let placement = &self.directory().placement;
+        let placement = &self.metadata().placement;
         if placement.leaving.contains(&node.0) {
             placement::set_leaving(self, node, false).await?;
         }
@@ -150,13 +150,16 @@ impl Backend for Engine {
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
         placement::empty(self, node).await?;
         let removed = self.shards().remove_node(node).await;
-        if matches!(removed, Err(MembershipError::QuorumAtRisk { .. })) && self.directory().placement.replicas.is_some()
+        if matches!(removed, Err(MembershipError::QuorumAtRisk { .. })) && self.metadata().placement.replicas.is_some()
         {
             placement::set_leaving(self, node, false).await?;
         }
         removed?;
         // Clients are not sent there any more; the node itself is gone from every shard already.
-        if let Err(error) = self.direct(DirectoryCommand::RetireNode { node: node.0 }).await {
+        if let Err(error) = self
+            .propose_metadata(MetadataCommand::RetireNode { node: node.0 })
+            .await
+        {
             tracing::warn!(%node, %error, "the directory still names a node that was removed");
         }
         Ok(())
@@ -181,15 +184,15 @@ impl Backend for Engine {
 }
 
 /// Checks tokens and API keys.
-pub trait Authority: Send + Sync + 'static {
+pub trait Authenticator: Send + Sync + 'static {
     /// What a bearer token proves.
-    fn token(&self, bearer: &str) -> Result<Verified, AuthError>;
+    fn token(&self, bearer: &str) -> Result<VerifiedToken, AuthError>;
     /// The name of the API key.
     fn api_key(&self, key: &str) -> Result<String, AuthError>;
 }
 
 /// The authority of a node: keys of tenants from the directory, API keys from the configuration.
-pub struct Gatekeeper {
+pub struct NodeAuthenticator {
     /// How tokens are verified.
     pub verifier: Verifier,
     /// API keys.
@@ -198,8 +201,8 @@ pub struct Gatekeeper {
     pub engine: Engine,
 }
 
-impl Authority for Gatekeeper {
-    fn token(&self, bearer: &str) -> Result<Verified, AuthError> {
+impl Authenticator for NodeAuthenticator {
+    fn token(&self, bearer: &str) -> Result<VerifiedToken, AuthError> {
         self.verifier.verify(bearer, |kid| self.engine.tenant_key(kid))
     }
 

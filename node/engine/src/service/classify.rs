@@ -13,8 +13,8 @@ use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::{Core, Start};
-use crate::metadata::DirectoryState;
+use super::commands::{CommandExecutor, Start};
+use crate::metadata::ClusterMetadata;
 use crate::query;
 
 /// A hook that labels a new conversation before the rules run. A feature installs it as an `Arc<dyn Labeler>`.
@@ -28,7 +28,7 @@ pub trait Labeler: Send + Sync {
     /// The cluster is unavailable. A failing model is not an error.
     async fn label(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
@@ -37,7 +37,7 @@ pub trait Labeler: Send + Sync {
     /// Raises the priority that the rules chose, if the labels call for it.
     fn escalate(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
@@ -73,7 +73,7 @@ pub async fn classify(
             };
             Problem::unprocessable(code, error.to_string())
         })?;
-    let mut classification = report(classified, tenant, &core.directory());
+    let mut classification = report(classified, tenant, &core.metadata());
     if let Some((assistant, labeler)) = labeler {
         labeler.escalate(core, tenant, assistant, start, &mut classification);
     }
@@ -89,7 +89,7 @@ pub async fn classify(
 }
 
 /// Gives the classification; the rules that failed are counted and told to the log, by the tenant's name in `directory`.
-fn report(classified: Classified, tenant: TenantId, directory: &DirectoryState) -> Classification {
+fn report(classified: Classified, tenant: TenantId, directory: &ClusterMetadata) -> Classification {
     log_failed_rules(&classified, tenant);
     if !classified.failed.is_empty() {
         let place = directory.tenants.get(&tenant);

@@ -26,14 +26,14 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use self::on_conversation::{OnConversation, epoch_of};
-use super::access_log::Looks;
+use super::access_log::AccessLogDedup;
 use super::redact_errors;
 use crate::http::caller::RequestKey;
 use crate::query::{self, AnyOutput, AnyQuery, Query, SearchScope, is_full};
 
 /// Carries out commands and answers queries: a node's engine, or what tests put in its place.
 #[async_trait]
-pub trait Core: Send + Sync + 'static {
+pub trait CommandExecutor: Send + Sync + 'static {
     /// [`crate::engine::Engine::command`].
     async fn command(
         &self,
@@ -44,18 +44,18 @@ pub trait Core: Send + Sync + 'static {
     /// [`crate::engine::Engine::query_any`]. Callers use the typed `query` method of the trait object.
     async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError>;
     /// An agent, as far as this node knows.
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
     /// How an agent is called, as far as this node knows.
     fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        Some(self.settings_of(tenant, agent)?.name.clone())
+        Some(self.agent_settings(tenant, agent)?.name.clone())
     }
     /// What staff has looked at lately; `None`: nobody keeps that, and each look is noted.
-    fn looks(&self) -> Option<&Looks> {
+    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
         None
     }
 }
 
-impl dyn Core {
+impl dyn CommandExecutor {
     /// Runs a query and returns its output.
     ///
     /// # Errors
@@ -66,7 +66,7 @@ impl dyn Core {
 }
 
 /// A request, with what is known already.
-pub struct Asked {
+pub struct CommandRequest {
     /// What.
     pub frame: ClientFrame,
     /// Of the idempotency key; the frame has its number.
@@ -94,12 +94,12 @@ pub struct Start {
     /// Where the customer can be called back.
     pub callback: Option<String>,
     /// A message by a channel begins one only where there is none that it continues.
-    pub unless: Option<Continues>,
+    pub unless: Option<ContinueTarget>,
 }
 
 /// Which of the customer's open conversations.
 #[derive(Clone, Copy, Debug)]
-pub enum Continues {
+pub enum ContinueTarget {
     /// This one.
     Thread(ConversationId),
     /// The last by the same channel.
@@ -174,7 +174,7 @@ impl Start {
 
 /// Asks for a conversation's view, and whether the caller may do this to it.
 pub async fn view(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
     action: Action,
@@ -187,7 +187,11 @@ pub async fn view(
 }
 
 /// All resources of a kind, by name.
-pub async fn resources_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Result<Vec<ResourceVersion>, EngineError> {
+pub async fn resources_of(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    kind: &str,
+) -> Result<Vec<ResourceVersion>, EngineError> {
     let mut all: Vec<ResourceVersion> = Vec::new();
     loop {
         let (kind, limit) = (kind.to_owned(), PAGE_MAX);
@@ -202,8 +206,8 @@ pub async fn resources_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Resu
 }
 
 /// The view of a conversation for somebody who is about to read what was said in it. When it is not theirs, the audit log has that first.
-pub async fn to_read(
-    core: &dyn Core,
+pub async fn authorize_read(
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
@@ -211,41 +215,45 @@ pub async fn to_read(
         Err(problem) if problem.status == 404 => earlier(core, identity, conversation).await?.ok_or(problem)?,
         seen => seen?,
     };
-    note_look(core, identity, &view).await?;
+    audit_view(core, identity, &view).await?;
     Ok(view)
 }
 
 /// The same for whoever wants to hear what comes: what is over and was an agent's has nothing more to say.
-pub async fn to_follow(
-    core: &dyn Core,
+pub async fn authorize_follow(
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
     let view = view(core, identity, conversation, Action::Read).await?;
-    note_look(core, identity, &view).await?;
+    audit_view(core, identity, &view).await?;
     Ok(view)
 }
 
 /// Somebody is about to be shown what was said in a conversation: when it is not theirs, the audit log has that first.
-pub async fn note_look(core: &dyn Core, identity: &Identity, view: &ConversationView) -> Result<(), Problem> {
+pub async fn audit_view(
+    core: &dyn CommandExecutor,
+    identity: &Identity,
+    view: &ConversationView,
+) -> Result<(), Problem> {
     if identity.is_theirs(view) {
         return Ok(());
     }
-    let (conversation, by, looks) = (view.conversation, identity.principal(), core.looks());
+    let (conversation, by, access_log_dedup) = (view.conversation, identity.principal(), core.access_log_dedup());
     let look = (identity.tenant, by.clone(), conversation);
-    if looks.is_some_and(|looks| looks.has(&look)) {
+    if access_log_dedup.is_some_and(|access_log_dedup| access_log_dedup.has(&look)) {
         return Ok(());
     }
     note(core, identity, Command::Look { conversation, by }).await?;
-    if let Some(looks) = looks {
-        looks.noted(look);
+    if let Some(access_log_dedup) = access_log_dedup {
+        access_log_dedup.noted(look);
     }
     Ok(())
 }
 
 /// What is closed, and was an agent's last or was begun by a customer whom they serve now: so that nobody has to say anything twice.
 async fn earlier(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<Option<ConversationView>, Problem> {
@@ -253,7 +261,7 @@ async fn earlier(
         Some(view) if view.phase == Phase::Closed => view,
         _ => return Ok(None),
     };
-    let Some(reach) = reach_of(core, identity).await? else {
+    let Some(reach) = search_scope(core, identity).await? else {
         return Ok(None);
     };
     let is_theirs =
@@ -262,7 +270,12 @@ async fn earlier(
 }
 
 /// Whether a closed conversation was an agent's when it ended.
-async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, agent: AgentId) -> Result<bool, Problem> {
+async fn was_last(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    view: &ConversationView,
+    agent: AgentId,
+) -> Result<bool, Problem> {
     let (mut after, mut had) = (0, None);
     loop {
         let question = query::Entries {
@@ -280,7 +293,7 @@ async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, ag
 }
 
 /// What an agent may read beside what they may see; `None`: who oversees the tenant needs none, and customers have none.
-pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
+pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
     let (tenant, after) = (identity.tenant, u64::MAX);
     let Some(agent) = identity.agent().filter(|_| !identity.oversees()) else {
         return Ok(None);
@@ -308,7 +321,7 @@ pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<Sea
 ///
 /// # Errors
 /// The command was rejected, or its outcome is unknown.
-pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Result<(), Problem> {
+pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Command) -> Result<(), Problem> {
     let RequestKey { instance, number } = RequestKey::own();
     let key = identity.key(instance, number);
     core.command(identity.tenant, Some(key), command).await?;
@@ -316,7 +329,11 @@ pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Res
 }
 
 /// Checks and carries out. Beginnings are classified first, and come as [`Start::command`] to [`submit`].
-pub async fn carry_out(core: &dyn Core, identity: &Identity, mut asked: Asked) -> Result<Receipt, Problem> {
+pub async fn execute(
+    core: &dyn CommandExecutor,
+    identity: &Identity,
+    mut asked: CommandRequest,
+) -> Result<Receipt, Problem> {
     let key = (asked.frame.number_mut()).map(|number| identity.key(asked.instance, *number));
     let command = match asked.frame.conversation() {
         Some(conversation) => on_conversation(core, identity, conversation, asked).await?,
@@ -327,7 +344,7 @@ pub async fn carry_out(core: &dyn Core, identity: &Identity, mut asked: Asked) -
 
 /// Has a command carried out. A refusal tells its giver no more than they may know.
 pub fn submit(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     key: Option<IdempotencyKey>,
     command: Command,
@@ -376,10 +393,10 @@ fn no_command() -> Problem {
 }
 
 async fn on_conversation(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
-    Asked { frame, known, .. }: Asked,
+    CommandRequest { frame, known, .. }: CommandRequest,
 ) -> Result<Command, Problem> {
     let (action, given) = needs(&frame);
     permit(identity, action)?;

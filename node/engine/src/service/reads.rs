@@ -33,7 +33,7 @@ pub async fn secrets_of(
 
 /// What is set in a tenant: what decides routing, and its agents.
 pub async fn routing_config(state: &AppState, tenant: TenantId) -> Result<(Policy, Agents), Problem> {
-    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     let agents = agents.into_iter().map(|(id, agent)| (id, AgentSettings::clone(&agent)));
     Ok((*policy, agents.collect()))
 }
@@ -66,7 +66,7 @@ pub async fn visible_entries(
             after,
             limit,
         };
-        let found = state.ask(identity.tenant, question).await?;
+        let found = state.query(identity.tenant, question).await?;
         let full = is_full(&found, limit);
         let last = found.last().map(|entry| entry.seq);
         let entries: Vec<_> = found
@@ -95,7 +95,7 @@ pub async fn lifecycle_entries(
             after,
             limit: ENTRIES_PAGE_MAX,
         };
-        let page = state.ask(tenant, question).await?;
+        let page = state.query(tenant, question).await?;
         let last = page.last().map(|entry| entry.seq);
         let whole = !is_full(&page, ENTRIES_PAGE_MAX);
         let said = |entry: &Entry| {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Something that this cluster tells itself by way of somebody else's browser: signed, with an end (`exp`, Unix seconds).
-pub trait Signed: Serialize + DeserializeOwned {
+pub trait SignedToken: Serialize + DeserializeOwned {
     /// With the tenant before it, whose key it is.
     ///
     /// # Errors
@@ -29,7 +29,7 @@ pub trait Signed: Serialize + DeserializeOwned {
     }
 }
 
-/// The tenant of something signed, and the rest for [`Signed::read`].
+/// The tenant of something signed, and the rest for [`SignedToken::read`].
 pub fn tenant_of(text: &str) -> Option<(TenantId, &str)> {
     let (tenant, signed) = text.split_once('~')?;
     Some((tenant.parse().ok()?, signed))

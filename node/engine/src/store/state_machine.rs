@@ -27,8 +27,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::codec;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS, RESOURCES,
-    Sealer, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
+    RESOURCES, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
     presence_key, report_key, resource_key, visit_key,
 };
 use crate::actors::applied_events::EventFeed;
@@ -37,17 +37,17 @@ use crate::actors::applied_events::EventFeed;
 pub type SharedState = Arc<RwLock<State>>;
 
 /// One replica of a shard of conversations.
-pub struct ShardHost {
+pub struct ShardStateMachine {
     state: SharedState,
     feed: EventFeed,
     rights: RightsVersion,
-    sealer: Sealer,
+    sealer: Encryptor,
 }
 
-impl ShardHost {
+impl ShardStateMachine {
     /// A host whose readers share `state` and whose events go to `feed`; `rights` grow with each change of an agent.
     pub fn new(state: SharedState, feed: EventFeed, rights: RightsVersion) -> Self {
-        let sealer = Sealer::default();
+        let sealer = Encryptor::default();
         Self {
             state,
             feed,
@@ -57,7 +57,7 @@ impl ShardHost {
     }
 }
 
-impl StateMachine for ShardHost {
+impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut decoded = Vec::with_capacity(batch.commands.len());
         for bytes in batch.commands {
@@ -119,7 +119,7 @@ impl StateMachine for ShardHost {
 }
 
 /// All rows that the events of an index leave behind. The state has applied it.
-pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Sealer) -> Vec<Row> {
+pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Encryptor) -> Vec<Row> {
     if events.iter().any(|told| told.event == Event::KeysChanged) {
         sealer.keys_changed();
     }
@@ -139,7 +139,7 @@ pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Seal
 struct Writing<'a> {
     rows: Vec<Row>,
     state: &'a State,
-    sealer: &'a mut Sealer,
+    sealer: &'a mut Encryptor,
 }
 
 impl Writing<'_> {
@@ -362,7 +362,7 @@ mod tests {
         use routing::settings::AgentSettings;
 
         let rights = RightsVersion::default();
-        let mut host = ShardHost::new(SharedState::default(), EventFeed::default(), rights.clone());
+        let mut host = ShardStateMachine::new(SharedState::default(), EventFeed::default(), rights.clone());
         let (agent, settings) = (AgentId(1), AgentSettings::default());
         let commands = [
             (Command::PutTenant { name: "t".into() }, false),
@@ -443,7 +443,7 @@ mod tests {
                 resolved: None,
             },
         ];
-        let mut host = ShardHost::new(SharedState::default(), EventFeed::default(), RightsVersion::default());
+        let mut host = ShardStateMachine::new(SharedState::default(), EventFeed::default(), RightsVersion::default());
         let mut largest = 0;
         for (index, command) in (1..).zip(commands) {
             let version = routing::command::VERSION;

@@ -25,7 +25,7 @@ use foldhash::HashMap;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
 use routing::keys::{CustomerNumber, Keys, Place, Seed};
 use routing::resources::ResourceId;
-use runtime::limits::ROW_KEYS_READY_MAX;
+use runtime::limits::CIPHER_CACHE_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -222,9 +222,9 @@ impl Cipher {
 
 /// Seals rows, with the keys that were used lately at hand. They are boxed: each has 700 bytes, and half of a table's places are empty.
 #[derive(Default)]
-pub struct Sealer(HashMap<(TenantId, Place), Box<Cipher>>);
+pub struct Encryptor(HashMap<(TenantId, Place), Box<Cipher>>);
 
-impl Sealer {
+impl Encryptor {
     /// Some are forgotten, or there are the first.
     pub fn keys_changed(&mut self) {
         self.0.clear();
@@ -235,7 +235,7 @@ impl Sealer {
         if !keys.any() {
             return Some(plain(value));
         }
-        if self.0.len() >= ROW_KEYS_READY_MAX && !self.0.contains_key(&(tenant, place)) {
+        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, place)) {
             self.0.clear();
         }
         let cipher = match self.0.entry((tenant, place)) {
@@ -256,13 +256,13 @@ pub fn plain<T: Serialize>(value: &T) -> Bytes {
 }
 
 /// Opens a tenant's rows, as its keys are at one moment.
-pub struct Opener {
+pub struct Decryptor {
     keys: Arc<Keys>,
     /// Rows of one conversation come one after another.
     last: RefCell<Option<(Place, Cipher)>>,
 }
 
-impl Opener {
+impl Decryptor {
     /// With these keys.
     pub fn new(keys: Arc<Keys>) -> Self {
         let last = RefCell::default();
@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn rows_open_again_and_refuse_what_they_are_not() {
-        let opener = Opener::new(Arc::default());
+        let opener = Decryptor::new(Arc::default());
         let said = "good day".to_owned();
         assert_eq!(opener.open::<String>(&plain(&said)).unwrap(), Some(said));
         for row in [&[9, 9, 9][..], &[0, 9, 0, 0, 0, 0, 1], &[0, 3, 1]] {
@@ -368,7 +368,7 @@ mod tests {
             };
             state.apply(index, index, &envelope, &mut Vec::new()).expect("allowed");
         }
-        let opener = Opener::new(state.tenant(tenant).expect("it is there").keys().clone());
+        let opener = Decryptor::new(state.tenant(tenant).expect("it is there").keys().clone());
         let row = plain(&"good day".to_owned());
         assert_eq!(opener.open_of::<String>(conversation, &row).unwrap(), None);
         assert!(opener.open_of::<String>(ConversationId(8), &row).unwrap().is_some());

@@ -8,12 +8,12 @@ use routing::ids::TenantId;
 use routing::state::State;
 
 use crate::metadata;
-use crate::replicas::DIRECTORY;
+use crate::replicas::METADATA_SHARD;
 
 /// The part of a backup that is this tenant's.
-pub struct TenantAlone(pub TenantId);
+pub struct TenantFilter(pub TenantId);
 
-impl Part for TenantAlone {
+impl Part for TenantFilter {
     fn id(&self) -> u128 {
         self.0.0
     }
@@ -24,7 +24,7 @@ impl Part for TenantAlone {
     }
 
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
-        if shard == DIRECTORY {
+        if shard == METADATA_SHARD {
             return metadata::write_alone(self.0, whole, part);
         }
         let mut state = State::read(whole)?;

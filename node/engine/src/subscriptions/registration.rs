@@ -8,10 +8,10 @@ use cluster::codec;
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
-use runtime::limits::{LEFT_REMEMBERED, LEFT_REMEMBERED_MAX, LISTENER_HEARTBEAT};
+use runtime::limits::{LISTENER_HEARTBEAT, RECENTLY_LEFT_MAX, RECENTLY_LEFT_TTL};
 use tokio::sync::Notify;
 
-use super::{Hub, Key, ListenAs};
+use super::{Key, ListenAs, Subscriptions};
 use crate::rpc::{LISTEN, ListenCall, ListenReply};
 
 /// Changes that one call to a leader carries.
@@ -23,7 +23,7 @@ const LISTEN_RETRY: Duration = Duration::from_millis(25);
 
 /// What the leader of a shard knows of this node, and what of its pushes came.
 #[derive(Default)]
-pub(super) struct ShardListening {
+pub(super) struct ShardRegistration {
     pub(super) changed: BTreeSet<Key>,
     pub(super) all: BTreeSet<Key>,
     /// Followers, by their numbers, who wait to hear that the leader knows of them.
@@ -37,9 +37,9 @@ pub(super) struct ShardListening {
     pub(super) wake: Arc<Notify>,
 }
 
-impl Hub {
+impl Subscriptions {
     /// Keeps the leader of a shard told of what this node follows there, as long as the node lives.
-    pub(super) async fn keep_told(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
+    pub(super) async fn run_registration(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
         let mut told: Option<(NodeId, u64)> = None;
         let mut sent_before: Option<(u64, u64)> = None;
         // A node that is joining has its replicas one after the other.
@@ -106,7 +106,7 @@ impl Hub {
             let changed = std::mem::take(&mut listening.changed);
             let mut came = std::mem::take(&mut listening.came);
             if reset {
-                came.extend(listening.left_lately());
+                came.extend(listening.recently_left());
             }
             let keys: Vec<Key> = if reset {
                 listening.all.union(&came).copied().collect()
@@ -159,28 +159,28 @@ impl Hub {
     }
 }
 
-impl ShardListening {
-    pub(super) fn note_came(&mut self, key: Key, number: u64, listen_as: ListenAs) {
+impl ShardRegistration {
+    pub(super) fn record_join(&mut self, key: Key, number: u64, listen_as: ListenAs) {
         self.new.insert((key, number));
         if listen_as == ListenAs::Customer {
             self.came.insert(key);
         }
     }
 
-    pub(super) fn note_left(&mut self, key: Key) {
-        self.forget_left();
+    pub(super) fn record_leave(&mut self, key: Key) {
+        self.prune_left();
         self.left.push_back((Instant::now(), key));
     }
 
-    fn forget_left(&mut self) {
-        let is_over = |(at, _): &(Instant, Key)| at.elapsed() > LEFT_REMEMBERED;
-        while self.left.len() >= LEFT_REMEMBERED_MAX || self.left.front().is_some_and(is_over) {
+    fn prune_left(&mut self) {
+        let is_over = |(at, _): &(Instant, Key)| at.elapsed() > RECENTLY_LEFT_TTL;
+        while self.left.len() >= RECENTLY_LEFT_MAX || self.left.front().is_some_and(is_over) {
             self.left.pop_front();
         }
     }
 
-    pub(super) fn left_lately(&mut self) -> impl Iterator<Item = Key> {
-        self.forget_left();
+    pub(super) fn recently_left(&mut self) -> impl Iterator<Item = Key> {
+        self.prune_left();
         self.left.iter().map(|(_, key)| *key)
     }
 }
@@ -194,15 +194,19 @@ mod tests {
 
     #[test]
     fn the_memory_of_who_left_is_bounded() {
-        let mut listening = ShardListening::default();
-        for number in 0..2 * LEFT_REMEMBERED_MAX as u128 {
-            listening.note_left((TenantId(1), Followed::Conversation(ConversationId(number))));
+        let mut listening = ShardRegistration::default();
+        for number in 0..2 * RECENTLY_LEFT_MAX as u128 {
+            listening.record_leave((TenantId(1), Followed::Conversation(ConversationId(number))));
         }
-        assert_eq!(listening.left.len(), LEFT_REMEMBERED_MAX);
+        assert_eq!(listening.left.len(), RECENTLY_LEFT_MAX);
         let newest = (
             TenantId(1),
-            Followed::Conversation(ConversationId(2 * LEFT_REMEMBERED_MAX as u128 - 1)),
+            Followed::Conversation(ConversationId(2 * RECENTLY_LEFT_MAX as u128 - 1)),
         );
-        assert_eq!(listening.left_lately().last(), Some(newest), "the oldest are forgotten");
+        assert_eq!(
+            listening.recently_left().last(),
+            Some(newest),
+            "the oldest are forgotten"
+        );
     }
 }

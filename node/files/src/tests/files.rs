@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::json;
 use testing::uploads::{PNG, send};
-use testing::{Rig, agent, customer, supervisor};
+use testing::{TestNode, agent, customer, supervisor};
 
 pub(super) async fn bytes(response: axum::response::Response) -> Vec<u8> {
     axum::body::to_bytes(response.into_body(), 1 << 24)
@@ -13,9 +13,9 @@ pub(super) async fn bytes(response: axum::response::Response) -> Vec<u8> {
         .to_vec()
 }
 
-async fn rig() -> (Rig, String) {
+async fn rig() -> (TestNode, String) {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     (rig, format!("/v1/conversations/{id}"))
 }
 
@@ -55,9 +55,9 @@ async fn a_file_is_said_in_its_conversation_and_had_by_those_who_see_that() {
     }
     let link = rig.get(&format!("{file}/link"), &agent("aiko")).await.ok();
     let link = link["url"].as_str().unwrap();
-    let got = Rig::send(
+    let got = TestNode::send(
         &rig.public,
-        Rig::request("GET", &link.replace("link=", "link=x"), None, None),
+        TestNode::request("GET", &link.replace("link=", "link=x"), None, None),
     )
     .await;
     assert_eq!(got.problem(), (401, "link_invalid"));

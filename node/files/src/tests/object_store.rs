@@ -15,7 +15,7 @@ use routing::command::{Command, Principal};
 use routing::files::Blob;
 use routing::ids::FileId;
 use runtime::config::{FileSettings, Secret, settings};
-use testing::{OURS, Rig, agent, customer, supervisor};
+use testing::{OURS, TestNode, agent, customer, supervisor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -98,14 +98,14 @@ async fn clamd() -> String {
     at
 }
 
-async fn rig(files: &FileSettings) -> (Rig, String) {
-    let rig = Rig::new(vec![Arc::new(crate::FilesFeature::new(files).unwrap())]).await;
-    let (id, _) = rig.anns_with_aiko().await;
+async fn rig(files: &FileSettings) -> (TestNode, String) {
+    let rig = TestNode::new(vec![Arc::new(crate::FilesFeature::new(files).unwrap())]).await;
+    let (id, _) = rig.assigned_conversation().await;
     (rig, format!("/v1/conversations/{id}/files"))
 }
 
 /// A file of ann's, and where it is then.
-async fn sent(rig: &Rig, path: &str, content: &[u8]) -> String {
+async fn sent(rig: &TestNode, path: &str, content: &[u8]) -> String {
     let sent = send(rig, "POST", path, &customer("ann"), &[], content).await;
     assert_eq!(sent.status(), 201);
     sent.headers()["location"].to_str().unwrap().to_owned()

@@ -175,9 +175,9 @@ impl Visit {
 
 /// Who asks, in the extensions of every request.
 #[derive(Clone)]
-pub struct Visitor(Arc<Visit>);
+pub struct ClientInfo(Arc<Visit>);
 
-impl Visitor {
+impl ClientInfo {
     pub(super) fn new(visit: &Arc<Visit>) -> Self {
         Self(Arc::clone(visit))
     }

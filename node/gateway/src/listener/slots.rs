@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use parking_lot::Mutex;
 use runtime::metrics;
 
-use super::DoorLimits;
+use super::ListenerLimits;
 use super::connection_state::Visit;
 
 /// Connections that are looked at for the one that has been silent longest. To look at all would cost most when there
@@ -55,7 +55,7 @@ pub(super) struct Place {
 }
 
 impl Places {
-    pub(super) fn new(limits: &DoorLimits) -> Arc<Self> {
+    pub(super) fn new(limits: &ListenerLimits) -> Arc<Self> {
         Arc::new(Self {
             name: limits.name,
             most: limits.connections,

@@ -20,22 +20,22 @@ const ASK: &[u8] = b"GET /small HTTP/1.1\r\nhost: here\r\n\r\n";
 /// More than the system keeps for a reader.
 const LARGE: usize = 16 << 20;
 
-fn limits() -> DoorLimits {
-    DoorLimits {
+fn limits() -> ListenerLimits {
+    ListenerLimits {
         connections: 100,
         head: PATIENCE,
         idle: PATIENCE,
         write: PATIENCE,
         max_buffered_response_bytes: usize::MAX,
-        ..DoorLimits::default()
+        ..ListenerLimits::default()
     }
 }
 
-async fn open(limits: DoorLimits) -> (SocketAddr, CancellationToken) {
+async fn open(limits: ListenerLimits) -> (SocketAddr, CancellationToken) {
     open_with(None, limits).await
 }
 
-async fn open_with(https: Option<Https>, limits: DoorLimits) -> (SocketAddr, CancellationToken) {
+async fn open_with(https: Option<Https>, limits: ListenerLimits) -> (SocketAddr, CancellationToken) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let router = Router::new()
@@ -74,7 +74,7 @@ async fn ask(tcp: &mut TcpStream) -> Option<String> {
 
 #[tokio::test]
 async fn who_says_nothing_or_too_little_is_let_go() {
-    let (address, _stop) = open(DoorLimits {
+    let (address, _stop) = open(ListenerLimits {
         head: Duration::from_millis(500),
         ..limits()
     })
@@ -97,7 +97,7 @@ async fn who_says_nothing_or_too_little_is_let_go() {
 
 #[tokio::test]
 async fn a_connection_is_kept_between_requests_and_a_handler_has_its_time() {
-    let (address, _stop) = open(DoorLimits {
+    let (address, _stop) = open(ListenerLimits {
         head: Duration::from_millis(300),
         idle: Duration::from_millis(1_500),
         ..limits()
@@ -119,7 +119,7 @@ async fn a_connection_is_kept_between_requests_and_a_handler_has_its_time() {
 
 #[tokio::test]
 async fn a_newcomer_gets_the_place_of_who_was_silent_longest() {
-    let (address, _stop) = open(DoorLimits {
+    let (address, _stop) = open(ListenerLimits {
         connections: 8,
         ..limits()
     })
@@ -138,7 +138,7 @@ async fn a_newcomer_gets_the_place_of_who_was_silent_longest() {
 
 #[tokio::test]
 async fn too_many_from_one_address_are_told_when_to_come_back() {
-    let (address, _stop) = open(DoorLimits {
+    let (address, _stop) = open(ListenerLimits {
         per_address: Some(2),
         ..limits()
     })
@@ -166,7 +166,7 @@ async fn too_many_from_one_address_are_told_when_to_come_back() {
 
 #[tokio::test]
 async fn an_answer_that_nobody_reads_ends() {
-    let (address, _stop) = open(DoorLimits {
+    let (address, _stop) = open(ListenerLimits {
         write: Duration::from_millis(500),
         ..limits()
     })
@@ -193,7 +193,7 @@ async fn an_answer_that_nobody_reads_ends() {
 #[tokio::test]
 async fn answers_that_wait_for_their_readers_are_bounded_in_all() {
     const MOST: usize = 4;
-    let (address, _stop) = open(DoorLimits {
+    let (address, _stop) = open(ListenerLimits {
         max_buffered_response_bytes: MOST * LARGE,
         ..limits()
     })
@@ -258,7 +258,7 @@ async fn a_stop_waits_for_answers_and_for_nobody_who_is_silent() {
 #[tokio::test]
 async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
     let open = async |proxy: &str| {
-        let limits = DoorLimits {
+        let limits = ListenerLimits {
             per_address: Some(1),
             proxies: Proxies::new(&[proxy.parse().unwrap()]),
             ..limits()
@@ -307,7 +307,7 @@ async fn with_a_certificate_it_speaks_tls_and_tells_who_does_not() {
     });
     let (address, _stop) = open_with(
         Some(https.unwrap()),
-        DoorLimits {
+        ListenerLimits {
             head: Duration::from_millis(1_500),
             ..limits()
         },

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use routing::command::Principal;
 use routing::ids::TenantId;
 
-use crate::listener::Visitor;
+use crate::listener::ClientInfo;
 
 /// Counts connections. A cheap clone.
 #[derive(Clone, Default)]
@@ -20,13 +20,13 @@ pub(super) struct Admission {
 /// A place among the connections of a principal; given back when dropped.
 pub(super) struct Place {
     admission: Admission,
-    visitor: Option<Visitor>,
+    visitor: Option<ClientInfo>,
     principal: Option<(TenantId, Principal)>,
 }
 
 impl Admission {
     /// For one who has not greeted yet.
-    pub(super) fn place(&self, visitor: Option<Visitor>) -> Place {
+    pub(super) fn place(&self, visitor: Option<ClientInfo>) -> Place {
         Place {
             admission: self.clone(),
             visitor,

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use engine::query::{AnyOutput, AnyQuery, Query};
 use engine::service::auth::SignedBy;
-use engine::service::commands::{Core, Start};
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use protocol::access::Identity;
@@ -33,14 +33,14 @@ pub type Guard = Box<dyn Send + Sync>;
 
 /// A node, as a connection sees it.
 #[async_trait]
-pub trait Backend: Core {
+pub trait Backend: CommandExecutor {
     /// Checks a token.
     async fn identify(&self, token: &str) -> Result<Caller, Problem>;
     /// Grows when agents or keys have changed, whoever's. Costs nothing.
-    fn rights_version(&self) -> u64;
+    fn permissions_version(&self) -> u64;
     /// Whether what the caller may do rests on what it did when their token was checked, as far as this node knows. If not, the token
     /// is checked again.
-    fn is_as_before(&self, caller: &Caller) -> bool;
+    fn is_authorization_current(&self, caller: &Caller) -> bool;
     /// What the tenant's rules make of a new conversation.
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem>;
     /// [`engine::Engine::query_both_any`].
@@ -54,7 +54,7 @@ pub trait Backend: Core {
             self.query_any(tenant, second).await?,
         ])
     }
-    /// [`engine::subscriptions::Hub::follow_conversation`].
+    /// [`engine::subscriptions::Subscriptions::follow_conversation`].
     fn follow_conversation(
         &self,
         tenant: TenantId,
@@ -62,13 +62,13 @@ pub trait Backend: Core {
         listen_as: ListenAs,
         to: Inbox,
     ) -> Guard;
-    /// [`engine::subscriptions::Hub::follow_agent`].
+    /// [`engine::subscriptions::Subscriptions::follow_agent`].
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard;
-    /// [`engine::subscriptions::Hub::watch_drain`].
+    /// [`engine::subscriptions::Subscriptions::watch_drain`].
     fn watch_drain(&self, to: Inbox) -> Guard;
-    /// [`engine::subscriptions::Hub::typing`].
+    /// [`engine::subscriptions::Subscriptions::typing`].
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
-    /// [`engine::subscriptions::Hub::signal`].
+    /// [`engine::subscriptions::Subscriptions::signal`].
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str);
     /// This node takes no new connections.
     fn draining(&self) -> bool;

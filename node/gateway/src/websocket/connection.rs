@@ -17,7 +17,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use engine::query::{AgentStream, WaitStatus};
-use engine::service::commands::{self, Asked, Start};
+use engine::service::commands::{self, CommandRequest, Start};
 use engine::subscriptions::inbox::{Inbox, Pushed};
 use foldhash::HashMap;
 use futures::StreamExt;
@@ -209,7 +209,7 @@ impl Connection {
                     Some(waiting) => waiting.push_back((id, frame)),
                     None => {
                         self.lanes.insert(lane, VecDeque::new());
-                        self.carry_out(id, lane, frame);
+                        self.execute(id, lane, frame);
                     }
                 }
             }
@@ -227,12 +227,12 @@ impl Connection {
         }
     }
 
-    fn carry_out(&mut self, id: u64, lane: Lane, frame: ClientFrame) {
+    fn execute(&mut self, id: u64, lane: Lane, frame: ClientFrame) {
         let known = lane
             .and_then(|id| self.conversations.get(&id))
             .and_then(|followed| followed.view.clone());
         let started = matches!(frame, ClientFrame::Start { .. });
-        let asked = Asked {
+        let asked = CommandRequest {
             frame,
             instance: self.instance,
             known,
@@ -241,7 +241,7 @@ impl Connection {
         self.jobs.push(Box::pin(async move {
             let result = match started {
                 true => Box::pin(start(&*backend, &caller.identity, asked)).await,
-                false => commands::carry_out(&*backend, &caller.identity, asked).await,
+                false => commands::execute(&*backend, &caller.identity, asked).await,
             };
             Done::Command {
                 id,
@@ -277,7 +277,7 @@ impl Connection {
                 conversation,
                 round,
                 place,
-            } => self.waiting_told(conversation, round, place, out),
+            } => self.wait_status_done(conversation, round, place, out),
             Done::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
             Done::Identified(result) => self.identified(result, out),
             Done::Mine(result) => self.mine_done(result),
@@ -319,7 +319,7 @@ impl Connection {
             }
         }
         match self.lanes.get_mut(&lane).and_then(VecDeque::pop_front) {
-            Some((id, frame)) => self.carry_out(id, lane, frame),
+            Some((id, frame)) => self.execute(id, lane, frame),
             None => drop(self.lanes.remove(&lane)),
         }
     }
@@ -357,7 +357,7 @@ pub(super) fn fail(id: u64, problem: Problem, out: &mut Outbound) {
     out.push(&problem.frame(Some(id)));
 }
 
-async fn start(backend: &dyn Backend, identity: &Identity, asked: Asked) -> Result<Receipt, Problem> {
+async fn start(backend: &dyn Backend, identity: &Identity, asked: CommandRequest) -> Result<Receipt, Problem> {
     let ClientFrame::Start {
         number,
         channel,

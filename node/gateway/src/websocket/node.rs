@@ -5,10 +5,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use engine::http::caller::{identify, verify};
 use engine::query::{AnyOutput, AnyQuery};
-use engine::service::access_log::Looks;
-use engine::service::backend::{self, Authority};
+use engine::service::access_log::AccessLogDedup;
+use engine::service::backend::{self, Authenticator};
 use engine::service::classify::classify;
-use engine::service::commands::{Core, Start};
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::{AppState, Engine};
@@ -36,7 +36,7 @@ pub struct NodeBackend {
 
 /// Whose token it is, by the same rules as for REST.
 pub async fn caller_of(
-    authority: &dyn Authority,
+    authority: &dyn Authenticator,
     engine: &dyn backend::Backend,
     token: &str,
 ) -> Result<Caller, Problem> {
@@ -59,7 +59,7 @@ pub async fn caller_of(
 }
 
 #[async_trait]
-impl Core for NodeBackend {
+impl CommandExecutor for NodeBackend {
     // Written out: an `async fn` would keep room for the command beside the engine's future, and copy both.
     fn command<'a: 'b, 'b>(
         &'a self,
@@ -74,12 +74,12 @@ impl Core for NodeBackend {
         self.engine.query_any(tenant, query).await
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        self.engine.settings_here(tenant, agent)
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.engine.local_agent_settings(tenant, agent)
     }
 
-    fn looks(&self) -> Option<&Looks> {
-        Some(self.engine.looks())
+    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
+        Some(self.engine.access_log_dedup())
     }
 }
 
@@ -89,21 +89,21 @@ impl Backend for NodeBackend {
         caller_of(&*self.state.authority, &self.engine, token).await
     }
 
-    fn rights_version(&self) -> u64 {
-        self.engine.rights_version()
+    fn permissions_version(&self) -> u64 {
+        self.engine.permissions_version()
     }
 
-    fn is_as_before(
+    fn is_authorization_current(
         &self,
         Caller {
             identity, signed_by, ..
         }: &Caller,
     ) -> bool {
-        let directory = self.engine.directory();
+        let directory = self.engine.metadata();
         let key = directory.keys.get(&signed_by.kid);
         let agent_is = match &identity.who {
             Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
-                let now = self.engine.settings_here(identity.tenant, *agent);
+                let now = self.engine.local_agent_settings(identity.tenant, *agent);
                 let may = !directory.is_disabled(identity.tenant, *agent);
                 may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
             }
@@ -129,25 +129,25 @@ impl Backend for NodeBackend {
     ) -> Guard {
         Box::new(
             self.engine
-                .hub()
+                .subscriptions()
                 .follow_conversation(tenant, conversation, listen_as, to),
         )
     }
 
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard {
-        Box::new(self.engine.hub().follow_agent(tenant, agent, to))
+        Box::new(self.engine.subscriptions().follow_agent(tenant, agent, to))
     }
 
     fn watch_drain(&self, to: Inbox) -> Guard {
-        Box::new(self.engine.hub().watch_drain(to))
+        Box::new(self.engine.subscriptions().watch_drain(to))
     }
 
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool) {
-        self.engine.hub().typing(tenant, conversation, who, typing);
+        self.engine.subscriptions().typing(tenant, conversation, who, typing);
     }
 
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
-        self.engine.hub().signal(tenant, conversation, who, signal);
+        self.engine.subscriptions().signal(tenant, conversation, who, signal);
     }
 
     fn draining(&self) -> bool {
@@ -159,7 +159,7 @@ impl Backend for NodeBackend {
     }
 
     fn nodes(&self) -> Vec<String> {
-        let directory = self.engine.directory();
+        let directory = self.engine.metadata();
         let up = directory
             .nodes
             .iter()
@@ -168,7 +168,7 @@ impl Backend for NodeBackend {
     }
 
     fn all_nodes(&self) -> Vec<String> {
-        self.engine.directory().nodes.values().cloned().collect()
+        self.engine.metadata().nodes.values().cloned().collect()
     }
 
     fn now_ms(&self) -> Millis {

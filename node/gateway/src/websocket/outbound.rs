@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use axum::body::Bytes;
 use axum::extract::ws::{Message, Utf8Bytes};
 use protocol::frames::ServerFrame;
-use runtime::limits::{PUSHES_PENDING_MAX, READ_ROOM_BYTES};
+use runtime::limits::{PUSHES_PENDING_MAX, READ_BUFFER_BYTES};
 
 /// Frames that wait to be written.
 #[derive(Debug)]
@@ -78,7 +78,7 @@ impl Outbound {
 
     /// Room for a page of a transcript.
     pub(super) fn has_room(&self) -> bool {
-        self.bytes < READ_ROOM_BYTES
+        self.bytes < READ_BUFFER_BYTES
     }
 
     /// More waits than a reader who keeps up would leave.

@@ -13,7 +13,7 @@ use futures::{FutureExt, SinkExt, StreamExt};
 use protocol::frames::{BadFrame, ClientFrame, ErrorFrame, FromClient, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 use rand::Rng;
-use runtime::limits::PAGE_SILENCE_MAX;
+use runtime::limits::PAGE_IDLE_TIMEOUT;
 use runtime::metrics;
 use runtime::problem::Problem;
 use runtime::shutdown::{CLOSE_TIMEOUT, ShutdownSignal, close_for, finish_close};
@@ -397,7 +397,7 @@ impl Socket {
     }
 
     fn page_silence(&self) -> Duration {
-        self.gateway.settings.idle.min(PAGE_SILENCE_MAX)
+        self.gateway.settings.idle.min(PAGE_IDLE_TIMEOUT)
     }
 
     fn frame(&mut self, connection: &mut Connection, text: &str) {

@@ -54,14 +54,14 @@ impl Counted {
 }
 
 /// A counter with two labels, each of a few words.
-pub struct CountedTotal<const A: usize, const B: usize> {
+pub struct AtomicCounterVec<const A: usize, const B: usize> {
     name: &'static str,
     labels: [&'static str; 2],
     words: ([&'static str; A], [&'static str; B]),
     counts: [[AtomicU64; B]; A],
 }
 
-impl<const A: usize, const B: usize> CountedTotal<A, B> {
+impl<const A: usize, const B: usize> AtomicCounterVec<A, B> {
     /// All at 0.
     pub const fn new(
         name: &'static str,
@@ -107,7 +107,8 @@ mod tests {
 
     #[test]
     fn totals_are_told_by_their_words() {
-        let total: CountedTotal<2, 2> = CountedTotal::new("t_total", ["way", "role"], (["in", "out"], ["a", "other"]));
+        let total: AtomicCounterVec<2, 2> =
+            AtomicCounterVec::new("t_total", ["way", "role"], (["in", "out"], ["a", "other"]));
         for (way, role) in [("in", "a"), ("in", "a"), ("out", "b")] {
             total.increment(way, role);
         }

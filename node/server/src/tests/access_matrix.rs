@@ -10,10 +10,10 @@ mod cast;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::metadata::DirectoryState;
+use engine::metadata::ClusterMetadata;
 use protocol::frames::ClientFrame;
 use serde_json::{Value, json};
-use testing::{AIKO, API_KEY, BERT, Got, Kept, QUEUE, Rig, agent, customer};
+use testing::{AIKO, API_KEY, BERT, Kept, QUEUE, TestNode, TestResponse, agent, customer};
 
 use self::cast::{Line, PHASES, people, scene, strangers};
 use super::authorization::body_for;
@@ -266,8 +266,8 @@ struct Outcome {
     text: String,
 }
 
-impl From<Got> for Outcome {
-    fn from(got: Got) -> Self {
+impl From<TestResponse> for Outcome {
+    fn from(got: TestResponse) -> Self {
         let done = got.status.is_success();
         assert!(done || got.status.as_u16() < 500, "{got:?}");
         let text = got.text;
@@ -275,7 +275,7 @@ impl From<Got> for Outcome {
     }
 }
 
-async fn by_rest(rig: &Rig, token: &str, route: &str, conversation: &str, epoch: Option<u64>) -> Outcome {
+async fn by_rest(rig: &TestNode, token: &str, route: &str, conversation: &str, epoch: Option<u64>) -> Outcome {
     let route = whole(route);
     let (method, path) = route.split_once(' ').unwrap();
     let body = (method != "GET").then(|| {
@@ -286,7 +286,7 @@ async fn by_rest(rig: &Rig, token: &str, route: &str, conversation: &str, epoch:
         body.to_string()
     });
     let path = path.replace("{conversation}", conversation);
-    Rig::send(&rig.public, Rig::request(method, &path, Some(token), body))
+    TestNode::send(&rig.public, TestNode::request(method, &path, Some(token), body))
         .await
         .into()
 }
@@ -349,13 +349,13 @@ const MISSING: &str = "conv_00000000000000000000000000000099";
 
 /// One person tries one thing in one phase, with the epoch and without.
 struct Tries<'a> {
-    rig: &'a Rig,
+    rig: &'a TestNode,
     conversation: &'a str,
     epoch: u64,
     token: &'a str,
     line: Line,
     kept: &'a Kept,
-    before: (u64, DirectoryState),
+    before: (u64, ClusterMetadata),
 }
 
 impl Tries<'_> {
@@ -500,11 +500,11 @@ async fn everybody_at_everything_else() {
                 };
                 let send = |token: &str| {
                     let body = body.as_ref().map(Value::to_string);
-                    Rig::request(method, &format!("{path}{asked}"), Some(token), body)
+                    TestNode::request(method, &format!("{path}{asked}"), Some(token), body)
                 };
-                let got = Rig::send(&rig.public, send(token)).await;
+                let got = TestNode::send(&rig.public, send(token)).await;
                 for nobody in ["", API_KEY] {
-                    assert_eq!(Rig::send(&rig.public, send(nobody)).await.status, 401, "{route}");
+                    assert_eq!(TestNode::send(&rig.public, send(nobody)).await.status, 401, "{route}");
                 }
                 outcomes.push((route, got.status.is_success(), got.status == 403, got.text));
             }
@@ -542,9 +542,9 @@ async fn administration_is_for_api_keys_alone() {
         let path = path.replace(['{', '}'], "");
         let others = [customer("ann"), agent("aiko"), testing::supervisor(), String::new()];
         for token in others {
-            let request = || Rig::request(method, &path, Some(&token), None);
-            assert_eq!(Rig::send(&rig.admin, request()).await.status, 401, "{route}");
-            let on_public = Rig::send(&rig.public, request()).await;
+            let request = || TestNode::request(method, &path, Some(&token), None);
+            assert_eq!(TestNode::send(&rig.admin, request()).await.status, 401, "{route}");
+            let on_public = TestNode::send(&rig.public, request()).await;
             assert_eq!(on_public.problem(), (404, "unknown_route"), "{route}");
         }
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, Rig, THEIRS, customer, supervisor};
+use testing::{API_KEY, OURS, QUEUE, THEIRS, TestNode, customer, supervisor};
 
 fn of_ours(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}{rest}")
@@ -32,8 +32,8 @@ async fn nothing_without_an_api_key() {
             tried += 1;
             let method = method.to_uppercase();
             for token in [None, Some(supervisor()), Some(format!("{API_KEY}x"))] {
-                let request = Rig::request(&method, &path, token.as_deref(), None);
-                let got = Rig::send(&rig.admin, request).await;
+                let request = TestNode::request(&method, &path, token.as_deref(), None);
+                let got = TestNode::send(&rig.admin, request).await;
                 let code = if token.is_none() {
                     "unauthenticated"
                 } else {
@@ -51,7 +51,7 @@ async fn nothing_without_an_api_key() {
         .body(Body::empty())
         .unwrap();
     assert_eq!(
-        Rig::send(&rig.admin, by_header).await.ok()["tenants"]
+        TestNode::send(&rig.admin, by_header).await.ok()["tenants"]
             .as_array()
             .unwrap()
             .len(),
@@ -246,7 +246,7 @@ async fn tenants_and_their_keys() {
 #[tokio::test]
 async fn conversations_are_those_of_the_tenant_in_the_path() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = |tenant, rest: &str| format!("/v1/admin/tenants/{tenant}/conversations/{id}{rest}");
     assert_eq!(
         rig.admin("GET", &path(THEIRS, ""), None).await.problem(),
@@ -329,7 +329,7 @@ async fn the_cluster() {
 async fn health() {
     let rig = crate::tests::rig().await;
     for router in [&rig.public, &rig.admin] {
-        let get = |path: &str| Rig::send(router, Rig::request("GET", path, None, None));
+        let get = |path: &str| TestNode::send(router, TestNode::request("GET", path, None, None));
         rig.ready.store(true, Ordering::Relaxed);
         assert_eq!(get("/livez").await.ok()["status"], "ok");
         assert_eq!(get("/readyz").await.ok()["status"], "ok");
@@ -341,8 +341,8 @@ async fn health() {
         );
         assert_eq!(get("/livez").await.ok()["status"], "ok");
     }
-    let text = Rig::send(&rig.admin, Rig::request("GET", "/metrics", None, None)).await;
+    let text = TestNode::send(&rig.admin, TestNode::request("GET", "/metrics", None, None)).await;
     assert_eq!(text.text, "kaiwa_ready 1\n");
-    let public = Rig::send(&rig.public, Rig::request("GET", "/metrics", None, None)).await;
+    let public = TestNode::send(&rig.public, TestNode::request("GET", "/metrics", None, None)).await;
     assert_eq!(public.problem(), (404, "unknown_route"));
 }

@@ -2,10 +2,10 @@
 
 use routing::audit::AuditVerifier;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, Rig, SUE, THEIRS, agent, customer, supervisor};
+use testing::{AIKO, OURS, QUEUE, SUE, THEIRS, TestNode, agent, customer, supervisor};
 
 /// The records after a number, which are right; without their hashes.
-async fn records(rig: &Rig, after: u64) -> Vec<Value> {
+async fn records(rig: &TestNode, after: u64) -> Vec<Value> {
     let got = rig
         .admin("GET", &format!("/v1/admin/tenants/{OURS}/audit?after={after}"), None)
         .await;
@@ -25,7 +25,7 @@ async fn records(rig: &Rig, after: u64) -> Vec<Value> {
 #[tokio::test]
 async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
     let rig = crate::tests::rig().await;
-    let waiting = rig.anns().await;
+    let waiting = rig.waiting_conversation().await;
     let before = records(&rig, 0).await.len() as u64;
     let path = |id: &str, what: &str| format!("/v1/conversations/{id}/{what}");
     let look = |by: &str, id: &str| json!({ "by": by, "did": "look", "conversation": id });

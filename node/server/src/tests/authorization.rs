@@ -3,7 +3,7 @@
 use protocol::token::Role;
 use runtime::error::EngineError;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, QUEUE, Rig, SUE, THEIRS, agent, customer, supervisor, token};
+use testing::{AIKO, BERT, QUEUE, SUE, THEIRS, TestNode, agent, customer, supervisor, token};
 
 /// A body that is right for an operation on a conversation, so that only authorisation can refuse it.
 pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
@@ -60,19 +60,19 @@ fn operations(conversation: &str, epoch: u64) -> Vec<(String, String, Option<Val
     found
 }
 
-async fn refused_everywhere(rig: &Rig, token: &str, conversation: &str, epoch: u64) {
+async fn refused_everywhere(rig: &TestNode, token: &str, conversation: &str, epoch: u64) {
     let missing = "conv_00000000000000000000000000000099";
     let before = rig.node.rows_hash();
     let real = operations(conversation, epoch);
     let unreal = operations(missing, epoch);
     for ((method, path, body), (_, other, _)) in real.into_iter().zip(unreal) {
-        let send = |path: &str| Rig::request(&method, path, Some(token), body.as_ref().map(Value::to_string));
-        let got = Rig::send(&rig.public, send(&path)).await;
+        let send = |path: &str| TestNode::request(&method, path, Some(token), body.as_ref().map(Value::to_string));
+        let got = TestNode::send(&rig.public, send(&path)).await;
         assert!(
             matches!(got.problem(), (404, "unknown_conversation") | (403, "forbidden")),
             "{method} {path}: {got:?}"
         );
-        let nothing = Rig::send(&rig.public, send(&other)).await;
+        let nothing = TestNode::send(&rig.public, send(&other)).await;
         assert_eq!(got.text, nothing.text, "{method} {path}: tells that it exists");
     }
     assert!(before == rig.node.rows_hash(), "something has changed");
@@ -81,7 +81,7 @@ async fn refused_everywhere(rig: &Rig, token: &str, conversation: &str, epoch: u
 #[tokio::test]
 async fn another_tenant_on_every_verb() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     for (role, name) in [
         (Role::Customer, "ann"),
         (Role::Agent, "aiko"),
@@ -96,7 +96,7 @@ async fn another_tenant_on_every_verb() {
 #[tokio::test]
 async fn another_customer_on_every_verb() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     refused_everywhere(&rig, &customer("bob"), &id, epoch).await;
     assert_eq!(
         rig.get("/v1/conversations", &customer("bob")).await.ok()["conversations"],
@@ -108,14 +108,14 @@ async fn another_customer_on_every_verb() {
 #[tokio::test]
 async fn another_agent_on_every_verb() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     refused_everywhere(&rig, &agent("bert"), &id, epoch).await;
 }
 
 #[tokio::test]
 async fn who_had_it_hears_why_they_are_late() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let close = json!({"epoch": epoch});
     let path = |act: &str| format!("/v1/conversations/{id}/{act}");
     rig.post(&path("close"), &agent("aiko"), close.clone()).await.ok();
@@ -154,7 +154,7 @@ async fn the_record_says_who_began_with_which_words() {
 #[tokio::test]
 async fn a_stale_epoch_is_refused() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}/messages");
     let body = |epoch: u64| json!({"body": {"text": "late"}, "epoch": epoch});
     assert_eq!(
@@ -170,7 +170,7 @@ async fn a_stale_epoch_is_refused() {
 #[tokio::test]
 async fn agents_see_what_waits_in_their_queues_and_no_other() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}");
     rig.get(&path, &agent("aiko")).await.ok();
     assert_eq!(

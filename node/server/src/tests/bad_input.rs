@@ -7,7 +7,7 @@ use rand::{Rng, SeedableRng};
 use runtime::error::EngineError;
 use runtime::limits::REQUEST_MAX_BYTES;
 use serde_json::json;
-use testing::{AIKO, API_KEY, OURS, Rig, THEIRS, agent, customer, supervisor, token, token_until};
+use testing::{AIKO, API_KEY, OURS, THEIRS, TestNode, agent, customer, supervisor, token, token_until};
 
 /// (body, status, code, pointer) for `POST …/messages` by ann.
 fn bodies() -> Vec<(String, u16, &'static str, Option<&'static str>)> {
@@ -82,13 +82,13 @@ fn bodies() -> Vec<(String, u16, &'static str, Option<&'static str>)> {
 #[tokio::test]
 async fn bodies_of_every_wrong_kind() {
     let rig = crate::tests::rig().await;
-    let path = format!("/v1/conversations/{}/messages", rig.anns().await);
+    let path = format!("/v1/conversations/{}/messages", rig.waiting_conversation().await);
     let before = rig.node.rows_hash();
     for (body, status, code, pointer) in bodies() {
         let shown: String = body.chars().take(60).collect();
-        let got = Rig::send(
+        let got = TestNode::send(
             &rig.public,
-            Rig::request("POST", &path, Some(&customer("ann")), Some(body)),
+            TestNode::request("POST", &path, Some(&customer("ann")), Some(body)),
         )
         .await;
         assert_eq!(got.problem(), (status, code), "{shown}: {got:?}");
@@ -107,9 +107,9 @@ async fn bodies_of_every_wrong_kind() {
 async fn the_text_says_where_and_what_would_be_right() {
     let rig = crate::tests::rig().await;
     let ann = customer("ann");
-    let got = Rig::send(
+    let got = TestNode::send(
         &rig.public,
-        Rig::request("POST", "/v1/conversations", Some(&ann), Some("{\n 'a'".into())),
+        TestNode::request("POST", "/v1/conversations", Some(&ann), Some("{\n 'a'".into())),
     )
     .await;
     assert!(
@@ -164,7 +164,7 @@ async fn media_types() {
             request = request.header("content-type", media_type);
         }
         let request = request.body(Body::from(r#"{"channel":"web_chat"}"#)).unwrap();
-        let got = Rig::send(&rig.public, request).await;
+        let got = TestNode::send(&rig.public, request).await;
         match fits {
             true => assert_eq!(got.status, 201, "{media_type:?}: {got:?}"),
             false => assert_eq!(got.problem(), (415, "unsupported_media_type"), "{media_type:?}"),
@@ -244,7 +244,7 @@ async fn idempotency_keys() {
         "99999999999999999999-1",
         "1-0x2",
     ] {
-        let mut request = Rig::request(
+        let mut request = TestNode::request(
             "POST",
             "/v1/conversations",
             Some(&customer("ann")),
@@ -252,7 +252,7 @@ async fn idempotency_keys() {
         );
         request.headers_mut().insert("idempotency-key", key.parse().unwrap());
         assert_eq!(
-            Rig::send(&rig.public, request).await.problem(),
+            TestNode::send(&rig.public, request).await.problem(),
             (400, "bad_idempotency_key"),
             "{key}"
         );
@@ -278,7 +278,7 @@ async fn tokens() {
         (Some(API_KEY.to_owned()), "token_invalid"),
     ];
     for (token, code) in cases {
-        let got = Rig::send(&rig.public, Rig::request("GET", "/v1/me", token.as_deref(), None)).await;
+        let got = TestNode::send(&rig.public, TestNode::request("GET", "/v1/me", token.as_deref(), None)).await;
         assert_eq!(got.problem(), (401, code), "{token:?}");
         assert!(
             got.header("www-authenticate")
@@ -294,7 +294,10 @@ async fn tokens() {
         .header("authorization", "Basic YTpi")
         .body(Body::empty())
         .unwrap();
-    assert_eq!(Rig::send(&rig.public, basic).await.problem(), (401, "unauthenticated"));
+    assert_eq!(
+        TestNode::send(&rig.public, basic).await.problem(),
+        (401, "unauthenticated")
+    );
 }
 
 #[tokio::test]
@@ -314,7 +317,7 @@ async fn agents_who_are_none() {
 #[tokio::test]
 async fn noise_changes_nothing() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let before = rig.node.rows_hash();
     let mut random = rand::rngs::SmallRng::seed_from_u64(7);
     let pieces = [
@@ -333,9 +336,9 @@ async fn noise_changes_nothing() {
                     .collect();
                 let path = path.replace("{conversation}", &id);
                 let method = method.to_uppercase();
-                let got = Rig::send(
+                let got = TestNode::send(
                     &rig.public,
-                    Rig::request(&method, &path, Some(&agent("aiko")), Some(noise.clone())),
+                    TestNode::request(&method, &path, Some(&agent("aiko")), Some(noise.clone())),
                 )
                 .await;
                 assert!(
@@ -394,15 +397,15 @@ async fn the_longest_texts_are_taken_however_they_are_escaped() {
         r#"{{"channel":"web_chat","message":{{"text":"{text}"}},"attributes":{{{}}}}}"#,
         attributes.join(",")
     );
-    let request = Rig::request("POST", "/v1/conversations", Some(&customer("ann")), Some(start));
-    let started = Rig::send(&rig.public, request).await.ok();
+    let request = TestNode::request("POST", "/v1/conversations", Some(&customer("ann")), Some(start));
+    let started = TestNode::send(&rig.public, request).await.ok();
     let id = started["receipt"]["conversation"].as_str().unwrap().to_owned();
     const MESSAGES: usize = 12;
     for _ in 1..MESSAGES {
         let message = format!(r#"{{"body":{{"text":"{text}"}}}}"#);
         let path = format!("/v1/conversations/{id}/messages");
-        let request = Rig::request("POST", &path, Some(&customer("ann")), Some(message));
-        Rig::send(&rig.public, request).await.ok();
+        let request = TestNode::request("POST", &path, Some(&customer("ann")), Some(message));
+        TestNode::send(&rig.public, request).await.ok();
     }
     // A page ends early when its texts are long, and says where to go on.
     let (mut found, mut pages, mut after) = (0, 0, json!(0));

@@ -2,9 +2,9 @@
 
 use protocol::token::Role;
 use serde_json::{Value, json};
-use testing::{OURS, Rig, THEIRS, agent, customer, supervisor, token};
+use testing::{OURS, THEIRS, TestNode, agent, customer, supervisor, token};
 
-async fn rig() -> Rig {
+async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     let fields = json!({ "changes": [
         { "kind": "customer_field", "name": "plan", "resource": { "choices": ["free", "gold"] } },
@@ -15,12 +15,12 @@ async fn rig() -> Rig {
     rig
 }
 
-async fn tell(rig: &Rig, customer: &str, news: Value) -> Value {
+async fn tell(rig: &TestNode, customer: &str, news: Value) -> Value {
     let path = format!("/v1/customers/{customer}");
     rig.call("PATCH", &path, &agent("aiko"), news).await.ok()
 }
 
-async fn known(rig: &Rig, customer: &str) -> Value {
+async fn known(rig: &TestNode, customer: &str) -> Value {
     rig.get(&format!("/v1/customers/{customer}"), &agent("aiko")).await.ok()
 }
 
@@ -194,14 +194,14 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
 #[tokio::test]
 async fn who_serves_a_customer_reads_what_they_have_asked_before() {
     let rig = crate::tests::rig().await;
-    let first = format!("/v1/conversations/{}", rig.anns().await);
+    let first = format!("/v1/conversations/{}", rig.waiting_conversation().await);
     rig.post(&format!("{first}/close"), &customer("ann"), json!({}))
         .await
         .ok();
     let entries = format!("{first}/entries");
     let aiko = agent("aiko");
     assert_eq!(rig.get(&entries, &aiko).await.problem(), (404, "unknown_conversation"));
-    rig.anns_with_aiko().await;
+    rig.assigned_conversation().await;
     let read = rig.get(&entries, &aiko).await.ok();
     assert!(!read["entries"].as_array().unwrap().is_empty());
     let note = json!({ "body": { "text": "x" } });

@@ -1,12 +1,12 @@
 //! Reopening a conversation after its queue was deleted.
 
-use engine::service::commands::Core;
+use engine::service::commands::CommandExecutor;
 use routing::command::{Author, Command, PresenceChange, Principal};
 use routing::ids::QueueId;
 use routing::settings::{AgentSettings, Classification, QueueSettings, Rule};
 use serde_json::{Value, json};
 use testing::uploads::{PNG, send};
-use testing::{AIKO, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{AIKO, OURS, QUEUE, TestNode, agent, customer, supervisor};
 
 const GENERAL: QueueId = QueueId(21);
 const BILLING: QueueId = QueueId(22);
@@ -28,7 +28,7 @@ enum Deletion {
 }
 
 /// Lets Aiko handle and close the conversation, then replaces its queue with `general` and `billing`.
-async fn close_and_delete_queue(rig: &Rig, id: &str, deletion: Deletion) {
+async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
     let (conversation, agent) = (id.parse().unwrap(), AIKO);
     let presence = PresenceChange::Available;
     rig.run(OURS, Command::SignIn { agent, presence });
@@ -59,7 +59,7 @@ async fn close_and_delete_queue(rig: &Rig, id: &str, deletion: Deletion) {
 
     let settings = AgentSettings {
         queues: Default::default(),
-        ..(*rig.node.settings_of(OURS, agent).unwrap()).clone()
+        ..(*rig.node.agent_settings(OURS, agent).unwrap()).clone()
     };
     rig.run(OURS, Command::PutAgent { agent, settings });
     let queues = [(GENERAL, "general"), (BILLING, "billing")].map(|(id, name)| (id, QueueSettings::named(name)));
@@ -96,12 +96,12 @@ async fn close_and_delete_queue(rig: &Rig, id: &str, deletion: Deletion) {
 }
 
 /// Returns the conversation's phase, queue and priority.
-async fn routing_of(rig: &Rig, id: &str) -> Value {
+async fn routing_of(rig: &TestNode, id: &str) -> Value {
     let view = rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok();
     json!([view["phase"], view["queue"], view["priority"]])
 }
 
-async fn count_of(rig: &Rig, id: &str, text: &str) -> usize {
+async fn count_of(rig: &TestNode, id: &str, text: &str) -> usize {
     let entries = rig.get(&format!("/v1/conversations/{id}/entries"), &supervisor()).await;
     entries.ok().to_string().matches(text).count()
 }
@@ -110,7 +110,7 @@ async fn count_of(rig: &Rig, id: &str, text: &str) -> usize {
 async fn a_customer_message_goes_through_the_rules_again() {
     for deletion in [Deletion::ByApi, Deletion::ByPolicy] {
         let rig = crate::tests::rig().await;
-        let id = rig.anns().await;
+        let id = rig.waiting_conversation().await;
         close_and_delete_queue(&rig, &id, deletion).await;
         let (path, message) = (
             format!("/v1/conversations/{id}/messages"),
@@ -126,7 +126,7 @@ async fn a_customer_message_goes_through_the_rules_again() {
 async fn an_explicit_reopen_goes_through_the_rules_again() {
     for token in [customer("ann"), supervisor()] {
         let rig = crate::tests::rig().await;
-        let id = rig.anns().await;
+        let id = rig.waiting_conversation().await;
         close_and_delete_queue(&rig, &id, Deletion::ByApi).await;
         let path = format!("/v1/conversations/{id}/reopen");
         assert_eq!(rig.post(&path, &agent("bert"), json!({})).await.problem().0, 404);
@@ -139,7 +139,7 @@ async fn an_explicit_reopen_goes_through_the_rules_again() {
 #[tokio::test]
 async fn a_customer_file_goes_through_the_rules_again() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     close_and_delete_queue(&rig, &id, Deletion::ByApi).await;
     let path = format!("/v1/conversations/{id}/files?name=receipt.png");
     let sent = send(&rig, "POST", &path, &customer("ann"), &[], PNG).await;

@@ -1,12 +1,12 @@
 //! What supervisors have forgotten.
 
 use serde_json::json;
-use testing::{OURS, Rig, agent, customer, supervisor};
+use testing::{OURS, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn supervisors_have_it_forgotten_once_it_is_closed() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let forget = async |path: &str, by: &str| rig.call("DELETE", path, by, json!(null)).await;
     for by in [customer("ann"), agent("aiko")] {

@@ -1,7 +1,7 @@
 //! Tags, mentions, external participants and push subscriptions are independent of a conversation's attributes.
 
 use serde_json::{Map, Value, json};
-use testing::{BERT, OURS, Rig, agent, customer};
+use testing::{BERT, OURS, TestNode, agent, customer};
 
 #[tokio::test]
 async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
@@ -15,7 +15,7 @@ async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
         let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
         rig.admin("PUT", &path, Some(body)).await.ok();
     }
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let (path, ann, aiko) = (format!("/v1/conversations/{id}"), customer("ann"), agent("aiko"));
     let call = async |method: &str, action: &str, token: &str, body: Value| {
         rig.call(method, &format!("{path}/{action}"), token, body).await
@@ -59,7 +59,7 @@ async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
 #[tokio::test]
 async fn attributes_cannot_forge_feature_state() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let set = async |token: &str, attributes: Value| {
         let body = json!({ "attributes": attributes });

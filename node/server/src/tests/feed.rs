@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use testing::{OURS, Rig, agent, customer};
+use testing::{OURS, TestNode, agent, customer};
 
-async fn read(rig: &Rig, query: &str) -> Value {
+async fn read(rig: &TestNode, query: &str) -> Value {
     let path = format!("/v1/admin/tenants/{OURS}/feed?{query}");
     rig.admin("GET", &path, None).await.ok()
 }
@@ -20,7 +20,7 @@ async fn what_happens_is_told_once_in_order() {
     let rig = crate::tests::rig().await;
     let before = read(&rig, "after=latest").await;
     assert_eq!(types(&before), Vec::<&str>::new());
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let say = json!({ "body": { "text": "On its way." }, "epoch": epoch });
     let path = format!("/v1/conversations/{id}/messages");
     rig.post(&path, &agent("aiko"), say).await.ok();
@@ -58,7 +58,7 @@ async fn who_waits_is_told_when_something_happens() {
     );
     let (told, ()) = tokio::join!(read(&rig, &query), async {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        rig.anns().await;
+        rig.waiting_conversation().await;
     });
     assert_eq!(types(&told), ["conversation.started"]);
 }

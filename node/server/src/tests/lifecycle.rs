@@ -3,7 +3,7 @@
 use routing::command::Command;
 use routing::settings::{Classification, Rule};
 use serde_json::{Value, json};
-use testing::{OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{OURS, QUEUE, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn a_conversation_from_start_to_end() {
@@ -118,7 +118,7 @@ fn assert_no_gap(page: &Value) {
 #[tokio::test]
 async fn pages_of_notes_do_not_end_a_customers_transcript() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     for n in 0..7 {
         rig.post(
@@ -161,11 +161,11 @@ async fn a_repeat_gets_the_first_answer() {
     let rig = crate::tests::rig().await;
     let send = |number: u64| {
         let body = Some(json!({"channel": "web_chat"}).to_string());
-        let mut request = Rig::request("POST", "/v1/conversations", Some(&customer("ann")), body);
+        let mut request = TestNode::request("POST", "/v1/conversations", Some(&customer("ann")), body);
         request
             .headers_mut()
             .insert("idempotency-key", format!("77-{number}").parse().unwrap());
-        Rig::send(&rig.public, request)
+        TestNode::send(&rig.public, request)
     };
     let (first, again, other) = (send(1).await, send(1).await, send(2).await);
     assert_eq!((first.status.as_u16(), again.status.as_u16()), (201, 201));
@@ -191,17 +191,17 @@ async fn a_repeat_gets_the_first_answer() {
 #[tokio::test]
 async fn a_repeat_of_the_act_that_ended_ownership_is_answered() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     for repeated in [false, true] {
         let body = Some(json!({"epoch": epoch}).to_string());
-        let mut request = Rig::request(
+        let mut request = TestNode::request(
             "POST",
             &format!("/v1/conversations/{id}/close"),
             Some(&agent("aiko")),
             body,
         );
         request.headers_mut().insert("idempotency-key", "5-1".parse().unwrap());
-        assert_eq!(Rig::send(&rig.public, request).await.ok()["repeated"], repeated);
+        assert_eq!(TestNode::send(&rig.public, request).await.ok()["repeated"], repeated);
     }
 }
 
@@ -211,9 +211,9 @@ async fn keys_of_two_callers_do_not_meet() {
     let mut ids = Vec::new();
     for name in ["ann", "bob"] {
         let body = Some(json!({"channel": "web_chat"}).to_string());
-        let mut request = Rig::request("POST", "/v1/conversations", Some(&customer(name)), body);
+        let mut request = TestNode::request("POST", "/v1/conversations", Some(&customer(name)), body);
         request.headers_mut().insert("idempotency-key", "1-1".parse().unwrap());
-        ids.push(Rig::send(&rig.public, request).await.ok()["receipt"]["conversation"].clone());
+        ids.push(TestNode::send(&rig.public, request).await.ok()["receipt"]["conversation"].clone());
     }
     assert_ne!(ids[0], ids[1]);
 }
@@ -221,7 +221,7 @@ async fn keys_of_two_callers_do_not_meet() {
 #[tokio::test]
 async fn a_supervisor_sets_right() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let sue = supervisor();
     rig.post(&format!("{path}/override"), &sue, json!({"change": {"priority": 9}}))
@@ -293,15 +293,15 @@ async fn what_no_rule_wants_is_refused() {
 #[tokio::test]
 async fn commands_without_a_key_do_not_push_out_those_with_one() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}/messages");
     let send = |key: Option<&'static str>| {
         let body = Some(json!({"body": {"text": "hello"}}).to_string());
-        let mut request = Rig::request("POST", &path, Some(&customer("ann")), body);
+        let mut request = TestNode::request("POST", &path, Some(&customer("ann")), body);
         if let Some(key) = key {
             request.headers_mut().insert("idempotency-key", key.parse().unwrap());
         }
-        Rig::send(&rig.public, request)
+        TestNode::send(&rig.public, request)
     };
     let first = send(Some("9-1")).await.ok();
     for n in 2..100 {

@@ -1,12 +1,12 @@
 //! Colleagues who are asked to look.
 
 use serde_json::json;
-use testing::{AIKO, BERT, Rig, agent, customer};
+use testing::{AIKO, BERT, TestNode, agent, customer};
 
 #[tokio::test]
 async fn who_is_mentioned_reads_answers_and_is_told_until_they_have_seen_it() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let bert = agent("bert");
     assert_eq!(rig.get(&path, &bert).await.problem().0, 404, "it is Aiko's");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::Value;
-use testing::{API_KEY, Rig, customer, supervisor};
+use testing::{API_KEY, TestNode, customer, supervisor};
 
 const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
 
@@ -95,7 +95,7 @@ async fn every_documented_operation_is_there_and_every_other_method_is_refused_w
         };
         for method in METHODS {
             let upper = method.to_uppercase();
-            let got = Rig::send(router, Rig::request(&upper, &concrete(path), Some(&key), None)).await;
+            let got = TestNode::send(router, TestNode::request(&upper, &concrete(path), Some(&key), None)).await;
             if item.get(method).is_some() {
                 assert!(
                     got.status != 405 && got.json["code"] != "unknown_route",
@@ -123,10 +123,10 @@ async fn an_idempotency_key_is_documented_where_it_is_read() {
         };
         let mut is_read = false;
         for key in keys {
-            let mut request = Rig::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
+            let mut request = TestNode::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
             let headers = request.headers_mut();
             headers.insert("idempotency-key", "no key".parse().unwrap());
-            is_read |= Rig::send(router, request).await.json["code"] == "bad_idempotency_key";
+            is_read |= TestNode::send(router, request).await.json["code"] == "bad_idempotency_key";
         }
         let given = operation["parameters"].as_array().into_iter().flatten();
         let is_documented = given.into_iter().any(|one| one["name"] == "Idempotency-Key");
@@ -255,7 +255,7 @@ fn what_goes_in_refuses_unknown_fields_in_the_document_too() {
 async fn it_is_served_on_both_listeners_without_a_key() {
     let rig = crate::tests::rig().await;
     for router in [&rig.public, &rig.admin] {
-        let got = Rig::send(router, Request::get("/openapi.json").body(Body::empty()).unwrap()).await;
+        let got = TestNode::send(router, Request::get("/openapi.json").body(Body::empty()).unwrap()).await;
         assert_eq!(got.header("content-type"), Some("application/json"));
         assert_eq!(got.ok(), document());
     }

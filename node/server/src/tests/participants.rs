@@ -2,9 +2,9 @@
 
 use routing::command::{Command, PresenceChange};
 use serde_json::{Value, json};
-use testing::{BERT, OURS, Rig, SUE, agent, customer, supervisor};
+use testing::{BERT, OURS, SUE, TestNode, agent, customer, supervisor};
 
-fn sign_in(rig: &Rig, who: routing::ids::AgentId) {
+fn sign_in(rig: &TestNode, who: routing::ids::AgentId) {
     let presence = PresenceChange::Available;
     rig.run(OURS, Command::SignIn { agent: who, presence });
 }
@@ -17,7 +17,7 @@ fn has(entries: &Value, kind: &str) -> bool {
 #[tokio::test]
 async fn an_agent_is_consulted_and_gets_it() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     sign_in(&rig, BERT);
     let (aiko, bert, ann) = (agent("aiko"), agent("bert"), customer("ann"));
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
@@ -61,7 +61,7 @@ async fn an_agent_is_consulted_and_gets_it() {
 #[tokio::test]
 async fn the_customer_sees_only_the_first_agent_leave_when_a_colleague_takes_over() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     sign_in(&rig, BERT);
     let (aiko, bert, ann) = (agent("aiko"), agent("bert"), customer("ann"));
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
@@ -88,7 +88,7 @@ async fn the_customer_sees_only_the_first_agent_leave_when_a_colleague_takes_ove
 #[tokio::test]
 async fn a_conferring_agent_speaks_and_is_let_go() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     sign_in(&rig, BERT);
     let (aiko, bert, ann) = (agent("aiko"), agent("bert"), customer("ann"));
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
@@ -120,7 +120,7 @@ async fn a_conferring_agent_speaks_and_is_let_go() {
 #[tokio::test]
 async fn supervisors_join_and_agents_do_not() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     sign_in(&rig, SUE);
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
     let monitor = json!({"role": "monitor"});
@@ -162,7 +162,7 @@ async fn supervisors_join_and_agents_do_not() {
 #[tokio::test]
 async fn customers_rate_once_and_staff_does_not() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
     let (ann, aiko) = (customer("ann"), agent("aiko"));
     for staff in [&aiko, &supervisor()] {
@@ -194,7 +194,7 @@ async fn customers_rate_once_and_staff_does_not() {
 #[tokio::test]
 async fn a_waiting_conversation_says_where_it_stands() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let place = json!({"position": 3, "p50_ms": 40_000, "p90_ms": 90_000});
     for token in [customer("ann"), agent("aiko")] {
@@ -205,7 +205,7 @@ async fn a_waiting_conversation_says_where_it_stands() {
         list["conversations"][0].get("waiting").is_none(),
         "only when asked for by itself"
     );
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let view = rig.get(&format!("/v1/conversations/{id}"), &customer("ann")).await.ok();
     assert!(view.get("waiting").is_none());
 }
@@ -213,7 +213,7 @@ async fn a_waiting_conversation_says_where_it_stands() {
 #[tokio::test]
 async fn what_is_put_off_begins_when_its_agent_or_customer_says_so() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
     let (ann, aiko) = (customer("ann"), agent("aiko"));
     let later = |keep_age: bool| json!({"at_ms": 90_000, "keep_age": keep_age});
@@ -251,7 +251,7 @@ async fn what_is_put_off_begins_when_its_agent_or_customer_says_so() {
 #[tokio::test]
 async fn a_waiting_customer_asks_to_be_called_back() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = |act: &str| format!("/v1/conversations/{id}{act}");
     let body = json!({"contact": "+81 3 1234 5678"});
     assert_eq!(
@@ -263,7 +263,7 @@ async fn a_waiting_customer_asks_to_be_called_back() {
     rig.post(&path("/callback"), &customer("ann"), body).await.ok();
     let desk = rig.get(&path(""), &agent("aiko")).await.ok();
     assert_eq!(desk["callback"], "+81 3 1234 5678");
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let late = json!({"contact": "+81"});
     let late = rig
         .post(&format!("/v1/conversations/{id}/callback"), &customer("ann"), late)

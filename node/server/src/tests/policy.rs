@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::Request;
 use routing::ids::QueueId;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, Rig};
+use testing::{API_KEY, OURS, QUEUE, TestNode};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/policy{rest}")
@@ -64,7 +64,7 @@ async fn a_policy_is_looked_at_saved_and_taken_back() {
         .header("if-match", format!("\"{version}\""))
         .body(Body::from(new.to_string()))
         .unwrap();
-    let saved = Rig::send(&rig.admin, by_header).await.ok();
+    let saved = TestNode::send(&rig.admin, by_header).await.ok();
     assert_eq!(
         (saved["version"].as_u64(), paths(&saved["changes"])),
         (Some(version + 1), vec![&*changed])

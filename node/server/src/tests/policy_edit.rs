@@ -1,7 +1,7 @@
 //! Parts of the policy that are saved alone: what the linter refuses, what it says, and what it leaves alone.
 
 use serde_json::{Value, json};
-use testing::{OURS, QUEUE, Rig};
+use testing::{OURS, QUEUE, TestNode};
 
 const OTHER: &str = "que_00000000000000000000000000000021";
 const THIRD: &str = "que_00000000000000000000000000000022";
@@ -20,7 +20,7 @@ fn codes(saved: &Value) -> Vec<&str> {
 }
 
 /// Of the policy.
-async fn version(rig: &Rig) -> Value {
+async fn version(rig: &TestNode) -> Value {
     rig.admin("GET", &path("policy"), None).await.ok()["version"].take()
 }
 

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{API_KEY, OURS, QUEUE, TestNode, agent, customer, supervisor};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/resources{rest}")
@@ -14,12 +14,12 @@ async fn a_resource_is_made_changed_and_removed_by_who_has_seen_it() {
     let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
     let greeting = path("/canned_response/good%20day");
     let with = async |method: &str, header: (&str, &str), body: Option<&Value>| {
-        let mut request = Rig::request(method, &greeting, Some(API_KEY), body.map(Value::to_string));
+        let mut request = TestNode::request(method, &greeting, Some(API_KEY), body.map(Value::to_string));
         request.headers_mut().insert(
             axum::http::HeaderName::from_bytes(header.0.as_bytes()).unwrap(),
             header.1.parse().unwrap(),
         );
-        Rig::send(&rig.admin, request).await
+        TestNode::send(&rig.admin, request).await
     };
     let made = with("PUT", ("if-none-match", "*"), Some(&said)).await.ok();
     assert_eq!(made["seq"], 1, "its version");
@@ -116,7 +116,7 @@ async fn a_queue_that_a_resource_names_stays() {
 #[tokio::test]
 async fn a_whole_conversation_is_exported_as_its_reader_sees_it() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let say = async |act: &str, token: &str, text: &str| {
         let body = match act {
             "messages" if token != customer("ann") => json!({ "body": { "text": text }, "epoch": epoch }),

@@ -1,7 +1,7 @@
 //! What was said is found again by who may read it.
 
 use serde_json::{Value, json};
-use testing::{Rig, agent, customer, supervisor};
+use testing::{TestNode, agent, customer, supervisor};
 
 fn found(page: &Value) -> Vec<&str> {
     let all = page["found"].as_array().unwrap();
@@ -13,7 +13,7 @@ fn found(page: &Value) -> Vec<&str> {
 #[tokio::test]
 async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     for (who, text) in [
         (customer("ann"), "Is the PARCEL blue?"),
         (agent("aiko"), "青いｶﾊﾞﾝです。"),

@@ -1,12 +1,12 @@
 //! Tags: set by staff, as the tenant has them.
 
 use serde_json::json;
-use testing::{AIKO, OURS, Rig, agent, customer, supervisor};
+use testing::{AIKO, OURS, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn staff_puts_on_conversations_what_there_is() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}/tags");
     let tag = async |token: &str, changes| rig.call("PATCH", &path, token, changes).await;
     let none = tag(&agent("aiko"), json!({ "add": ["press"] })).await;

@@ -76,7 +76,7 @@ impl Line {
                 after,
                 limit,
             };
-            let page = self.state.ask(self.tenant, question).await?;
+            let page = self.state.query(self.tenant, question).await?;
             let is_there = page
                 .iter()
                 .any(|entry| matches!(&entry.kind, EntryKind::File { name, .. } if name == wanted));

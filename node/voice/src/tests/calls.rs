@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use axum::routing::post;
 use axum::{Json, Router};
 use serde_json::{Value, json};
-use testing::{AIKO, Got, OURS, Rig, THEIRS, agent, customer, supervisor};
+use testing::{AIKO, OURS, THEIRS, TestNode, TestResponse, agent, customer, supervisor};
 
-async fn set(rig: &Rig, path: &str, said: Value) {
+async fn set(rig: &TestNode, path: &str, said: Value) {
     rig.admin("PUT", &format!("/v1/admin/tenants/{OURS}/{path}"), Some(said))
         .await
         .ok();
@@ -18,7 +18,7 @@ fn line(secret: &str) -> Value {
 }
 
 /// With the lines `main` and `other`, whose secrets are their names; Aiko takes calls.
-async fn rig() -> Rig {
+async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {
         set(&rig, &format!("resources/secret/{name}"), json!({"value": name})).await;
@@ -31,13 +31,13 @@ async fn rig() -> Rig {
     rig
 }
 
-async fn report(rig: &Rig, said: Value) -> Value {
+async fn report(rig: &TestNode, said: Value) -> Value {
     rig.post(&format!("/v1/telephones/{OURS}/main/calls"), "main", said)
         .await
         .ok()
 }
 
-async fn leg(rig: &Rig, id: &str, turn: u64, state: &str) -> Value {
+async fn leg(rig: &TestNode, id: &str, turn: u64, state: &str) -> Value {
     let legs = json!([{"agent": AIKO, "turn": turn, "state": state}]);
     report(
         rig,
@@ -46,7 +46,7 @@ async fn leg(rig: &Rig, id: &str, turn: u64, state: &str) -> Value {
     .await
 }
 
-async fn answered(rig: &Rig) -> (String, u64) {
+async fn answered(rig: &TestNode) -> (String, u64) {
     let plan = report(rig, json!({"call": "1", "from": "09011110001", "caller": "up"})).await;
     let id = plan["conversation"].as_str().unwrap().to_owned();
     let turn = rig.offer(&id, AIKO).0;
@@ -69,7 +69,7 @@ async fn a_line_needs_a_known_country() {
     }
 }
 
-async fn upload(rig: &Rig, line: &str, id: &str) -> Got {
+async fn upload(rig: &TestNode, line: &str, id: &str) -> TestResponse {
     rig.post(
         &format!("/v1/telephones/{OURS}/{line}/files?conversation={id}&at_ms=5"),
         line,
@@ -81,7 +81,7 @@ async fn upload(rig: &Rig, line: &str, id: &str) -> Got {
 #[tokio::test]
 async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
     let rig = rig().await;
-    let ((id, _), chat) = (answered(&rig).await, rig.anns().await);
+    let ((id, _), chat) = (answered(&rig).await, rig.waiting_conversation().await);
     let before = rig.node.rows_hash();
     for (method, what) in [
         ("GET", "calls"),
@@ -231,7 +231,7 @@ async fn relays_and_lines_are_for_those_in_the_call() {
         json!({"servers": ["turn:turn.example"], "secret": "other"}),
     )
     .await;
-    let (chat, _) = rig.anns_with_aiko().await;
+    let (chat, _) = rig.assigned_conversation().await;
     for (token, servers) in [(customer("ann"), 1), (agent("aiko"), 1), (supervisor(), 0)] {
         let setup = rig.get(&format!("/v1/conversations/{chat}/call"), &token).await.ok();
         assert_eq!(setup["ice_servers"].as_array().unwrap().len(), servers);

@@ -3,7 +3,7 @@
 use policy::resources::{Webhook, id_of};
 use routing::command::Command;
 use serde_json::json;
-use testing::{OURS, Rig, agent};
+use testing::{OURS, TestNode, agent};
 
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
@@ -59,7 +59,7 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
         .ok();
     let hook = json!({ "url": "https://crm.example.org", "secrets": ["crm"], "types": ["conversation.started"] });
     rig.admin("PUT", &path("resources/webhook/crm"), Some(hook)).await.ok();
-    rig.anns().await;
+    rig.waiting_conversation().await;
     let feed = rig.admin("GET", &path("feed"), None).await.ok();
     let events = feed["events"].as_array().unwrap();
     let started = events

@@ -14,7 +14,7 @@ use runtime::workers::RestartPolicy;
 use super::shard_actors::ShardActors;
 use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
 use crate::actors::agent::AgentMessage;
-use crate::actors::mailbox::NotPosted;
+use crate::actors::mailbox::PostError;
 use crate::rpc::Followed;
 
 /// What the supervisor keeps about an agent across restarts of the agent's actor.
@@ -35,7 +35,7 @@ impl ShardActors {
         let Some(mailbox) = self.agents.get(&key) else { return };
         let item = Arc::new(item.clone());
         self.agent_histories.entry(key).or_default().latest = Some(Arc::clone(&item));
-        if mailbox.post(AgentMessage::Notify(item)) == Err(NotPosted::Full) {
+        if mailbox.post(AgentMessage::Notify(item)) == Err(PostError::Full) {
             // These nodes subscribe again, which makes their sockets read from their cursors.
             let subscribed = self.nodes.iter_mut().filter(|(node, _)| nodes.contains(node));
             subscribed.for_each(|(_, listening)| listening.stale = true);

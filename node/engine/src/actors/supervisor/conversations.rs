@@ -65,7 +65,7 @@ impl ShardActors {
         supervisor: &Mailbox<SupervisorMessage>,
     ) {
         let followed = Followed::Conversation(id);
-        self.forget_actor(tenant, followed);
+        self.remove_actor_state(tenant, followed);
         // The actor may have failed before it learned of the customer, who may leave before it is back.
         let mut listeners = self
             .nodes

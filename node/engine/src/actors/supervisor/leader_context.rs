@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::actors::applied_events::EventFeed;
 use crate::actors::fan_out::FanOut;
-use crate::metadata::SharedDirectory;
+use crate::metadata::SharedMetadata;
 use crate::store::codec;
 use crate::store::state_machine::SharedState;
 
@@ -41,7 +41,7 @@ pub struct LeaderContext {
     pub workers: Workers,
     /// Wakes the retention worker when the shard has a new tenant.
     pub(crate) tenant_added: Notify,
-    pub(crate) directory: SharedDirectory,
+    pub(crate) directory: SharedMetadata,
 }
 
 impl LeaderContext {

@@ -103,7 +103,7 @@ impl ShardSupervisor {
         match child {
             Some(Child::QueueManager(tenant)) => self.start_queue_manager(tenant, state).await,
             Some(Child::Followed(tenant, followed)) => {
-                actors.forget_actor(tenant, followed);
+                actors.remove_actor_state(tenant, followed);
                 self.start_followed(tenant, followed, state).await;
             }
             None => {}

@@ -18,7 +18,7 @@ use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
 use crate::actors::fan_out::Gathering;
-use crate::actors::mailbox::{Mailbox, NotPosted};
+use crate::actors::mailbox::{Mailbox, PostError};
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::telemetry::Measures;
 use crate::rpc::{Followed, Listeners, WirePushKind, WirePushRef};
@@ -102,10 +102,10 @@ impl ShardActors {
             self.customers_seen.remove(&(tenant, id));
             self.conversation_backoffs.remove(&(tenant, id));
         }
-        self.forget_actor(tenant, followed);
+        self.remove_actor_state(tenant, followed);
     }
 
-    pub(super) fn forget_actor(&mut self, tenant: TenantId, followed: Followed) {
+    pub(super) fn remove_actor_state(&mut self, tenant: TenantId, followed: Followed) {
         let cell = match followed {
             Followed::Conversation(id) => self.conversations.remove(&(tenant, id)).map(|m| m.actor().get_cell()),
             Followed::Agent(id) => {
@@ -120,7 +120,13 @@ impl ShardActors {
     }
 
     /// A full mailbox loses the count; the node's next full report mends it, so it is asked for.
-    pub(super) fn tell_listeners(&mut self, tenant: TenantId, followed: Followed, node: NodeId, listeners: Listeners) {
+    pub(super) fn notify_listeners(
+        &mut self,
+        tenant: TenantId,
+        followed: Followed,
+        node: NodeId,
+        listeners: Listeners,
+    ) {
         let told = match followed {
             Followed::Conversation(id) => self
                 .conversations
@@ -132,7 +138,7 @@ impl ShardActors {
                 .map(|m| m.post(AgentMessage::Connections(node, listeners.staff))),
         };
         // An actor that has ended is told again when it is restarted.
-        if told == Some(Err(NotPosted::Full))
+        if told == Some(Err(PostError::Full))
             && let Some(listening) = self.nodes.get_mut(&node)
         {
             listening.stale = true;
@@ -145,8 +151,8 @@ impl ShardActors {
             return;
         };
         for (tenant, followed) in listening.counts.into_keys() {
-            self.note_listening(tenant, followed, node, false);
-            self.tell_listeners(tenant, followed, node, Listeners::default());
+            self.record_listeners(tenant, followed, node, false);
+            self.notify_listeners(tenant, followed, node, Listeners::default());
         }
     }
 
@@ -154,7 +160,7 @@ impl ShardActors {
         self.listening.contains_key(&(tenant, followed))
     }
 
-    pub(super) fn note_listening(&mut self, tenant: TenantId, followed: Followed, node: NodeId, listens: bool) {
+    pub(super) fn record_listeners(&mut self, tenant: TenantId, followed: Followed, node: NodeId, listens: bool) {
         let nodes = self.listening.entry((tenant, followed)).or_default();
         nodes.retain(|other| *other != node);
         if listens {

@@ -56,7 +56,7 @@ fn hs(grant: &Grant) -> String {
     issue_token("hs", &SigningKey::Hs256(SECRET.to_owned()), grant).unwrap()
 }
 
-fn verify(token: &str) -> Result<Verified, AuthError> {
+fn verify(token: &str) -> Result<VerifiedToken, AuthError> {
     verifier().verify(token, lookup)
 }
 

@@ -8,7 +8,7 @@ use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::error::EngineError;
 
-use super::Core;
+use super::CommandExecutor;
 use crate::query;
 use crate::service::classify::log_failed_rules;
 
@@ -30,7 +30,7 @@ pub(super) fn may_reopen(command: &Command) -> bool {
 /// # Errors
 /// `queue_deleted` if the tenant has no queue left, and any error of `command` itself.
 pub(super) async fn and_retry(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     conversation: ConversationId,
     (key, command): (Option<IdempotencyKey>, Command),
@@ -58,7 +58,7 @@ pub(super) async fn and_retry(
 
 /// Evaluates the current rules against the conversation's current attributes. Returns `None` if they name no queue.
 async fn classify(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     conversation: ConversationId,
 ) -> Result<Option<Classification>, EngineError> {

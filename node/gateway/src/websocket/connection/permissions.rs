@@ -32,12 +32,12 @@ impl Rights {
 impl Connection {
     /// Before anything else is sent; costs one comparison as long as no agent and no key has changed.
     pub(in crate::websocket) fn look_at_rights(&mut self) {
-        let version = Some(self.backend.rights_version());
+        let version = Some(self.backend.permissions_version());
         if self.rights.checking || self.rights.seen == version {
             return;
         }
         self.rights.seen = version;
-        if self.backend.is_as_before(&self.caller) {
+        if self.backend.is_authorization_current(&self.caller) {
             return;
         }
         self.rights.checking = true;

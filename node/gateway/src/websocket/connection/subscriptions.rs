@@ -18,7 +18,7 @@ use runtime::problem::Problem;
 use runtime::{metrics, traces};
 use tokio::time::Instant;
 
-use super::waiting::WaitingTold;
+use super::waiting::WaitStatusState;
 use super::{Connection, Done, PageRead, READ_AGAIN, fail};
 use crate::websocket::backend::{Backend, Guard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
@@ -39,7 +39,7 @@ pub(super) struct Followed {
     /// A view came by push since the last read of it began: that one counts, the read's may be older.
     pub(super) view_pushed: bool,
     pub(super) round: u64,
-    pub(super) waiting: WaitingTold,
+    pub(super) waiting: WaitStatusState,
     _guard: Guard,
 }
 
@@ -78,10 +78,10 @@ impl Connection {
     pub(super) fn check_follow(&mut self, id: Option<u64>, conversation: ConversationId, cursor: Seq) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.jobs.push(Box::pin(async move {
-            let mut result = commands::to_follow(&*backend, &caller.identity, conversation).await;
+            let mut result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             if id.is_none() && result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
                 tokio::time::sleep(READ_AGAIN).await; // nobody else repeats what came with the hello
-                result = commands::to_follow(&*backend, &caller.identity, conversation).await;
+                result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             }
             Done::Follow {
                 id,
@@ -180,7 +180,7 @@ impl Connection {
             queued: false,
             view_pushed: false,
             round: self.rounds,
-            waiting: WaitingTold::default(),
+            waiting: WaitStatusState::default(),
             _guard: guard,
         };
         self.conversations.insert(conversation, followed);

@@ -10,13 +10,13 @@ use routing::ids::{AgentId, ConversationId};
 
 use super::Connection;
 use super::subscriptions::Followed;
-use super::waiting::WaitingTold;
+use super::waiting::WaitStatusState;
 use crate::websocket::outbound::Outbound;
 
 impl Connection {
     /// The conversation as they may see it.
     pub(super) fn shown(&self, view: &ConversationView) -> Conversation {
-        let settings_of = |agent| self.backend.settings_of(self.caller.identity.tenant, agent);
+        let settings_of = |agent| self.backend.agent_settings(self.caller.identity.tenant, agent);
         Conversation::of(view, self.caller.identity.eyes()).with_agent(settings_of)
     }
 
@@ -112,7 +112,7 @@ impl Connection {
             return;
         };
         if view.phase == Phase::Waiting && !waited {
-            followed.waiting = WaitingTold::default();
+            followed.waiting = WaitStatusState::default();
             self.ask_waiting();
         }
     }

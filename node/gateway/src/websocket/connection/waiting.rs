@@ -7,7 +7,7 @@ use engine::query::{self, WaitStatus};
 use protocol::frames::{ServerFrame, Waiting};
 use routing::event::Phase;
 use routing::ids::ConversationId;
-use runtime::limits::{WAITING_ASKED_MAX, WAITING_ASKED_MIN};
+use runtime::limits::{WAIT_STATUS_INTERVAL_MAX, WAIT_STATUS_INTERVAL_MIN};
 use tokio::time::Instant;
 
 use super::{Connection, Done};
@@ -15,7 +15,7 @@ use crate::websocket::outbound::Outbound;
 
 /// What the follower of a waiting conversation has been told.
 #[derive(Default)]
-pub(super) struct WaitingTold {
+pub(super) struct WaitStatusState {
     last: Option<Waiting>,
     asking: bool,
     /// `None`: at once.
@@ -32,10 +32,10 @@ impl Connection {
         });
         let due: Vec<ConversationId> = due.map(|(conversation, _)| *conversation).collect();
         due.into_iter()
-            .for_each(|conversation| self.ask_waiting_of(conversation));
+            .for_each(|conversation| self.request_wait_status(conversation));
     }
 
-    fn ask_waiting_of(&mut self, conversation: ConversationId) {
+    fn request_wait_status(&mut self, conversation: ConversationId) {
         let Some(followed) = self.conversations.get_mut(&conversation) else {
             return;
         };
@@ -52,7 +52,7 @@ impl Connection {
         }));
     }
 
-    pub(super) fn waiting_told(
+    pub(super) fn wait_status_done(
         &mut self,
         conversation: ConversationId,
         round: u64,
@@ -78,10 +78,10 @@ impl Connection {
 /// Until the next question: a tenth of the wait, so that short waits are told closely and long ones cost little.
 fn pause(place: Option<&WaitStatus>) -> Duration {
     let estimate = place.and_then(|place| place.estimate);
-    let tenth = estimate.map_or(WAITING_ASKED_MIN, |estimate| {
+    let tenth = estimate.map_or(WAIT_STATUS_INTERVAL_MIN, |estimate| {
         Duration::from_millis(estimate.p50_ms / 10)
     });
-    tenth.clamp(WAITING_ASKED_MIN, WAITING_ASKED_MAX)
+    tenth.clamp(WAIT_STATUS_INTERVAL_MIN, WAIT_STATUS_INTERVAL_MAX)
 }
 
 #[cfg(test)]
@@ -98,9 +98,9 @@ mod tests {
                 estimate: Some(WaitEstimate { p50_ms, p90_ms: p50_ms }),
             }))
         };
-        assert_eq!(of(0), WAITING_ASKED_MIN);
+        assert_eq!(of(0), WAIT_STATUS_INTERVAL_MIN);
         assert_eq!(of(200_000), Duration::from_secs(20));
-        assert_eq!(of(u64::MAX), WAITING_ASKED_MAX);
-        assert_eq!(pause(None), WAITING_ASKED_MIN);
+        assert_eq!(of(u64::MAX), WAIT_STATUS_INTERVAL_MAX);
+        assert_eq!(pause(None), WAIT_STATUS_INTERVAL_MIN);
     }
 }

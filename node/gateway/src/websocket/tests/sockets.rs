@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
 use runtime::clock::now_ms;
-use runtime::rate_limit::Rates;
+use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
 use super::world::{World, serve, serve_behind};
-use crate::listener::DoorLimits;
+use crate::listener::ListenerLimits;
 use crate::websocket::GatewaySettings;
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -367,7 +367,7 @@ async fn silence_ends_the_connection() {
 async fn who_speaks_too_fast_is_told_when_to_go_on() {
     let world = World::new(1);
     let settings = GatewaySettings {
-        rates: Rates::new(5, 3),
+        rates: RateLimiter::new(5, 3),
         ..GatewaySettings::default()
     };
     let node = serve(&world, 1, settings).await;
@@ -403,9 +403,9 @@ async fn there_are_only_so_many_connections_of_one_principal() {
 #[tokio::test]
 async fn who_has_greeted_keeps_their_place_and_who_has_not_gives_theirs_up() {
     let world = World::new(1);
-    let limits = DoorLimits {
+    let limits = ListenerLimits {
         connections: 4,
-        ..DoorLimits::default()
+        ..ListenerLimits::default()
     };
     let node = serve_behind(&world, 1, GatewaySettings::default(), limits).await;
     let mut ann = Raw::greeted(node, "customer:ann", 1).await;
@@ -427,7 +427,7 @@ async fn a_reader_who_does_not_read_is_cut_off_and_misses_nothing_later() {
     let world = World::new(1);
     let settings = GatewaySettings {
         max_buffered_socket_bytes: 256 << 10,
-        rates: Rates::new(100, 10_000),
+        rates: RateLimiter::new(100, 10_000),
         ..GatewaySettings::default()
     };
     let node = serve(&world, 1, settings).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
 use engine::service::auth::SignedBy;
-use engine::service::commands::{Core, Start};
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;
@@ -30,7 +30,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::listener::{self, DoorLimits};
+use crate::listener::{self, ListenerLimits};
 use crate::websocket::backend::{Backend, Caller, Guard};
 use crate::websocket::{GatewaySettings, router};
 
@@ -387,7 +387,7 @@ pub(super) struct Node {
 }
 
 #[async_trait]
-impl Core for Node {
+impl CommandExecutor for Node {
     async fn command(
         &self,
         tenant: TenantId,
@@ -421,7 +421,7 @@ impl Core for Node {
         Ok(answer)
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let inner = self.world.inner.lock();
         Some(inner.state.tenant(tenant)?.agent(agent)?.settings)
     }
@@ -472,11 +472,11 @@ impl Backend for Node {
         })
     }
 
-    fn rights_version(&self) -> u64 {
+    fn permissions_version(&self) -> u64 {
         self.world.rights.now()
     }
 
-    fn is_as_before(&self, caller: &Caller) -> bool {
+    fn is_authorization_current(&self, caller: &Caller) -> bool {
         let inner = self.world.inner.lock();
         let tenant = inner.state.tenant(TENANT).unwrap();
         let is_there = match &caller.identity.who {
@@ -552,7 +552,7 @@ impl Backend for Node {
 
 /// A node on a port of its own.
 pub(super) async fn serve(world: &Arc<World>, number: u64, settings: GatewaySettings) -> SocketAddr {
-    serve_behind(world, number, settings, DoorLimits::default()).await
+    serve_behind(world, number, settings, ListenerLimits::default()).await
 }
 
 /// The same, behind doors of these limits.
@@ -560,7 +560,7 @@ pub(super) async fn serve_behind(
     world: &Arc<World>,
     number: u64,
     settings: GatewaySettings,
-    limits: DoorLimits,
+    limits: ListenerLimits,
 ) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::extract::ws::Message;
 use engine::query::{self, AnyOutput, AnyQuery};
-use engine::service::backend::Authority;
-use engine::service::commands::{Core, Start};
+use engine::service::backend::Authenticator;
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use futures::StreamExt;
@@ -23,7 +23,7 @@ use routing::settings::{AgentSettings, Classification, Membership, QueueSettings
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, OURS, OneNode, QUEUE, Rig, SUE, THEIRS, agent, customer, token};
+use testing::{AIKO, BERT, InMemoryBackend, OURS, QUEUE, SUE, THEIRS, TestNode, agent, customer, token};
 
 /// What may be said of a conversation's life. `asked` and `company`: assigned, and Bert is asked in, or consulted.
 pub(super) const PHASES: [&str; 9] = [
@@ -71,7 +71,7 @@ pub(super) fn strangers() -> [(&'static str, String); 5] {
 }
 
 /// Ann's conversation in this phase, and its epoch.
-pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
+pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
     let rig = crate::tests::rig().await;
     let wrap_up = WrapUp::Timed {
         length_ms: 60_000,
@@ -83,7 +83,7 @@ pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
     };
     rig.run(OURS, Command::PutQueue { queue: QUEUE, settings });
     for (number, name, queues) in [(14, "cleo", Some(QUEUE)), (15, "dan", None)] {
-        let core: &dyn Core = &*rig.node;
+        let core: &dyn CommandExecutor = &*rig.node;
         let Ok(Some(aiko)) = core.query(OURS, query::Agent(AIKO)).await else {
             panic!("aiko is there");
         };
@@ -109,9 +109,9 @@ fn sign_in(agent: AgentId) -> Command {
     Command::SignIn { agent, presence }
 }
 
-async fn lead_to(rig: &Rig, phase: &str) -> (String, u64) {
+async fn lead_to(rig: &TestNode, phase: &str) -> (String, u64) {
     match phase {
-        "waiting" => return (rig.anns().await, 0),
+        "waiting" => return (rig.waiting_conversation().await, 0),
         "scheduled" => {
             let body = json!({"channel": "web_chat", "schedule": {"at_ms": 90_000}});
             let started = rig.post("/v1/conversations", &customer("ann"), body).await.ok();
@@ -119,13 +119,13 @@ async fn lead_to(rig: &Rig, phase: &str) -> (String, u64) {
         }
         "offered" => {
             rig.run(OURS, sign_in(AIKO));
-            let id = rig.anns().await;
+            let id = rig.waiting_conversation().await;
             let Epoch(epoch) = rig.offer(&id, AIKO);
             return (id, epoch);
         }
         _ => {}
     }
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let aiko = async |act: &str, body: Value| {
         let path = format!("/v1/conversations/{id}/{act}");
         rig.post(&path, &agent("aiko"), body).await.ok();
@@ -152,12 +152,12 @@ async fn lead_to(rig: &Rig, phase: &str) -> (String, u64) {
 
 /// A gateway over the same state.
 pub(super) struct Sockets {
-    pub node: Arc<OneNode>,
-    pub authority: Arc<dyn Authority>,
+    pub node: Arc<InMemoryBackend>,
+    pub authority: Arc<dyn Authenticator>,
 }
 
 #[async_trait]
-impl Core for Sockets {
+impl CommandExecutor for Sockets {
     async fn command(
         &self,
         tenant: TenantId,
@@ -171,8 +171,8 @@ impl Core for Sockets {
         self.node.query_any(tenant, query).await
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        self.node.settings_of(tenant, agent)
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.node.agent_settings(tenant, agent)
     }
 }
 
@@ -182,11 +182,11 @@ impl Backend for Sockets {
         caller_of(&*self.authority, &*self.node, token).await
     }
 
-    fn rights_version(&self) -> u64 {
+    fn permissions_version(&self) -> u64 {
         0
     }
 
-    fn is_as_before(&self, _: &Caller) -> bool {
+    fn is_authorization_current(&self, _: &Caller) -> bool {
         true
     }
 
@@ -238,7 +238,7 @@ pub(super) struct Line {
 }
 
 impl Line {
-    pub(super) async fn open(rig: &Rig, token: &str) -> Self {
+    pub(super) async fn open(rig: &TestNode, token: &str) -> Self {
         let backend: Arc<dyn Backend> = Arc::new(Sockets {
             node: Arc::clone(&rig.node),
             authority: Arc::clone(&rig.authority),

@@ -15,7 +15,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use routing::event::Entry;
 use routing::ids::ConversationId;
-use routing::keys::{Keys, Place, Seed};
+use routing::keys::{KeyPath, Keys, Seed};
 use routing::state::State;
 use serde_json::{Value, json};
 
@@ -79,11 +79,11 @@ fn keys(disk: &BTreeMap<PathBuf, Vec<u8>>) -> Vec<Keys> {
 }
 
 /// All seeds from which a key follows, itself included.
-fn leading_to(keys: &Keys, leaf: Place) -> Vec<Seed> {
+fn leading_to(keys: &Keys, leaf: KeyPath) -> Vec<Seed> {
     let above = (0..128).filter(|bit| 1_u128 << bit >= leaf.0 & leaf.0.wrapping_neg());
     let above = above.map(|bit| {
         let marker: u128 = 1 << bit;
-        Place(leaf.0 & !(marker | (marker - 1)) | marker)
+        KeyPath(leaf.0 & !(marker | (marker - 1)) | marker)
     });
     above.filter_map(|place| keys.key(place)).collect()
 }
@@ -132,7 +132,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
 
     // It is everywhere: in the logs as it was written, and in the rows, which open with the keys of a snapshot.
     let id: ConversationId = conversation.parse().unwrap();
-    let leaf = Place::conversation(id);
+    let leaf = KeyPath::conversation(id);
     let mut seeds = Vec::new();
     until("the word and its key are on every disk", || {
         let read = nodes.cluster.ids().into_iter().map(|node| disk(&nodes, node));

@@ -45,12 +45,12 @@ pub(crate) struct AuditChain {
 }
 
 /// What was done: a stable word, and to what, in the order in which it is written.
-pub(crate) struct Deed<'a> {
+pub(crate) struct AuditAction<'a> {
     did: &'a str,
     to: Vec<(&'static str, Value)>,
 }
 
-impl<'a> Deed<'a> {
+impl<'a> AuditAction<'a> {
     fn new(did: &'a str) -> Self {
         Self { did, to: Vec::new() }
     }
@@ -66,42 +66,46 @@ impl<'a> Deed<'a> {
 }
 
 /// What a command has done that is to be noted, by what it has told. Most do nothing of the kind.
-pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<Deed<'a>> {
+pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction<'a>> {
     let deed = match command {
-        Command::PutTenant { name } => Deed::new("put_tenant").to("name", name),
-        Command::PutQueue { queue, settings } => Deed::new("put_queue").to("queue", queue).to("name", &settings.name),
-        Command::RemoveQueue { queue } => Deed::new("remove_queue").to("queue", queue),
-        Command::PutSkill { skill, .. } => Deed::new("put_skill").to("skill", &skill.0),
-        Command::RemoveSkill { skill } => Deed::new("remove_skill").to("skill", &skill.0),
-        Command::PutAgent { agent, settings } => Deed::new("put_agent").to("agent", agent).to("name", &settings.name),
-        Command::RemoveAgent { agent } => Deed::new("remove_agent").to("agent", agent),
-        Command::PutRules { .. } => Deed::new("put_rules"),
-        Command::ActivatePolicy { .. } => Deed::new("activate_policy"),
-        Command::PutRouting { .. } => Deed::new("put_routing"),
-        Command::PutCalendar { calendar, given } => Deed::new("put_calendar")
+        Command::PutTenant { name } => AuditAction::new("put_tenant").to("name", name),
+        Command::PutQueue { queue, settings } => AuditAction::new("put_queue")
+            .to("queue", queue)
+            .to("name", &settings.name),
+        Command::RemoveQueue { queue } => AuditAction::new("remove_queue").to("queue", queue),
+        Command::PutSkill { skill, .. } => AuditAction::new("put_skill").to("skill", &skill.0),
+        Command::RemoveSkill { skill } => AuditAction::new("remove_skill").to("skill", &skill.0),
+        Command::PutAgent { agent, settings } => AuditAction::new("put_agent")
+            .to("agent", agent)
+            .to("name", &settings.name),
+        Command::RemoveAgent { agent } => AuditAction::new("remove_agent").to("agent", agent),
+        Command::PutRules { .. } => AuditAction::new("put_rules"),
+        Command::ActivatePolicy { .. } => AuditAction::new("activate_policy"),
+        Command::PutRouting { .. } => AuditAction::new("put_routing"),
+        Command::PutCalendar { calendar, given } => AuditAction::new("put_calendar")
             .to("calendar", calendar)
             .to("name", &given.settings.name),
-        Command::RemoveCalendar { calendar } => Deed::new("remove_calendar").to("calendar", calendar),
+        Command::RemoveCalendar { calendar } => AuditAction::new("remove_calendar").to("calendar", calendar),
         Command::OverrideConversation {
             conversation, change, ..
-        } => Deed::new("override_conversation")
+        } => AuditAction::new("override_conversation")
             .to("conversation", conversation)
             .on("change", changed(change)),
-        Command::AssignByHand {
+        Command::AssignManually {
             conversation, agent, ..
-        } => Deed::new("assign_by_hand")
+        } => AuditAction::new("assign_by_hand")
             .to("conversation", conversation)
             .to("agent", agent),
-        Command::JoinAs { conversation, role, .. } => Deed::new("join_as")
+        Command::JoinAs { conversation, role, .. } => AuditAction::new("join_as")
             .to("conversation", conversation)
             .on("role", role.word()),
-        Command::Look { conversation, .. } => Deed::new("look").to("conversation", conversation),
-        Command::NoteChange { did, to, .. } => Deed::new(did).to("to", to),
+        Command::RecordView { conversation, .. } => AuditAction::new("look").to("conversation", conversation),
+        Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
         // One record each: a thousand would have no room in a row.
         Command::ChangeResources { .. } => return told.iter().filter_map(resource).collect(),
-        Command::Forget { customers, .. } => {
+        Command::Erase { customers, .. } => {
             // Who they were is forgotten, too.
-            let count = (!customers.is_empty()).then(|| Deed::new("forget").on("customers", customers.len()));
+            let count = (!customers.is_empty()).then(|| AuditAction::new("forget").on("customers", customers.len()));
             return count.into_iter().chain(told.iter().filter_map(forgotten)).collect();
         }
         _ => return Vec::new(),
@@ -116,18 +120,18 @@ pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<Deed<'a>> {
     }]
 }
 
-fn resource(event: &Event) -> Option<Deed<'static>> {
+fn resource(event: &Event) -> Option<AuditAction<'static>> {
     let Event::Resource(said) = event else { return None };
-    let deed = Deed::new("change_resources")
+    let deed = AuditAction::new("change_resources")
         .to("kind", &said.resource.kind)
         .to("name", &said.resource.name)
         .on("version", said.version);
     Some(deed.on("removed", said.body.is_none()))
 }
 
-fn forgotten(event: &Event) -> Option<Deed<'static>> {
+fn forgotten(event: &Event) -> Option<AuditAction<'static>> {
     match event {
-        Event::Forgotten { conversation } => Some(Deed::new("forget").to("conversation", conversation)),
+        Event::Erased { conversation } => Some(AuditAction::new("forget").to("conversation", conversation)),
         _ => None,
     }
 }
@@ -147,11 +151,11 @@ fn by_whom(envelope: &Envelope) -> Value {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
         Command::ActivatePolicy { by, .. }
         | Command::ChangeResources { by, .. }
-        | Command::Forget { by, .. }
+        | Command::Erase { by, .. }
         | Command::OverrideConversation { by, .. }
-        | Command::AssignByHand { by, .. }
-        | Command::Look { by, .. }
-        | Command::NoteChange { by, .. } => Some(by),
+        | Command::AssignManually { by, .. }
+        | Command::RecordView { by, .. }
+        | Command::RecordChange { by, .. } => Some(by),
         _ => envelope.key.as_ref().map(|key| &key.principal),
     };
     match by {
@@ -164,10 +168,10 @@ fn by_whom(envelope: &Envelope) -> Value {
 
 impl AuditChain {
     /// Notes what a command has done.
-    pub(crate) fn note(&mut self, deeds: Vec<Deed<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
+    pub(crate) fn note(&mut self, deeds: Vec<AuditAction<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
         let by = by_whom(envelope);
         let kept = (limits::AUDIT_KEPT_MS, limits::AUDIT_PART_MS);
-        let note = |deed: Deed<'_>| {
+        let note = |deed: AuditAction<'_>| {
             self.count.grow_and_keep(1, at_ms, kept);
             let (number, did) = (self.count.last, Value::from(deed.did));
             let mut line = format!("{{\"number\":{number},\"at_ms\":{at_ms},\"by\":{by},\"did\":{did}");
@@ -193,7 +197,7 @@ fn hex(hash: &[u8]) -> String {
 /// What is wrong with an exported log, at the first place where something is.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)]
-pub enum AuditFault {
+pub enum AuditError {
     #[error("line {line} is no record of an audit log")]
     NoRecord { line: u64 },
     #[error("record {number} is not as it was written")]
@@ -214,7 +218,7 @@ pub struct AuditVerifier {
 }
 
 #[derive(Deserialize)]
-struct Said {
+struct ChainFields {
     number: u64,
     before: String,
     hash: String,
@@ -225,13 +229,13 @@ impl AuditVerifier {
     ///
     /// # Errors
     /// It is not what was written there.
-    pub fn read(&mut self, line: &str) -> Result<(), AuditFault> {
+    pub fn read(&mut self, line: &str) -> Result<(), AuditError> {
         self.lines += 1;
-        let no_record = || AuditFault::NoRecord { line: self.lines };
-        let Said { number, before, hash } = serde_json::from_str(line).map_err(|_| no_record())?;
+        let no_record = || AuditError::NoRecord { line: self.lines };
+        let ChainFields { number, before, hash } = serde_json::from_str(line).map_err(|_| no_record())?;
         let (text, _) = line.rsplit_once(BEFORE_HASH).ok_or_else(no_record)?;
         if hex(&Sha256::digest(text)) != hash || !line.ends_with(&format!("{BEFORE_HASH}{hash}\"}}")) {
-            return Err(AuditFault::Changed { number });
+            return Err(AuditError::Changed { number });
         }
         if self.lines == 1 {
             // Older records may be kept no longer; before the first there were none.
@@ -239,10 +243,10 @@ impl AuditVerifier {
             self.hash = if number == 1 { hex(&[0; 32]) } else { before.clone() };
         } else if number != self.last + 1 {
             let missing = self.last + 1;
-            return Err(AuditFault::Missing { missing, found: number });
+            return Err(AuditError::Missing { missing, found: number });
         }
         if before != self.hash {
-            return Err(AuditFault::Torn { number });
+            return Err(AuditError::Torn { number });
         }
         (self.last, self.hash) = (number, hash);
         Ok(())
@@ -290,7 +294,7 @@ mod tests {
         lines
     }
 
-    fn verified(lines: &[String]) -> Result<(u64, u64), AuditFault> {
+    fn verified(lines: &[String]) -> Result<(u64, u64), AuditError> {
         let mut verifier = AuditVerifier::default();
         lines.iter().try_for_each(|line| verifier.read(line))?;
         Ok(verifier.numbers())
@@ -317,13 +321,13 @@ mod tests {
             lines[at] = line;
             verified(&lines)
         };
-        let changed = |number| Err(AuditFault::Changed { number });
+        let changed = |number| Err(AuditError::Changed { number });
         assert_eq!(with(2, lines[2].replace("\"c\"", "\"x\"")), changed(3));
         assert_eq!(with(3, format!("{} ", lines[3])), changed(4));
-        assert_eq!(with(1, "{}".to_owned()), Err(AuditFault::NoRecord { line: 2 }));
+        assert_eq!(with(1, "{}".to_owned()), Err(AuditError::NoRecord { line: 2 }));
         let other = log(&["a", "b", "c", "d"]);
-        assert_eq!(with(1, other[1].clone()), Err(AuditFault::Torn { number: 3 }));
-        let missing = Err(AuditFault::Missing { missing: 2, found: 3 });
+        assert_eq!(with(1, other[1].clone()), Err(AuditError::Torn { number: 3 }));
+        let missing = Err(AuditError::Missing { missing: 2, found: 3 });
         assert_eq!(verified(&[lines[0].clone(), lines[2].clone()]), missing);
     }
 

@@ -33,7 +33,7 @@ pub const IN_CALL: &str = "staff.in_call";
 
 /// Where a customer was last heard from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Reach {
+pub struct ChannelAddress {
     /// The account: a resource of the kind `channel`.
     pub account: Arc<str>,
     /// Theirs there.
@@ -42,9 +42,9 @@ pub struct Reach {
 
 /// The delivery state of one transcript entry, as [`crate::state::Tenant::route`] returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Route<'a> {
+pub enum DeliveryState<'a> {
     /// It must be sent to this address.
-    Unsent(&'a Reach),
+    Unsent(&'a ChannelAddress),
     /// It must not be sent: the provider accepted it, it failed, or it is not meant for the customer.
     Settled,
     /// It was written in a web chat, so the state does not track its delivery.
@@ -58,7 +58,7 @@ pub enum Route<'a> {
 #[allow(missing_docs)] // The other fields are those of `Command::StartConversation`.
 pub struct OutboundStart {
     /// The account and address that messages are sent to. The account must exist.
-    pub to: Reach,
+    pub to: ChannelAddress,
     pub conversation: ConversationId,
     pub channel: Channel,
     pub customer: CustomerId,
@@ -81,13 +81,13 @@ pub fn provider_id(account: &str, id: &str) -> ProviderId {
 /// Which message that was sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
-pub enum Sent {
+pub enum SentMessage {
     Entry {
         conversation: ConversationId,
         seq: Seq,
     },
     /// As its provider calls it, to whom it went.
-    Known {
+    ByProviderId {
         customer: CustomerId,
         id: ProviderId,
     },
@@ -95,9 +95,9 @@ pub enum Sent {
 
 /// What became of it. Each says more than the one before; a failure is final.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Fate {
+pub enum DeliveryStatus {
     /// The provider has taken it, and calls it this.
-    Taken(Option<ProviderId>),
+    Accepted(Option<ProviderId>),
     /// The customer's device has it.
     Delivered,
     /// They have read it.
@@ -108,7 +108,7 @@ pub enum Fate {
     Missed(String),
 }
 
-impl Fate {
+impl DeliveryStatus {
     /// With as much of a reason as there is room for.
     #[must_use]
     pub fn fit(mut self) -> Self {
@@ -125,10 +125,13 @@ mod tests {
 
     #[test]
     fn a_long_reason_is_cut_between_characters() {
-        let Fate::Failed(why) = Fate::Failed("届".repeat(REMARK_MAX_BYTES)).fit() else {
+        let DeliveryStatus::Failed(why) = DeliveryStatus::Failed("届".repeat(REMARK_MAX_BYTES)).fit() else {
             unreachable!("it stays what it was")
         };
         assert!(why.len() <= REMARK_MAX_BYTES && why.len() > REMARK_MAX_BYTES - 3);
-        assert_eq!(Fate::Failed("no".to_owned()).fit(), Fate::Failed("no".to_owned()));
+        assert_eq!(
+            DeliveryStatus::Failed("no".to_owned()).fit(),
+            DeliveryStatus::Failed("no".to_owned())
+        );
     }
 }

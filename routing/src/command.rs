@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::channels::{Fate, ProviderId, Reach, Sent};
-use crate::customers::Known;
+use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
+use crate::customers::ContactUpdate;
 use crate::features::PushSubscription;
 use crate::files::Blob;
 use crate::ids::{
@@ -314,7 +314,7 @@ pub enum Command {
         agent: AgentId,
     },
     /// A supervisor or administrator gives it to an agent, by hand.
-    AssignByHand {
+    AssignManually {
         conversation: ConversationId,
         agent: AgentId,
         by: Principal,
@@ -494,8 +494,8 @@ pub enum Command {
 
     // ---- customers
     /// Notes what is known of customers.
-    LearnOfCustomers {
-        news: Vec<(CustomerId, Known)>,
+    UpdateContacts {
+        news: Vec<(CustomerId, ContactUpdate)>,
         by: Principal,
     },
     /// A visitor has proved to be this customer: theirs is what the visitor has begun.
@@ -525,24 +525,24 @@ pub enum Command {
 
     // ---- forgetting
     /// What is kept of people is sealed from now on, with keys that follow from this seed.
-    BeginKeys { seed: Seed },
+    InitializeKeys { seed: Seed },
     /// Forgets for good what was said in conversations, and what is known of customers. Nothing of theirs may be open.
-    Forget {
+    Erase {
         conversations: Vec<ConversationId>,
         customers: Vec<CustomerId>,
         by: Principal,
     },
     /// Forgets all conversations that a rule keeps and that began before a moment, but for those that are still in the state.
-    ForgetBefore { rule: RuleNumber, before_ms: Millis },
+    PurgeBefore { rule: RuleNumber, before_ms: Millis },
 
     // ---- audit
     /// Somebody of the staff is about to read a conversation that is not theirs: noted before it is shown.
-    Look {
+    RecordView {
         conversation: ConversationId,
         by: Principal,
     },
     /// An administrator is about to change what is the tenant's and not in its log, a key of tokens say.
-    NoteChange { did: String, to: String, by: Principal },
+    RecordChange { did: String, to: String, by: Principal },
 
     // ---- colleagues
     /// A note that asks colleagues to look at the conversation, which they may from then on.
@@ -553,16 +553,16 @@ pub enum Command {
         whom: Vec<AgentId>,
     },
     /// An agent has seen where they are mentioned, up to this item of their stream.
-    SeeMentions { agent: AgentId, until: u64 },
+    MarkMentionsSeen { agent: AgentId, until: u64 },
 
     // ---- people and programs
     /// The customer wants to talk to no bot any more.
-    WantPerson { conversation: ConversationId },
+    RequestHuman { conversation: ConversationId },
 
     // ---- channels
     /// A customer who is not connected says something: in the conversation that they have, or in a new one.
-    Receive {
-        from: Reach,
+    ReceiveMessage {
+        from: ChannelAddress,
         provider: ProviderId,
         thread: Option<ConversationId>,
         goes_on: bool,
@@ -576,10 +576,10 @@ pub enum Command {
         body: Body,
     },
     /// What became of something that was sent to them.
-    Fate { sent: Sent, fate: Fate },
+    UpdateDelivery { sent: SentMessage, fate: DeliveryStatus },
     /// Writes to a customer who has not written first. Refused with `not_due` when the queue that has the answers is to be spared.
     BeginOutbound {
-        to: Reach,
+        to: ChannelAddress,
         conversation: ConversationId,
         channel: Channel,
         customer: CustomerId,
@@ -592,7 +592,7 @@ pub enum Command {
         pace_ms: u64,
     },
     /// A bot's answer, or what a model has found.
-    Turn(Box<crate::turn::Turn>),
+    ApplyTurn(Box<crate::turn::Turn>),
     /// Gives a closed conversation whose queue was deleted a new queue, so that it can be reopened. The node proposes it after
     /// [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the conversation's queue exists.
     Reroute {
@@ -615,7 +615,7 @@ pub enum Command {
         conversation: ConversationId,
         name: String,
         /// The participant's address and the contact that writes from it. `None` removes the participant.
-        contact: Option<(Reach, CustomerId)>,
+        contact: Option<(ChannelAddress, CustomerId)>,
     },
     /// Replaces the customer's Web Push subscription. `None` removes it.
     SetPushSubscription {

@@ -11,7 +11,7 @@ use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 /// Something that is known of a customer from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Known {
+pub enum ContactUpdate {
     /// What these fields say; `None`: nothing any more.
     Fields(BTreeMap<String, Option<Value>>),
     /// They are reached under an address of a channel; `theirs` false: not any more.
@@ -24,7 +24,7 @@ pub enum Known {
         theirs: bool,
     },
     /// Another id has stood for the same person, and what was told of it holds for this one; `merged` false: that was a mistake.
-    Other {
+    Merge {
         /// That id.
         other: CustomerId,
         /// Whether it does.
@@ -42,15 +42,15 @@ pub struct Feedback {
     /// Who had it last.
     pub agent: Option<AgentId>,
     /// What.
-    pub verdict: Verdict,
+    pub verdict: FeedbackKind,
 }
 
 /// What a customer says of a conversation, or does after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum FeedbackKind {
     /// Answers. They replace earlier ones to the same survey.
-    Opinion {
+    Survey {
         /// To which survey; `None`: the rating of the chat itself.
         survey: Option<String>,
         /// 1 to 5.
@@ -71,24 +71,24 @@ pub enum Verdict {
     },
 }
 
-impl Verdict {
+impl FeedbackKind {
     /// Whether it answers this survey.
     pub fn answers(&self, name: &str) -> bool {
-        matches!(self, Self::Opinion { survey: Some(survey), .. } if survey == name)
+        matches!(self, Self::Survey { survey: Some(survey), .. } if survey == name)
     }
 
     /// Its id, if it is an order.
     pub fn order(&self) -> Option<&str> {
         match self {
             Self::Order { id, .. } => Some(id),
-            Self::Opinion { .. } => None,
+            Self::Survey { .. } => None,
         }
     }
 }
 
 /// What was told of a customer, by whom and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CustomerFact {
+pub struct ContactUpdateRecord {
     /// Of whom.
     pub customer: CustomerId,
     /// When.
@@ -96,5 +96,5 @@ pub struct CustomerFact {
     /// By whom.
     pub by: Principal,
     /// What.
-    pub known: Known,
+    pub known: ContactUpdate,
 }

@@ -7,12 +7,12 @@ use utoipa::ToSchema;
 
 use crate::audit::AuditRecord;
 use crate::command::{Author, Body, Due, Explanation, Reader, Role, Schedule, Timer};
-use crate::customers::CustomerFact;
+use crate::customers::ContactUpdateRecord;
 use crate::files::{Blob, FileHead};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
-use crate::report::{Figures, RowKey};
+use crate::report::{Metrics, RowKey};
 use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
 use crate::view::{Demand, Presence, QueueRates, QueueView, Supply};
@@ -173,7 +173,7 @@ pub enum Event {
         rating: u8,
     },
     /// KPIs leave the state: of an old quarter hour, or news of one that has left before. Rows of equal key add up.
-    ReportClosed { key: RowKey, figures: Arc<Figures> },
+    ReportClosed { key: RowKey, figures: Arc<Metrics> },
     /// A customer has had the first word of an agent since they came to the queue: `waited_ms` until that agent had them.
     Answered {
         conversation: ConversationId,
@@ -184,7 +184,7 @@ pub enum Event {
     /// A resource changed, or was removed.
     Resource(Arc<ResourceVersion>),
     /// Something else is known of a customer.
-    Customer(Arc<CustomerFact>),
+    Customer(Arc<ContactUpdateRecord>),
     /// The next part of a file.
     FilePart {
         file: FileId,
@@ -197,7 +197,7 @@ pub enum Event {
     /// It is there no longer, or never became whole.
     FileRemoved { file: FileId, bytes: u64 },
     /// What was said in it is forgotten, for good.
-    Forgotten { conversation: ConversationId },
+    Erased { conversation: ConversationId },
     /// There are other keys, or fewer.
     KeysChanged,
     /// The audit log has a record more.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::channels::Reach;
+use crate::channels::ChannelAddress;
 use crate::ids::{AgentId, CustomerId, Seq};
 
 /// The feature state of one conversation. Customers see none of it.
@@ -77,7 +77,7 @@ pub struct ExternalParticipant {
     /// The participant's name, unique within the conversation.
     pub name: String,
     /// The account and address that messages are sent to.
-    pub reach: Reach,
+    pub reach: ChannelAddress,
     /// The contact that writes from this address.
     pub customer: CustomerId,
     /// The entry that announced the participant. Only later messages are sent to them.

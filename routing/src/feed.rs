@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::customers::Known;
+use crate::customers::ContactUpdate;
 use crate::event::{AgentItem, AgentItemKind, Entry, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
 use crate::limits;
@@ -33,7 +33,7 @@ pub enum FeedItem {
     /// Something else is known of a customer.
     Customer { customer: CustomerId },
     /// What was said in a conversation is forgotten, for good: whoever has copies of it should do the same.
-    Forgotten { conversation: ConversationId },
+    Erased { conversation: ConversationId },
 }
 
 impl FeedItem {
@@ -67,10 +67,10 @@ impl FeedItem {
                 version: said.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },
-            Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => Self::Customer {
+            Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => Self::Customer {
                 customer: fact.customer.clone(),
             },
-            Event::Forgotten { conversation } => Self::Forgotten {
+            Event::Erased { conversation } => Self::Erased {
                 conversation: *conversation,
             },
             _ => return None,

@@ -18,7 +18,7 @@ pub struct IdError {
 
 /// Room for the text of an id.
 #[derive(Default)]
-pub struct Room([[u8; 8]; 5]);
+pub struct IdBuffer([[u8; 8]; 5]);
 
 /// The two digits of each byte.
 const DIGITS: [[u8; 2]; 256] = {
@@ -32,7 +32,7 @@ const DIGITS: [[u8; 2]; 256] = {
 
 /// An id as people read it. Several are in every frame, and `{:032x}` takes longer than the rest of it.
 #[inline]
-fn written<'a>(begin: &str, id: u128, room: &'a mut Room) -> &'a str {
+fn written<'a>(begin: &str, id: u128, room: &'a mut IdBuffer) -> &'a str {
     let text = &mut room.0.as_flattened_mut()[..begin.len() + 32];
     let (head, digits) = text.split_at_mut(begin.len());
     head.copy_from_slice(begin.as_bytes());
@@ -68,7 +68,7 @@ macro_rules! id {
             pub const PREFIX: &'static str = $prefix;
 
             /// Its text, without memory of its own.
-            pub fn written(self, room: &mut Room) -> &str {
+            pub fn written(self, room: &mut IdBuffer) -> &str {
                 written(concat!($prefix, "_"), self.0, room)
             }
         }
@@ -88,7 +88,7 @@ macro_rules! id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(self.written(&mut Room::default()))
+                f.write_str(self.written(&mut IdBuffer::default()))
             }
         }
 
@@ -111,7 +111,7 @@ macro_rules! id {
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
                 if to.is_human_readable() {
-                    to.serialize_str(self.written(&mut Room::default()))
+                    to.serialize_str(self.written(&mut IdBuffer::default()))
                 } else {
                     to.serialize_u128(self.0)
                 }

@@ -22,7 +22,7 @@ use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq, 
 use crate::limits;
 use crate::settings::{ChannelCapacity, RoutingSettings};
 use crate::state::{State, Tenant};
-use crate::view::{Demand, QueueRates, QueueView, Supply, Turns, Views};
+use crate::view::{Demand, QueueRates, QueueView, RotationState, Supply, Views};
 
 /// What does not hold.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -283,7 +283,7 @@ impl History {
             rates: self.rates.values().copied().collect(),
             policy_version: self.policy_version,
             // Queue managers know their own choices; the rest of what they know is told.
-            turns: Turns::default(),
+            turns: RotationState::default(),
         }
     }
 

@@ -17,9 +17,9 @@ pub type Seed = [u8; 16];
 
 /// Part of a tree's leaves: the bits of the way there from above, then a one, then zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Place(pub u128);
+pub struct KeyPath(pub u128);
 
-impl Place {
+impl KeyPath {
     const ALL: Self = Self(1 << 127);
     /// Of a conversation's leaf: the rule that it is kept by, its time, and enough of the rest of its id.
     const CONVERSATION_BITS: u32 = 112;
@@ -127,7 +127,7 @@ fn halves(hash: Sha256) -> [Seed; 2] {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keys {
     /// None stands for what another stands for; what none stands for is forgotten.
-    pub(crate) seeds: BTreeMap<Place, Seed>,
+    pub(crate) seeds: BTreeMap<KeyPath, Seed>,
     /// How often those were forgotten who may come back under the same id.
     pub(crate) times_forgotten: BTreeMap<u128, u32>,
 }
@@ -136,7 +136,7 @@ impl Keys {
     /// All that follow from a seed.
     pub(crate) fn of(seed: Seed) -> Self {
         Self {
-            seeds: BTreeMap::from([(Place::ALL, seed)]),
+            seeds: BTreeMap::from([(KeyPath::ALL, seed)]),
             times_forgotten: BTreeMap::new(),
         }
     }
@@ -159,7 +159,7 @@ impl Keys {
     }
 
     /// The key of a leaf; `None`: it is forgotten.
-    pub fn key(&self, leaf: Place) -> Option<Seed> {
+    pub fn key(&self, leaf: KeyPath) -> Option<Seed> {
         let (mut place, mut seed) = self.above(leaf)?;
         while place != leaf {
             (place, seed) = below(place, seed, leaf)[0];
@@ -169,20 +169,20 @@ impl Keys {
 
     /// Whether a conversation is forgotten.
     pub fn forgot(&self, id: ConversationId) -> bool {
-        self.any() && self.above(Place::conversation(id)).is_none()
+        self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
     /// The seed that a place's own follows from. No other is between the two, for none stands for what another does.
-    fn above(&self, place: Place) -> Option<(Place, Seed)> {
+    fn above(&self, place: KeyPath) -> Option<(KeyPath, Seed)> {
         let before = self.seeds.range(..=place).next_back();
         let nearest = before.into_iter().chain(self.seeds.range(place..).next());
         let mut nearest = nearest.map(|(place, seed)| (*place, *seed));
         nearest.find(|(known, _)| known.covers(place))
     }
 
-    fn forget(&mut self, place: Place) {
-        let low = Place(place.0 & (place.0 - 1));
-        let high = Place(place.0 | (place.0 - 1));
+    fn forget(&mut self, place: KeyPath) {
+        let low = KeyPath(place.0 & (place.0 - 1));
+        let high = KeyPath(place.0 | (place.0 - 1));
         let inside: Vec<_> = self.seeds.range(low..=high).map(|(place, _)| *place).collect();
         for known in inside.into_iter().filter(|known| place.covers(*known)) {
             self.seeds.remove(&known);
@@ -199,20 +199,20 @@ impl Keys {
     }
 
     pub(crate) fn forget_conversation(&mut self, id: ConversationId) {
-        self.forget(Place::conversation(id));
+        self.forget(KeyPath::conversation(id));
     }
 
     /// What was known of them; what is told of them from now on is kept.
     pub(crate) fn forget_customer(&mut self, id: &CustomerId) {
-        self.forget(Place::customer(self.customer(id)));
+        self.forget(KeyPath::customer(self.customer(id)));
         *self.times_forgotten.entry(number([id.0.as_bytes(), &[]])).or_default() += 1;
     }
 
     /// Those that are kept by a rule and began before a moment, but for `still`.
     pub(crate) fn forget_before(&mut self, rule: RuleNumber, before_ms: Millis, still: &[ConversationId]) {
-        let places = still.iter().map(|id| Place::conversation(*id));
+        let places = still.iter().map(|id| KeyPath::conversation(*id));
         let still: Vec<_> = places.filter_map(|leaf| Some((leaf, self.key(leaf)?))).collect();
-        Place::before(rule, before_ms).for_each(|place| self.forget(place));
+        KeyPath::before(rule, before_ms).for_each(|place| self.forget(place));
         for (leaf, key) in still {
             if self.above(leaf).is_none() {
                 self.seeds.insert(leaf, key);
@@ -222,7 +222,7 @@ impl Keys {
 }
 
 /// One step down towards a place: the half that it is in, and the other.
-fn below(above: Place, seed: Seed, place: Place) -> [(Place, Seed); 2] {
+fn below(above: KeyPath, seed: Seed, place: KeyPath) -> [(KeyPath, Seed); 2] {
     let ([left, right], [of_left, of_right]) = (above.halves(), halves(Sha256::new().chain_update(seed)));
     let (left, right) = ((left, of_left), (right, of_right));
     match left.0.covers(place) {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     fn key(keys: &Keys, id: ConversationId) -> Option<Seed> {
-        keys.key(Place::conversation(id))
+        keys.key(KeyPath::conversation(id))
     }
 
     #[test]
@@ -293,12 +293,12 @@ mod tests {
         let hana = CustomerId("hana".to_owned());
         let (first, other) = (keys.customer(&hana), keys.customer(&CustomerId("mia".to_owned())));
         keys.forget_customer(&hana);
-        assert_eq!(keys.key(Place::customer(first)), None);
-        assert!(keys.key(Place::customer(other)).is_some());
+        assert_eq!(keys.key(KeyPath::customer(first)), None);
+        assert!(keys.key(KeyPath::customer(other)).is_some());
         let second = keys.customer(&hana);
-        assert!(second != first && keys.key(Place::customer(second)).is_some());
+        assert!(second != first && keys.key(KeyPath::customer(second)).is_some());
         keys.forget_customer(&hana);
-        assert_eq!(keys.key(Place::customer(second)), None);
+        assert_eq!(keys.key(KeyPath::customer(second)), None);
     }
 
     proptest! {
@@ -311,16 +311,16 @@ mod tests {
             let before = Keys::of([9; 16]);
             let mut keys = before.clone();
             ids.iter().for_each(|id| keys.forget_conversation(*id));
-            for leaf in ids.iter().map(|id| Place::conversation(*id)) {
+            for leaf in ids.iter().map(|id| KeyPath::conversation(*id)) {
                 prop_assert!(keys.key(leaf).is_none());
-                let (mut place, mut seed) = (Place::ALL, [9; 16]);
+                let (mut place, mut seed) = (KeyPath::ALL, [9; 16]);
                 while place != leaf {
                     prop_assert!(keys.seeds.values().all(|kept| *kept != seed));
                     (place, seed) = below(place, seed, leaf)[0];
                 }
             }
             let other = id(other.0 * DAY_MS, other.1);
-            if !ids.iter().any(|id| Place::conversation(*id) == Place::conversation(other)) {
+            if !ids.iter().any(|id| KeyPath::conversation(*id) == KeyPath::conversation(other)) {
                 prop_assert_eq!(key(&keys, other), key(&before, other));
             }
         }

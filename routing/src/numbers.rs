@@ -3,9 +3,9 @@
 
 /// A line of numbers.
 #[derive(Clone, Debug)]
-pub struct Numbers(u64);
+pub struct SplitMix64(u64);
 
-impl Numbers {
+impl SplitMix64 {
     /// The line of a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn the_numbers_are_those_of_the_reference_implementation() {
         // https://prng.di.unimi.it/splitmix64.c, seed 1234567.
-        let mut numbers = Numbers::new(1_234_567);
+        let mut numbers = SplitMix64::new(1_234_567);
         let drawn: Vec<u64> = (0..3).map(|_| numbers.draw()).collect();
         let expected = [
             6_457_827_717_110_365_317,

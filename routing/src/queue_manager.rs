@@ -38,17 +38,17 @@ mod wait_estimate;
 mod waiting;
 
 use self::index::Index;
-use self::pending::{Pending, PendingDecisions, PendingOffer, Resting, rests_after};
+use self::pending::{BackoffTarget, PendingDecision, PendingDecisions, PendingOffer, rests_after};
 use self::sharing::Sharing;
 use self::timers::Timers;
-use self::waiting::Remembered;
+use self::waiting::RecordedEstimate;
 use crate::command::{Command, Explanation, WaitEstimate};
 use crate::event::{AgentItemKind, Event, OfferOutcome};
 use crate::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use crate::known_bugs;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
-use crate::view::{NoRoom, Presence, Views};
+use crate::view::{NoCapacity, Presence, Views};
 
 /// Names a decision of one queue manager until it is settled; numbers start again with the next queue manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -65,7 +65,7 @@ pub struct Decision {
 
 /// What became of a decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Settled {
+pub enum DecisionOutcome {
     /// Committed and applied.
     Applied,
     /// Committed and refused by the state.
@@ -78,7 +78,7 @@ pub enum Settled {
 
 /// Why a waiting conversation is not offered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WhyNot {
+pub struct WaitDiagnosis {
     /// Which.
     pub conversation: ConversationId,
     /// Where it waits.
@@ -97,7 +97,7 @@ pub struct WhyNot {
     /// What removes the others, by the first predicate that fails, and how many.
     pub removed: Vec<(String, u32)>,
     /// The agent that was asked about.
-    pub agent: Option<AgentWhyNot>,
+    pub agent: Option<AgentEligibility>,
     /// Its queue is closed by the calendar.
     pub closed: bool,
     /// The agent that it waits for alone.
@@ -124,7 +124,7 @@ pub struct NextStep {
 /// A predicate that an agent fails, with the values that it compares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
-pub enum Failed {
+pub enum FailedPredicate {
     /// There is no such agent.
     Unknown,
     /// Not available.
@@ -140,8 +140,8 @@ pub enum Failed {
     /// Not served.
     Channel { channel: String },
     /// No room for it.
-    Room {
-        why: NoRoom,
+    Capacity {
+        why: NoCapacity,
         channel: String,
         held: u16,
         most: u16,
@@ -149,15 +149,15 @@ pub enum Failed {
     /// Their rate or warm-up allows no more until then.
     Pace { until_ms: Millis },
     /// An offer was refused a moment ago.
-    Resting,
+    Backoff,
     /// They declined it, or let it time out.
     Excluded,
     /// Somebody else is waited for.
     Preference { agent: AgentId },
 }
 
-impl Failed {
-    /// Stable code, as in [`AgentWhyNot::failed`].
+impl FailedPredicate {
+    /// Stable code, as in [`AgentEligibility::failed`].
     pub fn code(&self) -> String {
         match self {
             Self::Unknown => "unknown".to_owned(),
@@ -167,7 +167,7 @@ impl Failed {
             Self::Skill { skill, .. } => format!("skill:{skill}"),
             Self::Attribute { attribute } => format!("attribute:{attribute}"),
             Self::Channel { .. } => "channel".to_owned(),
-            Self::Room { .. } | Self::Pace { .. } | Self::Resting => "capacity".to_owned(),
+            Self::Capacity { .. } | Self::Pace { .. } | Self::Backoff => "capacity".to_owned(),
             Self::Excluded => "excluded".to_owned(),
             Self::Preference { .. } => "preference".to_owned(),
         }
@@ -176,18 +176,18 @@ impl Failed {
 
 /// Why not this agent?
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AgentWhyNot {
+pub struct AgentEligibility {
     /// Who.
     pub agent: AgentId,
     /// Each predicate that fails (`unknown`, `presence`, `queue`, `ring`, `attribute:site`, `skill:billing`, `channel`, `capacity`, `excluded`, `preference`); none: eligible.
     pub failed: Vec<String>,
     /// The same with values, for sentences ([`crate::words`]).
-    pub reasons: Vec<Failed>,
+    pub reasons: Vec<FailedPredicate>,
 }
 
 /// What the metrics tell of one queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QueueFigures {
+pub struct QueueMetrics {
     /// Which.
     pub queue: QueueId,
     /// Waiting, by priority 0–9 (held ones too).
@@ -195,7 +195,7 @@ pub struct QueueFigures {
     /// Age of the oldest that waits.
     pub oldest_since_ms: Option<Millis>,
     /// Members, by presence.
-    pub agents: AgentFigures,
+    pub agents: AgentMetrics,
     /// Conversations that the available members could take at most, were they idle.
     pub slots: u32,
     /// Conversations that they could still take.
@@ -207,7 +207,7 @@ pub struct QueueFigures {
 /// Members of a queue by presence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)]
-pub struct AgentFigures {
+pub struct AgentMetrics {
     pub available: u32,
     pub away: u32,
     pub draining: u32,
@@ -280,7 +280,7 @@ impl QueueManager {
         }
         // They began to wait before anybody here could say for how long.
         for conversation in std::mem::take(&mut manager.index.newcomers) {
-            manager.index.remember(conversation, Remembered::Nothing);
+            manager.index.remember(conversation, RecordedEstimate::Nothing);
         }
         manager
     }
@@ -295,13 +295,13 @@ impl QueueManager {
         match event {
             Event::Demand(demand) => {
                 self.pending.hear(demand.conversation);
-                self.pending.rouse(Resting::Conversation(demand.conversation));
+                self.pending.rouse(BackoffTarget::Conversation(demand.conversation));
                 self.index
                     .put_demand(demand, self.pending.is_offered(demand.conversation));
             }
             Event::DemandEnded { conversation } => {
                 self.pending.hear(*conversation);
-                self.pending.rouse(Resting::Conversation(*conversation));
+                self.pending.rouse(BackoffTarget::Conversation(*conversation));
                 self.index.end_demand(*conversation);
             }
             // A known bug, for the tests of the tests.
@@ -309,13 +309,13 @@ impl QueueManager {
                 if supply.presence == Presence::Available && known_bugs::put_in("queue_manager::available_unheard") => {
             }
             Event::Supply(supply) => {
-                self.pending.rouse(Resting::Agent(supply.agent));
+                self.pending.rouse(BackoffTarget::Agent(supply.agent));
                 let pending = &self.pending;
                 self.index
                     .put_supply(supply, self.heard, || pending.channels_of(supply.agent));
             }
             Event::SupplyEnded { agent } => {
-                self.pending.rouse(Resting::Agent(*agent));
+                self.pending.rouse(BackoffTarget::Agent(*agent));
                 self.index.end_supply(*agent);
             }
             Event::Queue(view) => {
@@ -399,7 +399,7 @@ impl QueueManager {
     fn next_command(&mut self, most: usize, explained: bool) -> Option<Decision> {
         let id = self.pending.next_id();
         if let Some(timer) = self.timers.propose_due(self.now_ms, id) {
-            self.pending.add(id, Pending::Fire(timer));
+            self.pending.add(id, PendingDecision::Fire(timer));
             return Some(Decision {
                 id,
                 command: Command::Fire { timer },
@@ -432,7 +432,7 @@ impl QueueManager {
             decided: self.heard,
             heard: false,
         };
-        self.pending.add(id, Pending::Offer(offer));
+        self.pending.add(id, PendingDecision::Offer(offer));
         if known_bugs::put_in("queue_manager::reservation_forgotten") {
             self.give_back(id); // a known bug, for the tests of the tests
         }
@@ -443,7 +443,7 @@ impl QueueManager {
     fn next_share(&mut self, id: DecisionId) -> Option<Decision> {
         let share = self.sharing.next(&mut self.index, self.now_ms)?;
         self.sharing.propose(id, &share);
-        self.pending.add(id, Pending::Share(share.handle, share.ring));
+        self.pending.add(id, PendingDecision::Share(share.handle, share.ring));
         Some(Decision {
             id,
             command: Command::ShareRing {
@@ -456,24 +456,28 @@ impl QueueManager {
     }
 
     /// Tells what became of a decision; before or after its events, in either order.
-    pub fn settle(&mut self, id: DecisionId, result: Settled) {
+    pub fn settle(&mut self, id: DecisionId, result: DecisionOutcome) {
         match self.pending.get(id) {
             None => {}
-            Some(Pending::Fire(timer)) => self.settle_fire(id, *timer, &result),
-            Some(&Pending::Share(..)) if matches!(result, Settled::Applied | Settled::Unknown) => {
+            Some(PendingDecision::Fire(timer)) => self.settle_fire(id, *timer, &result),
+            Some(&PendingDecision::Share(..))
+                if matches!(result, DecisionOutcome::Applied | DecisionOutcome::Unknown) =>
+            {
                 // Applied: the queue's picture ends it, or the next barrier does.
                 self.pending.wait_for_barrier(id);
             }
-            Some(&Pending::Share(queue, ring)) => {
+            Some(&PendingDecision::Share(queue, ring)) => {
                 self.sharing.forget((queue, ring), id, true, self.now_ms);
                 self.index.touch(queue);
                 self.pending.remove(id);
             }
-            Some(Pending::Offer(_)) if matches!(result, Settled::Applied | Settled::Unknown) => {
+            Some(PendingDecision::Offer(_))
+                if matches!(result, DecisionOutcome::Applied | DecisionOutcome::Unknown) =>
+            {
                 // Applied: its events give it back; should they have been lost on the way, the next barrier does.
                 self.pending.wait_for_barrier(id);
             }
-            Some(Pending::Offer(offer)) => {
+            Some(PendingDecision::Offer(offer)) => {
                 let heard = |handle: &u32| self.index.agents[*handle].changed > offer.decided;
                 let unheard: Vec<AgentId> = (offer.agents())
                     .filter(|agent| !self.index.agent_of.get(agent).is_none_or(heard))
@@ -487,20 +491,20 @@ impl QueueManager {
         }
     }
 
-    fn settle_fire(&mut self, id: DecisionId, timer: crate::command::Timer, result: &Settled) {
+    fn settle_fire(&mut self, id: DecisionId, timer: crate::command::Timer, result: &DecisionOutcome) {
         match result {
             // Its events clear it or set it anew, now or soon.
-            Settled::Applied => {}
-            Settled::Unknown => {
+            DecisionOutcome::Applied => {}
+            DecisionOutcome::Unknown => {
                 self.pending.wait_for_barrier(id);
                 return;
             }
-            Settled::Rejected(Rejection::NothingOutstanding) => self.timers.forget(timer, id),
-            Settled::Rejected(Rejection::NotDue { due_ms, at_ms }) => {
+            DecisionOutcome::Rejected(Rejection::NothingOutstanding) => self.timers.forget(timer, id),
+            DecisionOutcome::Rejected(Rejection::NotDue { due_ms, at_ms }) => {
                 let later_ms = due_ms.saturating_sub(*at_ms).max(1);
                 self.timers.again(timer, id, self.now_ms.saturating_add(later_ms));
             }
-            Settled::Rejected(_) | Settled::NotProposed => self.timers.rest(timer, id, self.now_ms),
+            DecisionOutcome::Rejected(_) | DecisionOutcome::NotProposed => self.timers.rest(timer, id, self.now_ms),
         }
         self.pending.remove(id);
     }
@@ -510,10 +514,10 @@ impl QueueManager {
         // A known bug, for the tests of the tests.
         let forgotten = known_bugs::put_in("queue_manager::unknown_forgotten");
         for id in self.pending.take_unsure().into_iter().filter(|_| !forgotten) {
-            if let Some(&Pending::Fire(timer)) = self.pending.get(id) {
+            if let Some(&PendingDecision::Fire(timer)) = self.pending.get(id) {
                 self.timers.again(timer, id, self.now_ms);
             }
-            if let Some(&Pending::Share(queue, ring)) = self.pending.get(id) {
+            if let Some(&PendingDecision::Share(queue, ring)) = self.pending.get(id) {
                 self.sharing.forget((queue, ring), id, false, self.now_ms);
                 self.index.touch(queue);
             }
@@ -523,7 +527,7 @@ impl QueueManager {
 
     /// Ends a decision: what it reserved is free, as far as the pictures say so.
     fn give_back(&mut self, id: DecisionId) {
-        if let Some(Pending::Offer(offer)) = self.pending.remove(id) {
+        if let Some(PendingDecision::Offer(offer)) = self.pending.remove(id) {
             for agent in offer.agents() {
                 self.index.reserve(agent, &offer.channel, offer.paced, false);
             }
@@ -532,12 +536,12 @@ impl QueueManager {
         }
     }
 
-    fn set_resting(&mut self, who: Resting, resting: bool) {
+    fn set_resting(&mut self, who: BackoffTarget, resting: bool) {
         match who {
-            Resting::Conversation(conversation) => {
+            BackoffTarget::Conversation(conversation) => {
                 self.index.withhold(conversation, |waiting| waiting.resting = resting);
             }
-            Resting::Agent(agent) => self.index.rest_agent(agent, resting),
+            BackoffTarget::Agent(agent) => self.index.rest_agent(agent, resting),
         }
     }
 
@@ -586,12 +590,12 @@ impl QueueManager {
     }
 
     /// Why a conversation still waits, and why `agent` does not get it; `None` when it does not wait.
-    pub fn explain(&self, conversation: ConversationId, agent: Option<AgentId>) -> Option<WhyNot> {
+    pub fn explain(&self, conversation: ConversationId, agent: Option<AgentId>) -> Option<WaitDiagnosis> {
         self.index.why_not(conversation, agent, self.now_ms, &self.timers)
     }
 
     /// For the metrics: a pass over agents and waiting conversations, for every few seconds, not for every event.
-    pub fn queue_figures(&self) -> Vec<QueueFigures> {
+    pub fn queue_figures(&self) -> Vec<QueueMetrics> {
         self.index.figures()
     }
 

@@ -1,7 +1,7 @@
 //! KPIs: counters and integer sums per quarter hour, that add up, and exact ratios of them.
 //!
 //! The state folds them from what happens ([`crate::state::Tenant::report`]), so that they survive a change of leader and are
-//! equal on every replica. A row belongs to a quarter hour and a [`Subject`]. Rows of equal key add up ([`Figures::add`]): the
+//! equal on every replica. A row belongs to a quarter hour and a [`Subject`]. Rows of equal key add up ([`Metrics::add`]): the
 //! state gives out a row when its quarter hour is old ([`crate::event::Event::ReportClosed`]), and gives out another one with
 //! the difference should something of that quarter hour become known later (an answer to who had waited for hours, a repeat
 //! within days). Whoever keeps the rows adds them.
@@ -23,7 +23,7 @@ mod figures;
 mod formulas;
 mod histogram;
 
-pub use figures::{AgentTime, Figures, Visits, Work};
+pub use figures::{AgentTime, Metrics, Visits, Work};
 pub use formulas::{ATTENTION_ONE, Ratio, jain_index};
 pub use histogram::Histogram;
 
@@ -45,7 +45,7 @@ pub fn quarter_hour_of(at_ms: Millis) -> Millis {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// A queue's (`None`: what was never admitted to one), by channel. [`Figures::time`] is empty. The waits are in the rows
+    /// A queue's (`None`: what was never admitted to one), by channel. [`Metrics::time`] is empty. The waits are in the rows
     /// of [`Subject::Visits`] and [`Subject::Customers`].
     Queue {
         /// Which.
@@ -53,19 +53,19 @@ pub enum Subject {
         /// Channel of the conversations.
         channel: Arc<Channel>,
     },
-    /// An agent's work, by channel. Of [`Figures::visits`] only what they answered, at the time of the answer.
+    /// An agent's work, by channel. Of [`Metrics::visits`] only what they answered, at the time of the answer.
     Agent {
         /// Who.
         agent: AgentId,
         /// Channel of the conversations.
         channel: Arc<Channel>,
     },
-    /// An agent's time, which has no channel: only [`Figures::time`].
+    /// An agent's time, which has no channel: only [`Metrics::time`].
     Time {
         /// Who.
         agent: AgentId,
     },
-    /// Of a queue, by channel: what it tells of the waits for a first word ([`Figures::visits`] and the replies), each stay in the queue
+    /// Of a queue, by channel: what it tells of the waits for a first word ([`Metrics::visits`] and the replies), each stay in the queue
     /// for itself. The rest is in its [`Subject::Queue`].
     Visits {
         /// Which.

@@ -24,17 +24,17 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
 pub use outcome::{Counts, End, Outcome, Sink};
-pub use workload::{Act, Arrival, Input, Patience, Reply, Service, Step, What, shift};
+pub use workload::{Arrival, Input, InputKind, Patience, Reply, Service, Step, StepAction, shift};
 
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope};
 use crate::event::{AgentItemKind, CloseOutcome, Event, Receipt, TenantEvent, UnassignReason};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use crate::limits;
-use crate::queue_manager::{QueueManager, Settled};
+use crate::queue_manager::{DecisionOutcome, QueueManager};
 use crate::rejection::Rejection;
 use crate::state::{State, Tenant};
 use crate::view::Views;
-use visit::{Planned, Visit};
+use visit::{PlannedAction, Visit};
 
 const TENANT: TenantId = TenantId(1);
 /// Decisions that are taken at once.
@@ -80,7 +80,7 @@ pub struct World {
     index: u64,
     now_ms: Millis,
     /// What people will do: earliest first, then in the order of their intention.
-    planned: BinaryHeap<Reverse<(Millis, u64, ConversationId, Planned)>>,
+    planned: BinaryHeap<Reverse<(Millis, u64, ConversationId, PlannedAction)>>,
     intentions: u64,
     /// Inputs and planned so far.
     happened: u64,
@@ -119,7 +119,7 @@ impl World {
     /// When the state refuses it.
     pub fn set_up(&mut self, command: Command) -> Result<Receipt, SimulationError> {
         let said = format!("{command:?}");
-        let result = self.apply(command, &mut Nobody);
+        let result = self.apply(command, &mut NullSink);
         result.map_err(|rejection| SimulationError::SetUp {
             command: said,
             rejection,
@@ -215,10 +215,10 @@ impl World {
             for decision in decisions {
                 self.counts.offers += u64::from(matches!(decision.command, Command::Offer { .. }));
                 let settled = match self.apply(decision.command, sink) {
-                    Ok(_) => Settled::Applied,
+                    Ok(_) => DecisionOutcome::Applied,
                     Err(rejection) => {
                         *self.counts.refused_decisions.entry(rejection.code()).or_default() += 1;
-                        Settled::Rejected(rejection)
+                        DecisionOutcome::Rejected(rejection)
                     }
                 };
                 self.manager.settle(decision.id, settled);
@@ -249,9 +249,9 @@ impl World {
 
     fn take<S: Sink>(&mut self, input: Input, sink: &mut S) {
         match input.what {
-            What::Arrival(arrival) => self.arrive(*arrival, sink),
-            What::Command(command) => self.act(*command, sink),
-            What::Nothing => {}
+            InputKind::Arrival(arrival) => self.arrive(*arrival, sink),
+            InputKind::Command(command) => self.act(*command, sink),
+            InputKind::Nothing => {}
         }
     }
 
@@ -287,7 +287,7 @@ impl World {
         }
     }
 
-    fn intend(&mut self, after_ms: u64, id: ConversationId, planned: Planned) {
+    fn intend(&mut self, after_ms: u64, id: ConversationId, planned: PlannedAction) {
         self.intentions += 1;
         let at_ms = self.now_ms.saturating_add(after_ms);
         self.planned.push(Reverse((at_ms, self.intentions, id, planned)));
@@ -299,7 +299,7 @@ impl World {
         };
         let visit = self.visits.get(&id);
         match planned {
-            Planned::Leaves => {
+            PlannedAction::Leaves => {
                 let Some(visit) = visit.filter(|visit| visit.answered_at_ms.is_none()) else {
                     return;
                 };
@@ -309,7 +309,7 @@ impl World {
                 };
                 self.act(command, sink);
             }
-            Planned::Greets { agent, epoch } => {
+            PlannedAction::Greets { agent, epoch } => {
                 if visit.is_some_and(|visit| visit.agent == Some((agent, epoch))) {
                     let (author, media_type) = (Author::Agent { agent, epoch }, "text/plain".to_owned());
                     let text = "hello".to_owned();
@@ -321,17 +321,17 @@ impl World {
                     self.act(greeting, sink);
                 }
             }
-            Planned::GoesOn { step, begun } => {
+            PlannedAction::NextStep { step, begun } => {
                 if visit.is_some_and(|visit| (visit.step, visit.begun) == (step, begun)) {
                     self.tell_on(id, sink);
                 }
             }
-            Planned::EndsService { agent, epoch } => {
+            PlannedAction::EndsService { agent, epoch } => {
                 if visit.is_some_and(|visit| visit.serving_since_ms.is_some() && visit.agent == Some((agent, epoch))) {
                     self.act(close(id, Author::Agent { agent, epoch }), sink);
                 }
             }
-            Planned::Replies { agent, epoch, number } => {
+            PlannedAction::Replies { agent, epoch, number } => {
                 let Some(visit) = visit else { return };
                 let declines = visit.arrival.replies.get(number as usize);
                 let command = match declines.and_then(|reply| reply.declines.clone()) {
@@ -349,7 +349,7 @@ impl World {
                 };
                 self.act(command, sink);
             }
-            Planned::FinishesWrapUp { agent, epoch } => self.act(
+            PlannedAction::FinishesWrapUp { agent, epoch } => self.act(
                 Command::FinishWrapUp {
                     conversation: id,
                     agent,
@@ -369,7 +369,7 @@ impl World {
                 if let Some(visit) = self.visits.get_mut(&demand.conversation)
                     && let Some(after_ms) = visit.begins_to_wait()
                 {
-                    self.intend(after_ms, demand.conversation, Planned::Leaves);
+                    self.intend(after_ms, demand.conversation, PlannedAction::Leaves);
                 }
             }
             Event::Agent(item) => {
@@ -381,7 +381,7 @@ impl World {
                     let number = visit.offered(self.now_ms, self.happened);
                     let after_ms = visit.arrival.replies.get(number as usize).map_or(0, |r| r.after_ms);
                     let agent = item.agent;
-                    self.intend(after_ms, conversation, Planned::Replies { agent, epoch, number });
+                    self.intend(after_ms, conversation, PlannedAction::Replies { agent, epoch, number });
                 }
             }
             &Event::Assigned {
@@ -406,8 +406,8 @@ impl World {
                 let takes_ms = visit.assigned(self.now_ms, agent, epoch);
                 let (after_ms, planned) = visit
                     .next_step()
-                    .unwrap_or((takes_ms, Planned::EndsService { agent, epoch }));
-                self.intend(0, conversation, Planned::Greets { agent, epoch });
+                    .unwrap_or((takes_ms, PlannedAction::EndsService { agent, epoch }));
+                self.intend(0, conversation, PlannedAction::Greets { agent, epoch });
                 self.intend(after_ms, conversation, planned);
             }
             Event::Unassigned {
@@ -433,7 +433,7 @@ impl World {
                 if let (CloseOutcome::Answered, Some(after_ms), Some((agent, epoch))) =
                     (outcome, visit.arrival.wrap_up_ms, visit.agent)
                 {
-                    self.intend(after_ms, conversation, Planned::FinishesWrapUp { agent, epoch });
+                    self.intend(after_ms, conversation, PlannedAction::FinishesWrapUp { agent, epoch });
                 }
                 self.closed(visit, outcome, sink);
             }
@@ -452,8 +452,8 @@ fn close(conversation: ConversationId, by: Author) -> Command {
 }
 
 /// For the set-up.
-struct Nobody;
+struct NullSink;
 
-impl Sink for Nobody {
+impl Sink for NullSink {
     fn ended(&mut self, _: &Outcome) {}
 }

@@ -34,13 +34,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-pub use conversation::prospect::Prospect;
+pub use conversation::prospect::AdmissionPreview;
 pub use report::WaitingClass;
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
 pub(crate) use rows::tenant::Rules;
 pub use rows::tenant::Tenant;
-pub use snapshot::Captured;
+pub use snapshot::CapturedState;
 
 use self::config::{calendar, policy, put};
 use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
@@ -56,8 +56,8 @@ use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
-use draft::{Changes, Draft, Moment};
-use idempotency::Planned;
+use draft::{Changes, Draft, LogPosition};
+use idempotency::CommandFingerprint;
 
 /// One shard's state.
 ///
@@ -116,12 +116,12 @@ pub struct State {
     digest: u64,
     /// In force; 0 stands for 1, the first.
     version: u16,
-    spare: Spare,
+    spare: ScratchBuffers,
 }
 
 /// Room for one command, kept for the next one: nothing in it outlives a command.
 #[derive(Debug, Default)]
-struct Spare {
+struct ScratchBuffers {
     events: Vec<Event>,
     encoded: Vec<u8>,
 }
@@ -202,8 +202,8 @@ impl State {
         Ok(receipt)
     }
 
-    fn moment(&self) -> Moment {
-        Moment {
+    fn moment(&self) -> LogPosition {
+        LogPosition {
             index: self.index,
             at_ms: self.at_ms,
         }
@@ -246,7 +246,7 @@ impl State {
     /// Over the rows alone, without clock and digest: a refused command leaves it as it was.
     pub fn rows_hash(&self) -> u64 {
         let mut hash = digest::HashWriter(xxhash_rust::xxh3::Xxh3::new());
-        let _ = Captured {
+        let _ = CapturedState {
             index: 0,
             at_ms: 0,
             digest: 0,
@@ -257,13 +257,13 @@ impl State {
     }
 
     /// The state as it is now, sharing its rows: about a millisecond for a million conversations.
-    pub fn capture(&self) -> Captured {
+    pub fn capture(&self) -> CapturedState {
         let tenants = self
             .tenants
             .iter()
             .map(|(id, tenant)| (*id, tenant.kept.as_captured()))
             .collect();
-        Captured {
+        CapturedState {
             tenants,
             index: self.index,
             at_ms: self.at_ms,
@@ -272,12 +272,12 @@ impl State {
         }
     }
 
-    /// What [`Captured::write`] wrote.
+    /// What [`CapturedState::write`] wrote.
     ///
     /// # Errors
     /// Whatever `from` fails with, and `InvalidData` for anything that is not a whole state of a known version.
     pub fn read(from: &mut dyn io::Read) -> io::Result<Self> {
-        let Captured {
+        let CapturedState {
             tenants,
             index,
             at_ms,
@@ -291,7 +291,7 @@ impl State {
             at_ms,
             digest,
             version,
-            spare: Spare::default(),
+            spare: ScratchBuffers::default(),
         })
     }
 
@@ -327,7 +327,7 @@ fn finish(
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
     if let Some(key) = &envelope.key {
-        tenant.remember(key, (receipt, Planned::of(&envelope.command)), &mut told);
+        tenant.remember(key, (receipt, CommandFingerprint::of(&envelope.command)), &mut told);
     }
     let fed = told.iter().filter_map(FeedItem::of).count() as u64;
     if fed > 0 {
@@ -348,7 +348,7 @@ fn finish(
 /// What the command does, or why it is refused; the tenant is as it was. `room`: for its events.
 fn decide(
     tenant: &Tenant,
-    moment: Moment,
+    moment: LogPosition,
     envelope: &Envelope,
     room: Vec<Event>,
 ) -> Result<(Receipt, Changes), Rejection> {
@@ -376,7 +376,7 @@ fn decide(
             schedule,
             callback,
         } => {
-            let newcomer = start::Newcomer {
+            let newcomer = start::NewConversation {
                 id: *conversation,
                 channel,
                 customer,
@@ -439,7 +439,7 @@ fn decide(
             target,
         } => transfer::transfer(d, *conversation, *by, *epoch, target),
         Command::Pull { conversation, agent } => offer::pull(d, *conversation, *agent),
-        Command::AssignByHand {
+        Command::AssignManually {
             conversation,
             agent,
             by,
@@ -567,7 +567,7 @@ fn decide(
             expected,
             content,
         } => resources::checkpoint(d, resource, *expected, content),
-        Command::LearnOfCustomers { news, by } => contacts::learn(d, news, by),
+        Command::UpdateContacts { news, by } => contacts::learn(d, news, by),
         Command::Identify { visitor, customer } => contacts::identify(d, visitor, customer),
         Command::BeginFile {
             file,
@@ -584,24 +584,24 @@ fn decide(
             elsewhere,
         } => files::finish(d, *file, media_type, (*sha256, *elsewhere)),
         Command::RemoveFile { file, bytes } => files::remove(d, *file, *bytes),
-        Command::BeginKeys { seed } => erasure::begin_keys(d, *seed),
-        Command::Forget {
+        Command::InitializeKeys { seed } => erasure::begin_keys(d, *seed),
+        Command::Erase {
             conversations,
             customers,
             by,
         } => erasure::these(d, conversations, customers, by),
-        Command::ForgetBefore { rule, before_ms } => erasure::before(d, *rule, *before_ms),
-        Command::Look { conversation, by } => participants::look(d, *conversation, by),
-        Command::NoteChange { did, to, by } => put::note_change(d, did, to, by),
+        Command::PurgeBefore { rule, before_ms } => erasure::before(d, *rule, *before_ms),
+        Command::RecordView { conversation, by } => participants::look(d, *conversation, by),
+        Command::RecordChange { did, to, by } => put::note_change(d, did, to, by),
         Command::Mention {
             conversation,
             agent,
             body,
             whom,
         } => mentions::mention(d, *conversation, *agent, (body, whom)),
-        Command::SeeMentions { agent, until } => mentions::seen(d, *agent, *until),
-        Command::WantPerson { conversation } => handoff::want(d, *conversation),
-        Command::Receive {
+        Command::MarkMentionsSeen { agent, until } => mentions::seen(d, *agent, *until),
+        Command::RequestHuman { conversation } => handoff::want(d, *conversation),
+        Command::ReceiveMessage {
             from,
             provider,
             thread,
@@ -614,7 +614,7 @@ fn decide(
             classification,
             body,
         } => {
-            let newcomer = start::Newcomer {
+            let newcomer = start::NewConversation {
                 id: *conversation,
                 channel,
                 customer,
@@ -650,9 +650,9 @@ fn decide(
             conversation,
             subscription,
         } => features::set_push_subscription(d, *conversation, subscription.as_ref()),
-        Command::Turn(turn) => bot_turn::take(d, turn),
+        Command::ApplyTurn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
-        Command::Fate { sent, fate } => inbound::fate(d, sent, fate),
+        Command::UpdateDelivery { sent, fate } => inbound::fate(d, sent, fate),
         Command::BeginOutbound {
             to,
             conversation,
@@ -664,7 +664,7 @@ fn decide(
             answers_ms,
             pace_ms,
         } => {
-            let newcomer = start::Newcomer {
+            let newcomer = start::NewConversation {
                 id: *conversation,
                 channel,
                 customer,
@@ -697,12 +697,17 @@ impl Tenant {
     /// The first answer to a command that was applied before.
     fn answer(&self, key: &IdempotencyKey, command: &Command) -> Result<Option<Receipt>, Rejection> {
         match self.kept.windows.get(&(key.principal.clone(), key.instance)) {
-            Some(window) => window.answer(key.number, || Planned::of(command)),
+            Some(window) => window.answer(key.number, || CommandFingerprint::of(command)),
             None => Ok(None),
         }
     }
 
-    fn remember(&mut self, key: &IdempotencyKey, (receipt, planned): (&Receipt, Planned), told: &mut Vec<Event>) {
+    fn remember(
+        &mut self,
+        key: &IdempotencyKey,
+        (receipt, planned): (&Receipt, CommandFingerprint),
+        told: &mut Vec<Event>,
+    ) {
         let window = (key.principal.clone(), key.instance);
         let remember = |row: &mut idempotency::Window| row.remember(key.number, receipt, planned);
         if self.kept.windows.get_mut(&window).map(remember).is_none() {
@@ -727,7 +732,7 @@ impl Tenant {
     }
 
     /// From its rows alone.
-    fn of(mut kept: tenant::Kept) -> Self {
+    fn of(mut kept: tenant::TenantRows) -> Self {
         let mut index = index::Index::default();
         let ids: Vec<_> = kept.conversations.iter().map(|(id, _)| *id).collect();
         for id in ids {

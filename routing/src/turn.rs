@@ -40,12 +40,12 @@ pub struct Turn {
     /// The priority is raised to this, and never lowered.
     pub priority: Option<u8>,
     /// What its owner does.
-    pub owner: Option<(AgentId, Epoch, Moves)>,
+    pub owner: Option<(AgentId, Epoch, BotActions)>,
 }
 
 /// What a bot does, in this order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moves {
+pub struct BotActions {
     /// To the customer.
     pub messages: Vec<Body>,
     /// For whoever comes next.
@@ -53,19 +53,19 @@ pub struct Moves {
     /// That the customer gave.
     pub rating: Option<u8>,
     /// How it goes on.
-    pub then: Then,
+    pub then: BotOutcome,
     /// Replaces the bot's state. It is kept only if the bot waits for the customer.
     pub state: Option<BotState>,
 }
 
 /// How a conversation goes on after a bot's turn. Append only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Then {
+pub enum BotOutcome {
     /// The bot waits for the customer.
     #[default]
     Wait,
     /// It waits in a queue, with its age; also in one that is closed or full, for the customer has been let in already.
-    HandOver {
+    Handoff {
         /// Where.
         queue: QueueId,
         /// For whom first.

@@ -77,7 +77,7 @@ pub struct Supply {
     /// Start of the day that `handled_today` counts.
     pub today_since_ms: Millis,
     /// What has been observed of their speed.
-    pub speeds: Arc<Speeds>,
+    pub speeds: Arc<HandleTimes>,
 }
 
 /// Levels of concurrency that speeds are kept for: 1, 2, … and the last for all above.
@@ -85,7 +85,7 @@ pub const SPEED_LEVELS: usize = 8;
 
 /// How long one conversation takes an agent who has so many at once. Learned as conversations are handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Speeds {
+pub struct HandleTimes {
     /// Mean handling time by concurrency 1–8 in milliseconds, exponentially smoothed (weight 1/8); 0: not observed.
     pub handle_ms: [u64; SPEED_LEVELS],
     /// How many were observed.
@@ -146,13 +146,13 @@ pub enum Presence {
 
 impl Supply {
     /// Why one more conversation of `channel` does not fit now, `None` when it fits.
-    pub fn no_room(&self, channel: &Channel) -> Option<NoRoom> {
+    pub fn no_room(&self, channel: &Channel) -> Option<NoCapacity> {
         let capacity = &self.settings.capacity;
         let Some(wanted) = capacity.of(channel) else {
-            return Some(NoRoom::ChannelNotServed);
+            return Some(NoCapacity::ChannelNotServed);
         };
         if self.load.get(channel).copied().unwrap_or(0) >= wanted.concurrent_max {
-            return Some(NoRoom::ChannelFull);
+            return Some(NoCapacity::ChannelFull);
         }
         let held = || self.load.iter().filter(|(_, n)| **n > 0);
         if wanted.interruptible {
@@ -161,21 +161,21 @@ impl Supply {
                 Some(limits.cost.saturating_mul(u32::from(n)))
             });
             if used.fold(wanted.cost, u32::saturating_add) > capacity.interruptible {
-                return Some(NoRoom::InterruptibleFull);
+                return Some(NoCapacity::InterruptibleFull);
             }
         } else if self.used.saturating_add(wanted.cost) > capacity.total {
-            return Some(NoRoom::TotalFull);
+            return Some(NoCapacity::TotalFull);
         }
         let lasting = |held: &Channel| capacity.of(held).is_none_or(|c| !c.interruptible);
         if wanted.exclusive && held().any(|(held, _)| lasting(held)) {
-            return Some(NoRoom::ExclusiveNeedsAll);
+            return Some(NoCapacity::ExclusiveNeedsAll);
         }
         let exclusive_held = held().any(|(held, _)| capacity.of(held).is_some_and(|c| c.exclusive));
-        exclusive_held.then_some(NoRoom::ExclusiveHeld)
+        exclusive_held.then_some(NoCapacity::ExclusiveHeld)
     }
 
     /// The same for an offer that comes of itself: the agent's pace as well.
-    pub fn no_room_at(&self, channel: &Channel, now_ms: Millis) -> Option<NoRoom> {
+    pub fn no_room_at(&self, channel: &Channel, now_ms: Millis) -> Option<NoCapacity> {
         self.no_room(channel).or_else(|| {
             let pace = Pace {
                 settings: &self.settings,
@@ -211,9 +211,13 @@ pub(crate) struct Pace<'a> {
 
 impl Pace<'_> {
     /// Why not, and until when if nothing else changes (`u64::MAX`: until something does).
-    pub(crate) fn closed_until(&self, now_ms: Millis) -> Option<(NoRoom, Millis)> {
-        let rate = self.rate_until(now_ms).map(|until_ms| (NoRoom::RateReached, until_ms));
-        let warm = self.warm_until(now_ms).map(|until_ms| (NoRoom::WarmingUp, until_ms));
+    pub(crate) fn closed_until(&self, now_ms: Millis) -> Option<(NoCapacity, Millis)> {
+        let rate = self
+            .rate_until(now_ms)
+            .map(|until_ms| (NoCapacity::RateReached, until_ms));
+        let warm = self
+            .warm_until(now_ms)
+            .map(|until_ms| (NoCapacity::WarmingUp, until_ms));
         rate.into_iter().chain(warm).max_by_key(|(_, until_ms)| *until_ms)
     }
 
@@ -253,7 +257,7 @@ impl Pace<'_> {
 
 /// Why one more does not fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoRoom {
+pub enum NoCapacity {
     /// The agent's capacity does not name the channel.
     ChannelNotServed,
     /// The channel has as many as it takes.
@@ -305,7 +309,7 @@ pub struct Views {
     /// Version of the policy in force; 0: none was ever given.
     pub policy_version: u64,
     /// What earlier choices left behind.
-    pub turns: Turns,
+    pub turns: RotationState,
 }
 
 /// Where an agent is asked to look.
@@ -325,7 +329,7 @@ pub struct Mention {
 
 /// What a choice remembers of those before it. Only that is kept which the settings ask for, so most tenants have nothing here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Turns {
+pub struct RotationState {
     /// Round robin: who had the last turn of each queue.
     pub last: BTreeMap<QueueId, AgentId>,
     /// Stride scheduling: where the next turn of each queue begins.

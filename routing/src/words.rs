@@ -1,12 +1,12 @@
 //! Decisions in words: why this agent, why not that one, why it still waits; for people who do not read codes.
 //!
-//! Pure: from an [`Explanation`] (what the log has of an offer) or a [`WhyNot`] (what a queue manager says of one that waits) to
+//! Pure: from an [`Explanation`] (what the log has of an offer) or a [`WaitDiagnosis`] (what a queue manager says of one that waits) to
 //! sentences. Names of agents and queues are the caller's to resolve.
 
 use crate::command::{Explanation, WaitEstimate};
 use crate::ids::{AgentId, Millis, QueueId};
-use crate::queue_manager::{Failed, NextStep, WhyNot};
-use crate::view::NoRoom;
+use crate::queue_manager::{FailedPredicate, NextStep, WaitDiagnosis};
+use crate::view::NoCapacity;
 
 /// Who an id is, in words.
 pub trait Names {
@@ -82,7 +82,12 @@ fn by_hand(why: &Explanation) -> bool {
 
 /// Why somebody else was not chosen for what has been decided: what of their settings (as they are now) keeps them from it, or what
 /// the explanation has of them.
-pub fn why_not_chosen(asked: AgentId, why: &Explanation, lacking: &[Failed], names: &impl Names) -> Vec<String> {
+pub fn why_not_chosen(
+    asked: AgentId,
+    why: &Explanation,
+    lacking: &[FailedPredicate],
+    names: &impl Names,
+) -> Vec<String> {
     let who = names.agent(asked);
     if by_hand(why) {
         return vec![format!(
@@ -112,7 +117,7 @@ pub fn why_not_chosen(asked: AgentId, why: &Explanation, lacking: &[Failed], nam
 }
 
 /// Why it still waits, and why the agent that was asked about does not get it.
-pub fn why_waiting(why: &WhyNot, now_ms: Millis, names: &impl Names) -> Vec<String> {
+pub fn why_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) -> Vec<String> {
     let queue = names.queue(why.queue);
     let mut said = vec![match why.ahead {
         0 => format!("It is the next in queue {queue}."),
@@ -189,35 +194,37 @@ fn next_step(step: &NextStep, now_ms: Millis) -> String {
 }
 
 /// A predicate that an agent fails, after their name.
-fn reason(failed: &Failed, names: &impl Names) -> String {
+fn reason(failed: &FailedPredicate, names: &impl Names) -> String {
     match failed {
-        Failed::Unknown => "is not known".to_owned(),
-        Failed::Presence { is } => format!("is {is}"),
-        Failed::Queue { queue } => format!("does not serve queue {}", names.queue(*queue)),
-        Failed::Ring { ring } => format!("is of ring {ring}, which is not open"),
-        Failed::Skill { skill, needs, has: 0 } => format!("lacks {skill}, which is needed at level {needs}"),
-        Failed::Skill { skill, needs, has } => format!("has {skill} at level {has}; level {needs} is needed"),
-        Failed::Attribute { attribute } => format!("is not as asked in the attribute {attribute}"),
-        Failed::Channel { channel } => format!("does not serve channel {channel}"),
-        Failed::Room {
+        FailedPredicate::Unknown => "is not known".to_owned(),
+        FailedPredicate::Presence { is } => format!("is {is}"),
+        FailedPredicate::Queue { queue } => format!("does not serve queue {}", names.queue(*queue)),
+        FailedPredicate::Ring { ring } => format!("is of ring {ring}, which is not open"),
+        FailedPredicate::Skill { skill, needs, has: 0 } => format!("lacks {skill}, which is needed at level {needs}"),
+        FailedPredicate::Skill { skill, needs, has } => format!("has {skill} at level {has}; level {needs} is needed"),
+        FailedPredicate::Attribute { attribute } => format!("is not as asked in the attribute {attribute}"),
+        FailedPredicate::Channel { channel } => format!("does not serve channel {channel}"),
+        FailedPredicate::Capacity {
             why,
             channel,
             held,
             most,
         } => match why {
-            NoRoom::ChannelFull => format!("has as many of channel {channel} as allowed: {held} of {most}"),
-            NoRoom::TotalFull => "has no capacity left".to_owned(),
-            NoRoom::ExclusiveNeedsAll => format!("has other work, and {channel} bears none beside it"),
-            NoRoom::ExclusiveHeld => "has work that bears none beside it".to_owned(),
-            NoRoom::ChannelNotServed => format!("does not serve channel {channel}"),
-            NoRoom::InterruptibleFull => "has as much interruptible work as fits".to_owned(),
-            NoRoom::RateReached => "has had as many as their rate allows for now".to_owned(),
-            NoRoom::WarmingUp => "is warming up after their sign-in".to_owned(),
+            NoCapacity::ChannelFull => format!("has as many of channel {channel} as allowed: {held} of {most}"),
+            NoCapacity::TotalFull => "has no capacity left".to_owned(),
+            NoCapacity::ExclusiveNeedsAll => format!("has other work, and {channel} bears none beside it"),
+            NoCapacity::ExclusiveHeld => "has work that bears none beside it".to_owned(),
+            NoCapacity::ChannelNotServed => format!("does not serve channel {channel}"),
+            NoCapacity::InterruptibleFull => "has as much interruptible work as fits".to_owned(),
+            NoCapacity::RateReached => "has had as many as their rate allows for now".to_owned(),
+            NoCapacity::WarmingUp => "is warming up after their sign-in".to_owned(),
         },
-        Failed::Pace { until_ms } => format!("takes no more until {}, by their rate or warm-up", clock(*until_ms)),
-        Failed::Resting => "refused an offer a moment ago".to_owned(),
-        Failed::Excluded => "declined it, let it time out or lost it, and is left out for a while".to_owned(),
-        Failed::Preference { agent } => format!("is not {}, who is waited for", names.agent(*agent)),
+        FailedPredicate::Pace { until_ms } => {
+            format!("takes no more until {}, by their rate or warm-up", clock(*until_ms))
+        }
+        FailedPredicate::Backoff => "refused an offer a moment ago".to_owned(),
+        FailedPredicate::Excluded => "declined it, let it time out or lost it, and is left out for a while".to_owned(),
+        FailedPredicate::Preference { agent } => format!("is not {}, who is waited for", names.agent(*agent)),
     }
 }
 
@@ -291,7 +298,7 @@ fn clock(at_ms: Millis) -> String {
 mod tests {
     use super::*;
     use crate::ids::ConversationId;
-    use crate::queue_manager::AgentWhyNot;
+    use crate::queue_manager::AgentEligibility;
 
     struct Short;
 
@@ -347,12 +354,12 @@ mod tests {
             best: vec![(AgentId(1), 30), (AgentId(2), 20)],
             ..Explanation::default()
         };
-        let skill = Failed::Skill {
+        let skill = FailedPredicate::Skill {
             skill: "billing".to_owned(),
             needs: 3,
             has: 0,
         };
-        let lacking = [Failed::Queue { queue: QueueId(3) }, skill];
+        let lacking = [FailedPredicate::Queue { queue: QueueId(3) }, skill];
         assert_eq!(
             why_not_chosen(AgentId(2), &why, &lacking, &Short),
             ["agent2 could have taken it, and came 2nd in order, with 20."]
@@ -370,7 +377,7 @@ mod tests {
 
     #[test]
     fn why_it_waits_and_why_not_that_agent() {
-        let why = WhyNot {
+        let why = WaitDiagnosis {
             conversation: ConversationId(1),
             queue: QueueId(3),
             policy_version: 7,
@@ -388,17 +395,17 @@ mod tests {
                 more_eligible: 2,
             }),
             estimate: None,
-            agent: Some(AgentWhyNot {
+            agent: Some(AgentEligibility {
                 agent: AgentId(5),
                 failed: Vec::new(),
                 reasons: vec![
-                    Failed::Skill {
+                    FailedPredicate::Skill {
                         skill: "billing".to_owned(),
                         needs: 5,
                         has: 3,
                     },
-                    Failed::Room {
-                        why: NoRoom::ChannelFull,
+                    FailedPredicate::Capacity {
+                        why: NoCapacity::ChannelFull,
                         channel: "chat".to_owned(),
                         held: 3,
                         most: 3,

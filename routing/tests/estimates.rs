@@ -8,7 +8,7 @@ use routing::command::{Command, PresenceChange};
 use routing::event::{Event, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId};
 use routing::settings::*;
-use routing::simulation::{Arrival, Input, Outcome, Patience, Reply, Service, Sink, What, World};
+use routing::simulation::{Arrival, Input, InputKind, Outcome, Patience, Reply, Service, Sink, World};
 
 const QUEUE: QueueId = QueueId(1);
 const AGENTS: u128 = 10;
@@ -140,7 +140,7 @@ fn measure(mut world: World, company: &Company, reply: Option<Reply>) -> (u32, [
                 measured.patient.insert(ConversationId(n));
             }
         }
-        let what = What::Arrival(Box::new(arrival));
+        let what = InputKind::Arrival(Box::new(arrival));
         arrivals.push(Input { at_ms, what });
     }
     world.run(arrivals, &mut measured).expect("a workload in order");

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use routing::channels::Reach;
+use routing::channels::ChannelAddress;
 use routing::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Principal, Value};
 use routing::event::ConversationView;
 use routing::features::{BotState, FeatureState, FlowState, PushSubscription, RunningFlow};
@@ -11,7 +11,7 @@ use routing::limits;
 use routing::rejection::Rejection;
 use routing::settings::{AgentSettings, ChannelCapacity, Classification, Membership, QueueSettings};
 use routing::state::State;
-use routing::turn::{Moves, Then, Turn};
+use routing::turn::{BotActions, BotOutcome, Turn};
 
 const TENANT: TenantId = TenantId(1);
 const CHAT: ConversationId = ConversationId(1);
@@ -34,7 +34,7 @@ impl Fixture {
         fixture.run(Command::PutTenant {
             name: "acme".to_owned(),
         });
-        fixture.run(Command::BeginKeys { seed: [7; 16] });
+        fixture.run(Command::InitializeKeys { seed: [7; 16] });
         fixture.run(Command::PutQueue {
             queue: QUEUE,
             settings: QueueSettings::named("support"),
@@ -119,13 +119,13 @@ impl Fixture {
         self.state.tenant(TENANT).unwrap().conversation(CHAT).unwrap()
     }
 
-    fn turn(&self, step: usize, then: Then) -> Command {
-        let moves = Moves {
+    fn turn(&self, step: usize, then: BotOutcome) -> Command {
+        let moves = BotActions {
             then,
             state: Some(bot_state(step)),
-            ..Moves::default()
+            ..BotActions::default()
         };
-        Command::Turn(Box::new(Turn {
+        Command::ApplyTurn(Box::new(Turn {
             conversation: CHAT,
             after: None,
             attributes: BTreeMap::new(),
@@ -140,7 +140,7 @@ impl Fixture {
         self.run(mention(OWNER));
         self.run(add_external("driver"));
         self.run(subscribe("https://push.example/1"));
-        self.run(self.turn(1, Then::Wait));
+        self.run(self.turn(1, BotOutcome::Wait));
     }
 
     /// Returns whether a snapshot would contain `text`.
@@ -188,7 +188,7 @@ fn mention(whom: AgentId) -> Command {
 }
 
 fn add_external(name: &str) -> Command {
-    let reach = Reach {
+    let reach = ChannelAddress {
         account: "email".into(),
         address: format!("{name}@example.org").into(),
     };
@@ -216,7 +216,7 @@ fn every_feature_works_when_the_attributes_are_full() {
     let full = (0..limits::ATTRIBUTES_MAX).map(|n| (format!("a{n}"), Value::Bool(true)));
     let mut fixture = Fixture::new(full.collect());
     fixture.use_every_feature();
-    fixture.run(fixture.turn(2, Then::Wait));
+    fixture.run(fixture.turn(2, BotOutcome::Wait));
 
     let features = fixture.view().features;
     assert!(features.tags.contains("tag-press") && features.mentioned.contains(&OWNER));
@@ -224,7 +224,7 @@ fn every_feature_works_when_the_attributes_are_full() {
     assert_eq!(features.push_subscription.as_ref().unwrap().auth, "auth-secret");
     assert_eq!(features.bot, Some(bot_state(2)));
 
-    fixture.run(fixture.turn(3, Then::Close { resolved: true }));
+    fixture.run(fixture.turn(3, BotOutcome::Close { resolved: true }));
     assert_eq!(
         fixture.view().features.bot,
         None,
@@ -298,7 +298,7 @@ fn erasure_removes_feature_state() {
         resolved: None,
     });
     assert_eq!(fixture.apply(tag("late")).unwrap_err().code(), "wrong_state");
-    fixture.run(Command::Forget {
+    fixture.run(Command::Erase {
         conversations: vec![CHAT],
         customers: Vec::new(),
         by: Principal::Admin("root".to_owned()),

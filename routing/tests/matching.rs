@@ -10,13 +10,13 @@ use routing::command::{Command, Due, Timer, Value};
 use routing::event::{AgentItem, AgentItemKind, Event};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
 use routing::limits::PRIORITIES;
-use routing::queue_manager::{DecisionId, QueueManager, Settled};
+use routing::queue_manager::{DecisionId, DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
 use routing::settings::{
     AgentSettings, AssignmentMethod, Capacity, ChannelCapacity, CrossQueue, CrossQueueTerms, Membership, Order,
     QueueSettings, Requirement, Ring, RingOpens, RoutingSettings, Selector, SelectorTest,
 };
-use routing::view::{Demand, Presence, QueueRates, QueueView, Speeds, Supply, Turns, Views};
+use routing::view::{Demand, HandleTimes, Presence, QueueRates, QueueView, RotationState, Supply, Views};
 
 const CHANNELS: [&str; 3] = ["chat", "email", "voice"];
 const CHOICES: &[AssignmentMethod] = &[
@@ -253,7 +253,7 @@ struct Flight {
     /// Its events have been heard.
     landed: bool,
     /// Result, once committed.
-    result: Option<Settled>,
+    result: Option<DecisionOutcome>,
     unsure: bool,
 }
 
@@ -389,7 +389,7 @@ impl World {
             Step::Learned(n, today, day, speeds) => self.change_supply(*n, |supply, now_ms| {
                 supply.handled_today = (*today).into();
                 supply.today_since_ms = (now_ms - now_ms % DAY_MS) - u64::from(*day) * DAY_MS;
-                let mut learned = Speeds::default();
+                let mut learned = HandleTimes::default();
                 for (level, ms) in speeds.iter().enumerate() {
                     learned.handle_ms[level] = u64::from(*ms) * 40;
                 }
@@ -473,7 +473,7 @@ impl World {
             Step::Unknown(at) => {
                 if !self.flights.is_empty() {
                     let mut flight = self.flights.remove(usize::from(*at) % self.flights.len());
-                    self.manager.settle(flight.id, Settled::Unknown);
+                    self.manager.settle(flight.id, DecisionOutcome::Unknown);
                     flight.unsure = true;
                     self.settled.push(flight);
                 }
@@ -500,7 +500,7 @@ impl World {
         }
         let at = open[usize::from(at) % open.len()];
         if !taken {
-            self.flights[at].result = Some(Settled::Unknown);
+            self.flights[at].result = Some(DecisionOutcome::Unknown);
             return;
         }
         let flight = self.flights[at].clone();
@@ -509,7 +509,7 @@ impl World {
             !demand.held && demand.channel == flight.channel && supply.is_some_and(|s| self.truth.eligible(demand, s))
         });
         if good.is_none() {
-            self.flights[at].result = Some(Settled::Rejected(Rejection::NothingOutstanding));
+            self.flights[at].result = Some(DecisionOutcome::Rejected(Rejection::NothingOutstanding));
             return;
         }
         let mut supply = self.truth.supplies[&flight.agent].clone();
@@ -529,7 +529,7 @@ impl World {
             at_ms: 0,
             kind: offered,
         };
-        self.flights[at].result = Some(Settled::Applied);
+        self.flights[at].result = Some(DecisionOutcome::Applied);
         let mut events = vec![
             Event::DemandEnded {
                 conversation: flight.conversation,
@@ -551,14 +551,14 @@ impl World {
         }
         let flight = self.flights.remove(done[usize::from(at) % done.len()]);
         let result = flight.result.clone().expect("it is done");
-        if matches!(result, Settled::Rejected(_)) {
+        if matches!(result, DecisionOutcome::Rejected(_)) {
             // What refused it was heard before: else the queue manager would rest for a moment, which the oracle does not.
             self.hear(usize::MAX);
         }
         self.manager.settle(flight.id, result.clone());
         match result {
-            Settled::Applied => self.settled.push(flight),
-            Settled::Unknown => self.settled.push(Flight { unsure: true, ..flight }),
+            DecisionOutcome::Applied => self.settled.push(flight),
+            DecisionOutcome::Unknown => self.settled.push(Flight { unsure: true, ..flight }),
             _ => {}
         }
     }
@@ -626,7 +626,7 @@ impl World {
             routing: Arc::new(self.heard.routing.clone()),
             rates: self.heard.rates.values().copied().collect(),
             policy_version: 0,
-            turns: Turns::default(),
+            turns: RotationState::default(),
         };
         let mut another = QueueManager::new(views);
         another.decide(self.now_ms, 0);
@@ -722,18 +722,18 @@ fn timers_are_proposed_once_when_due_and_again_when_they_were_not_due_after_all(
     assert_eq!(manager.next_wakeup(), None);
     manager.settle(
         fired[0].id,
-        Settled::Rejected(Rejection::NotDue { due_ms: 100, at_ms: 96 }),
+        DecisionOutcome::Rejected(Rejection::NotDue { due_ms: 100, at_ms: 96 }),
     );
     assert_eq!(manager.next_wakeup(), Some(105));
     let again = manager.decide(105, 8);
-    manager.settle(again[0].id, Settled::Unknown);
+    manager.settle(again[0].id, DecisionOutcome::Unknown);
     assert!(manager.decide(200, 8).is_empty());
     manager.barrier_passed();
     let third = manager.decide(200, 8);
     assert_eq!(third[0].command, Command::Fire { timer });
     // Set anew while the old one is on its way: the result of the old one says nothing about the new one.
     manager.observe(5, &Event::TimerSet(Due { at_ms: 300, timer }));
-    manager.settle(third[0].id, Settled::Rejected(Rejection::NothingOutstanding));
+    manager.settle(third[0].id, DecisionOutcome::Rejected(Rejection::NothingOutstanding));
     assert_eq!(manager.next_wakeup(), Some(300));
     manager.observe(6, &Event::TimerCleared { timer });
     assert_eq!(manager.next_wakeup(), None);
@@ -768,7 +768,7 @@ fn what_the_state_refuses_without_a_word_rests_longer_each_time() {
     let first = manager.decide(1_000, 8);
     manager.settle(
         first[0].id,
-        Settled::Rejected(Rejection::NotEligible { why: "?".into() }),
+        DecisionOutcome::Rejected(Rejection::NotEligible { why: "?".into() }),
     );
     assert!(manager.decide(1_001, 8).is_empty());
     assert_eq!(manager.next_wakeup(), Some(1_050));
@@ -776,7 +776,7 @@ fn what_the_state_refuses_without_a_word_rests_longer_each_time() {
     assert_eq!(second.len(), 1);
     manager.settle(
         second[0].id,
-        Settled::Rejected(Rejection::NotEligible { why: "?".into() }),
+        DecisionOutcome::Rejected(Rejection::NotEligible { why: "?".into() }),
     );
     assert_eq!(manager.next_wakeup(), Some(1_150));
     // A word about it ends the rest.
@@ -788,7 +788,7 @@ fn what_the_state_refuses_without_a_word_rests_longer_each_time() {
 #[test]
 fn events_that_the_start_knew_are_ignored() {
     let mut manager = QueueManager::starting_at(7, Views::default());
-    let timer = Timer::ForgetWindows;
+    let timer = Timer::ExpireIdempotency;
     manager.observe(7, &Event::TimerSet(Due { at_ms: 1, timer }));
     assert_eq!(manager.next_wakeup(), None);
     manager.observe(8, &Event::TimerSet(Due { at_ms: 1, timer }));

@@ -8,7 +8,7 @@ use routing::event::Event;
 use routing::ids::{AgentId, Channel, ConversationId, QueueId};
 use routing::invariants::overtaking::{self, Service};
 use routing::limits::PRIORITIES;
-use routing::queue_manager::{QueueManager, Settled};
+use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Membership, Order, QueueSettings};
 use routing::view::{Demand, Presence, QueueView, Supply, Views};
 
@@ -142,7 +142,7 @@ fn serve(order: Order, steps: &[Step]) -> Vec<Service> {
             index += 1;
             manager.observe(index, &Event::DemandEnded { conversation });
             manager.observe(index, &Event::Supply(supply(agent.0 as u8, true, now_ms)));
-            manager.settle(decision.id, Settled::Applied);
+            manager.settle(decision.id, DecisionOutcome::Applied);
             manager.barrier_passed();
         }
     }

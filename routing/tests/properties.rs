@@ -15,9 +15,9 @@ use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Princi
 use routing::event::{AgentItem, AgentItemKind, Event, TenantEvent};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, TenantId};
 use routing::invariants::{self, History};
-use routing::queue_manager::{Decision, QueueManager, Settled};
+use routing::queue_manager::{Decision, DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
-use routing::report::{Figures, RowKey};
+use routing::report::{Metrics, RowKey};
 use routing::state::{State, Tenant};
 use routing::view::Views;
 
@@ -29,7 +29,7 @@ struct Flight {
     decision: Decision,
     channel: Option<Channel>,
     landed: bool,
-    result: Option<Settled>,
+    result: Option<DecisionOutcome>,
 }
 
 impl Flight {
@@ -46,7 +46,7 @@ struct World {
     log: Vec<(u64, Millis, Envelope)>,
     /// KPIs as counted from the events, and the rows that have left the state.
     report: NaiveReport,
-    left: BTreeMap<RowKey, Figures>,
+    left: BTreeMap<RowKey, Metrics>,
     now_ms: Millis,
     manager: QueueManager,
     heard: Naive,
@@ -153,9 +153,9 @@ impl World {
         }
         let at = open[at % open.len()];
         let result = match taken.then(|| self.apply(self.flights[at].decision.command.clone(), None)) {
-            None => Settled::Unknown,
-            Some(Ok(())) => Settled::Applied,
-            Some(Err(why)) => Settled::Rejected(why),
+            None => DecisionOutcome::Unknown,
+            Some(Ok(())) => DecisionOutcome::Applied,
+            Some(Err(why)) => DecisionOutcome::Rejected(why),
         };
         self.flights[at].result = Some(result);
     }
@@ -169,16 +169,16 @@ impl World {
         }
         let flight = self.flights.remove(done[at % done.len()]);
         let result = if lost {
-            Settled::Unknown
+            DecisionOutcome::Unknown
         } else {
             flight.result.clone().expect("it is done")
         };
-        if matches!(result, Settled::Rejected(_)) {
+        if matches!(result, DecisionOutcome::Rejected(_)) {
             // What refused it has been heard: else the queue manager rests for a moment, which the oracle does not.
             self.hear(usize::MAX);
         }
         self.manager.settle(flight.decision.id, result.clone());
-        if matches!(result, Settled::Applied | Settled::Unknown) {
+        if matches!(result, DecisionOutcome::Applied | DecisionOutcome::Unknown) {
             self.settled.push(flight);
         }
     }
@@ -304,7 +304,7 @@ impl World {
             while !self.flights.is_empty() {
                 self.commit(0, true);
                 let Flight { decision, result, .. } = &self.flights[0];
-                let agreed = may_refuse || *result == Some(Settled::Applied);
+                let agreed = may_refuse || *result == Some(DecisionOutcome::Applied);
                 assert!(agreed, "state and queue manager disagree: {decision:?} {result:?}");
                 self.settle(0, false);
             }

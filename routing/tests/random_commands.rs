@@ -265,7 +265,7 @@ fn of_conversation() -> impl Strategy<Value = Command> {
             }),
             2 => (c(), agent()).prop_map(|(conversation, agent)| Command::Pull { conversation, agent }),
             2 => (c(), agent(), principal())
-                .prop_map(|(conversation, agent, by)| Command::AssignByHand { conversation, agent, by }),
+                .prop_map(|(conversation, agent, by)| Command::AssignManually { conversation, agent, by }),
         ]
 }
 

@@ -12,7 +12,7 @@ use routing::command::{
 };
 use routing::event::{ConversationView, EntryKind, Event, OfferOutcome, Phase};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
-use routing::report::{Figures, RowKey, Subject};
+use routing::report::{Metrics, RowKey, Subject};
 use routing::settings::{
     AgentSettings, Calendar, CalendarSettings, ChannelCapacity, Classification, EscalateAction, EscalateWhen,
     Escalation, Membership, NoReply, OpenHours, QueueSettings, WhenClosed, WrapUp,
@@ -72,7 +72,7 @@ struct Day {
     chance: u64,
     transcripts: BTreeMap<ConversationId, Transcript>,
     /// Rows of the report that have left the state.
-    rows: BTreeMap<RowKey, Figures>,
+    rows: BTreeMap<RowKey, Metrics>,
     /// What has happened, and how often.
     seen: BTreeMap<&'static str, u32>,
 }
@@ -332,7 +332,7 @@ impl Day {
                 let by = Principal::Agent(AgentId(AGENTS.into()));
                 (
                     "given by hand",
-                    Command::AssignByHand {
+                    Command::AssignManually {
                         conversation,
                         agent: other,
                         by,
@@ -519,7 +519,7 @@ impl Day {
         self.does(command).then_some(what)
     }
 
-    fn report(&self) -> BTreeMap<RowKey, Figures> {
+    fn report(&self) -> BTreeMap<RowKey, Metrics> {
         let mut rows = self.rows.clone();
         for (key, row) in self.tenant().report() {
             rows.entry(key.clone()).or_default().add(row);
@@ -541,8 +541,8 @@ fn name_of(outcome: routing::event::CloseOutcome) -> &'static str {
 }
 
 /// The rows that pass, as the transcripts' reader says it.
-fn told(rows: &BTreeMap<RowKey, Figures>, pass: impl Fn(&Subject) -> bool) -> Tally {
-    let mut all = Figures::default();
+fn told(rows: &BTreeMap<RowKey, Metrics>, pass: impl Fn(&Subject) -> bool) -> Tally {
+    let mut all = Metrics::default();
     rows.iter()
         .filter(|(key, _)| pass(&key.subject))
         .for_each(|(_, row)| all.add(row));

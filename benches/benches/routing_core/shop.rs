@@ -6,12 +6,12 @@ use std::sync::Arc;
 use routing::command::{Command, Value};
 use routing::event::{AgentItem, AgentItemKind, Event};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
-use routing::queue_manager::{Decision, QueueManager, Settled};
+use routing::queue_manager::{Decision, DecisionOutcome, QueueManager};
 use routing::settings::{
     AgentSettings, AssignmentMethod, AssignmentRate, Capacity, ChannelCapacity, CrossQueue, CrossQueueTerms,
     Membership, Order, QueueSettings, Requirement, Ring, RingOpens, RoutingSettings, Selector, SelectorTest,
 };
-use routing::view::{Demand, Presence, QueueRates, QueueView, Speeds, Supply, Views};
+use routing::view::{Demand, HandleTimes, Presence, QueueRates, QueueView, Supply, Views};
 
 pub(crate) const AGENTS: usize = 10_000;
 pub(crate) const PROFILES: usize = 1_000;
@@ -133,8 +133,8 @@ pub(crate) fn queue_settings(n: usize, policies: Policies) -> QueueSettings {
 }
 
 /// What is learned of agents, each another.
-fn speeds(n: usize) -> Arc<Speeds> {
-    let mut speeds = Speeds::default();
+fn speeds(n: usize) -> Arc<HandleTimes> {
+    let mut speeds = HandleTimes::default();
     for (level, handle_ms) in speeds.handle_ms.iter_mut().enumerate() {
         *handle_ms = 200_000 + (n as u64 * 7_919 % 100_000) + level as u64 * 40_000;
         speeds.seen[level] = 10;
@@ -439,7 +439,7 @@ impl Shop {
                     },
                 );
             }
-            self.manager.settle(id, Settled::Applied);
+            self.manager.settle(id, DecisionOutcome::Applied);
             // The first accepts: the others have their room back.
             for agent in &agents[1..] {
                 self.hold(*agent, -1);

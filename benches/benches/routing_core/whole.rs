@@ -6,7 +6,7 @@ use std::time::Duration;
 use routing::command::{Author, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Principal};
 use routing::event::TenantEvent;
 use routing::ids::{ConversationId, CustomerId, TenantId};
-use routing::queue_manager::{QueueManager, Settled};
+use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::settings::Classification;
 use routing::state::State;
 use routing::view::Views;
@@ -149,7 +149,7 @@ impl Whole {
                 self.assigned.push(*conversation);
             }
             assert!(self.try_apply(decision.command), "state and queue manager disagree");
-            self.manager.settle(decision.id, Settled::Applied);
+            self.manager.settle(decision.id, DecisionOutcome::Applied);
         }
         made
     }

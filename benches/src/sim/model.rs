@@ -12,7 +12,7 @@ use routing::settings::{
     AgentSettings, AssignmentMethod, Capacity, ChannelCapacity, Classification, CrossQueue, CrossQueueTerms,
     Membership, Order, QueueSettings, RoutingSettings,
 };
-use routing::simulation::{Arrival, Input, Patience, Service, What, World};
+use routing::simulation::{Arrival, Input, InputKind, Patience, Service, World};
 
 /// One unit of a model's time, in the state's milliseconds: far finer than any mean, and not so fine that the state's quarter hours
 /// (9 units) would cost much.
@@ -284,7 +284,7 @@ impl Iterator for Customers<'_> {
         if class.theta > 0.0 {
             arrival.patience = Patience::Closes(ticks(streams.patience.exponential(class.theta)));
         }
-        let what = What::Arrival(Box::new(arrival));
+        let what = InputKind::Arrival(Box::new(arrival));
         Some(Input { at_ms, what })
     }
 }

@@ -19,7 +19,7 @@ use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::PAGE_MAX;
 use protocol::token::Role;
 use routing::command::{Command, Value};
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -230,7 +230,7 @@ impl Fields {
     }
 
     /// As facts; what is wrong is told with its place below `at`.
-    pub(super) fn read(&self, news: CustomerNews, at: &str) -> Result<Vec<Known>, Problem> {
+    pub(super) fn read(&self, news: CustomerNews, at: &str) -> Result<Vec<ContactUpdate>, Problem> {
         let mut all = Vec::new();
         let mut fields = BTreeMap::new();
         for (name, value) in news.fields {
@@ -257,10 +257,10 @@ impl Fields {
             fields.insert(name, value);
         }
         if !fields.is_empty() {
-            all.push(Known::Fields(fields));
+            all.push(ContactUpdate::Fields(fields));
         }
         for (addresses, theirs) in [(news.add_addresses, true), (news.remove_addresses, false)] {
-            all.extend(addresses.into_iter().map(|address| Known::Address {
+            all.extend(addresses.into_iter().map(|address| ContactUpdate::Address {
                 address: self.normalize_address(&address.channel, address.address),
                 channel: Channel(address.channel),
                 theirs,
@@ -327,12 +327,10 @@ pub(super) async fn learn(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
-    news: Vec<(CustomerId, Known)>,
+    news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
     let by = identity.principal();
-    state
-        .submit(identity, key, Command::LearnOfCustomers { news, by })
-        .await
+    state.submit(identity, key, Command::UpdateContacts { news, by }).await
 }
 
 /// What a customer has begun under any of their ids, the newest first: an agent sees here what there was, and reads what is
@@ -385,7 +383,13 @@ async fn same(
             return Err(Problem::invalid("already_merged", "/other", detail));
         }
     }
-    learn(&state, &identity, key, vec![(customer, Known::Other { other, merged })]).await
+    learn(
+        &state,
+        &identity,
+        key,
+        vec![(customer, ContactUpdate::Merge { other, merged })],
+    )
+    .await
 }
 
 /// Another id has stood for the same person: what is known of it, and what it began, is this customer's from now on.

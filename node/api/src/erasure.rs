@@ -132,7 +132,7 @@ async fn forget(
     conversations: Vec<ConversationId>,
     customers: Vec<CustomerId>,
 ) -> Result<(), Problem> {
-    let command = Command::Forget {
+    let command = Command::Erase {
         conversations,
         customers,
         by: identity.principal(),

@@ -238,7 +238,7 @@ pub async fn pull(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Repl
 )]
 pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<AssignBody>) -> Reply<ReceiptBody> {
     on.authorize(Action::AssignByHand).await?;
-    let command = Command::AssignByHand {
+    let command = Command::AssignManually {
         conversation: on.conversation,
         agent,
         by: on.identity.principal(),

@@ -112,6 +112,6 @@ pub async fn see(
 ) -> Reply<ReceiptBody> {
     let agent = of(&identity)?;
     state
-        .submit(&identity, key, Command::SeeMentions { agent, until })
+        .submit(&identity, key, Command::MarkMentionsSeen { agent, until })
         .await
 }

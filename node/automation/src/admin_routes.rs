@@ -15,7 +15,7 @@ use protocol::frames::{Text, web_chat};
 use routing::command::Value;
 use routing::features::FlowState;
 use routing::ids::{QueueId, TenantId};
-use routing::turn::{Moves, Then};
+use routing::turn::{BotActions, BotOutcome};
 use runtime::limits::SEARCH_RESPONSE_BUDGET;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -114,7 +114,7 @@ pub async fn try_flow(
         people: QueueId(0),
         said: vec![trial.text],
         attributes,
-        moves: Moves::default(),
+        moves: BotActions::default(),
         vote: None,
     };
     let place = match wants_person(&talk) {
@@ -142,12 +142,12 @@ pub async fn try_flow(
         say,
         choices: choices.pop().unwrap_or_default(),
         then: match talk.moves.then {
-            Then::Wait => "wait",
-            Then::HandOver { .. } => "hand_over",
-            Then::Close { .. } => "end",
+            BotOutcome::Wait => "wait",
+            BotOutcome::Handoff { .. } => "hand_over",
+            BotOutcome::Close { .. } => "end",
         },
         note: talk.moves.note.map(|note| note.text),
-        flow_state: place.filter(|_| talk.moves.then == Then::Wait),
+        flow_state: place.filter(|_| talk.moves.then == BotOutcome::Wait),
         attributes: attributes_out(&talk.attributes),
     }))
 }

@@ -34,9 +34,9 @@ use policy::rules::Wishes;
 use protocol::access::{Identity, Who};
 use protocol::attribute::Attribute;
 use protocol::frames::Text;
-use routing::channels::{Fate, Reach, SUBJECT, Sent, provider_id};
+use routing::channels::{ChannelAddress, DeliveryStatus, SUBJECT, SentMessage, provider_id};
 use routing::command::Command;
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
@@ -97,14 +97,14 @@ pub async fn receive(
         "" => "–",
         text => fit(text, BODY_MAX_BYTES),
     };
-    let from = Reach {
+    let from = ChannelAddress {
         account: account.into(),
         address: address.as_str().into(),
     };
     // Before the message is taken: it comes again when this fails.
     let stops = says_stop(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
     let says_more = message.text.trim().lines().count() > 1;
-    let command = Command::Receive {
+    let command = Command::ReceiveMessage {
         from: from.clone(),
         provider: provider_id(account, &message.id),
         thread: message.thread,
@@ -143,7 +143,7 @@ pub async fn receive(
         }
     }
     if !is_known && !receipt.repeated {
-        let known = Known::Address {
+        let known = ContactUpdate::Address {
             channel,
             address,
             theirs: true,
@@ -151,7 +151,7 @@ pub async fn receive(
         let by = identity.principal();
         let news = vec![(customer, known)];
         let learnt = state
-            .submit(&identity, RequestKey::own(), Command::LearnOfCustomers { news, by })
+            .submit(&identity, RequestKey::own(), Command::UpdateContacts { news, by })
             .await;
         if let Err(problem) = learnt {
             tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
@@ -184,15 +184,15 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
 pub(crate) async fn note_fate(
     state: &AppState,
     (tenant, by): (TenantId, &str),
-    sent: Sent,
-    fate: Fate,
+    sent: SentMessage,
+    fate: DeliveryStatus,
 ) -> Result<(), Problem> {
     let identity = Identity {
         tenant,
         who: Who::Admin(by.to_owned()),
         signed: Arc::default(),
     };
-    let command = Command::Fate { sent, fate: fate.fit() };
+    let command = Command::UpdateDelivery { sent, fate: fate.fit() };
     match state.submit(&identity, RequestKey::own(), command).await {
         Err(problem) if problem.retry_after_ms.is_none() => Ok(()),
         done => done.map(drop),
@@ -242,8 +242,8 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
         .into_iter()
         .flatten()
         .map(|field| (field, Some(routing::command::Value::Bool(false))));
-    let command = Command::LearnOfCustomers {
-        news: vec![(known.clone(), Known::Fields(fields.collect()))],
+    let command = Command::UpdateContacts {
+        news: vec![(known.clone(), ContactUpdate::Fields(fields.collect()))],
         by: customer.principal(),
     };
     state.submit(customer, RequestKey::own(), command).await.map(drop)?;
@@ -255,7 +255,7 @@ async fn takes_part(
     state: &AppState,
     tenant: TenantId,
     conversation: ConversationId,
-    from: &Reach,
+    from: &ChannelAddress,
 ) -> Result<bool, Problem> {
     match state.query(tenant, query::Conversation(conversation)).await? {
         Some(view) => Ok(view.features.external_participants.iter().any(|one| one.reach == *from)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol::attribute::Attributes;
-use routing::channels::{Reach, provider_id};
+use routing::channels::{ChannelAddress, provider_id};
 use routing::features::PushSubscription;
 use routing::ids::{ConversationId, FileId, Seq};
 use text::sms;
@@ -46,7 +46,7 @@ pub struct OutboundMessage {
     /// The sequence number of the message in the conversation.
     pub seq: Seq,
     /// The account and the recipient's address.
-    pub to: Reach,
+    pub to: ChannelAddress,
     /// The plain text. It may be empty if there is other content.
     pub text: String,
     /// Quick replies.
@@ -201,7 +201,7 @@ impl OutboundMessage {
         Self {
             conversation: ConversationId(42),
             seq: 3,
-            to: Reach {
+            to: ChannelAddress {
                 account: "account".into(),
                 address: to.into(),
             },

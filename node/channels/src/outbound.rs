@@ -12,7 +12,7 @@ use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
 use parking_lot::Mutex;
 use policy::resources::{ChannelAccount, Resource, Secret, id_of};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::channels::{AUTOMATIC, EMAIL, Fate, Reach, Route, Sent, provider_id};
+use routing::channels::{AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SentMessage, provider_id};
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
 use routing::ids::{Seq, TenantId};
@@ -51,7 +51,7 @@ pub struct Sender {
     /// An error if the account's settings or secrets are invalid. Every message then fails with this reason.
     active: Result<ActiveChannel, String>,
     /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
-    tried: Mutex<HashMap<(u64, Reach), Tried>>,
+    tried: Mutex<HashMap<(u64, ChannelAddress), Tried>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -178,9 +178,11 @@ impl Sender {
         // Two programs would go on for ever.
         let is_for_customer = author != Party::Customer && is_said && !(is_automatic && began_so);
         let customer = match tenant.route(entry.conversation, entry.seq) {
-            Route::Unsent(to) => Some(to.clone()),
-            Route::Untracked if is_for_customer => self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves)),
-            Route::Untracked | Route::Settled => None,
+            DeliveryState::Unsent(to) => Some(to.clone()),
+            DeliveryState::Untracked if is_for_customer => {
+                self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves))
+            }
+            DeliveryState::Untracked | DeliveryState::Settled => None,
         };
         let beside = (view.features.external_participants.iter())
             .filter(|external| is_said && !is_automatic && external.since < entry.seq)
@@ -233,7 +235,7 @@ impl Sender {
         tenant: &Tenant,
         view: &ConversationView,
         (seq, is_automatic, leaves): (Seq, bool, bool),
-    ) -> Option<Reach> {
+    ) -> Option<ChannelAddress> {
         if let Some(reach) = tenant.reach(view.conversation) {
             return Some(reach.clone());
         }
@@ -256,7 +258,7 @@ impl Sender {
             }
             _ => return None,
         };
-        Some(Reach {
+        Some(ChannelAddress {
             account: account.into(),
             address: address.into(),
         })
@@ -282,7 +284,7 @@ impl Sender {
             let now = match self.send_to(going).await {
                 Ok(()) => Tried::Done,
                 Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_TRIED_FOR => {
-                    self.note(going, Fate::Failed(why)).await;
+                    self.note(going, DeliveryStatus::Failed(why)).await;
                     Tried::Done
                 }
                 // It says nothing of the account: others have another browser, another number.
@@ -314,11 +316,11 @@ impl Sender {
         };
         metrics::channel_sent(result.label());
         let fate = match result {
-            SendResult::Accepted(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
-            SendResult::Rejected(why) => Fate::Failed(why),
-            SendResult::Unknown(why) => Fate::Failed(format!("it may have been sent: {why}")),
+            SendResult::Accepted(id) => DeliveryStatus::Accepted(id.map(|id| provider_id(&self.name, &id))),
+            SendResult::Rejected(why) => DeliveryStatus::Failed(why),
+            SendResult::Unknown(why) => DeliveryStatus::Failed(format!("it may have been sent: {why}")),
             SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
-            SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => Fate::Failed(why),
+            SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => DeliveryStatus::Failed(why),
             SendResult::AddressGone(why) => {
                 // The next answer finds another way to them.
                 let command = Command::SetPushSubscription {
@@ -326,13 +328,14 @@ impl Sender {
                     subscription: None,
                 };
                 self.leader.propose(self.tenant, command);
-                Fate::Failed(why)
+                DeliveryStatus::Failed(why)
             }
         };
         // Any `Taken` removes the message from the outbox, so earlier parts are recorded only when the last one was accepted too.
-        if matches!(fate, Fate::Taken(_)) {
+        if matches!(fate, DeliveryStatus::Accepted(_)) {
             for id in parts {
-                self.note(going, Fate::Taken(Some(provider_id(&self.name, &id)))).await;
+                self.note(going, DeliveryStatus::Accepted(Some(provider_id(&self.name, &id))))
+                    .await;
             }
         }
         self.note(going, fate).await;
@@ -423,7 +426,7 @@ impl Sender {
         for going in self.going(event) {
             if going.external.is_some() || !self.is_taken(&going) {
                 let why = "it may have been sent: a server died in that moment".to_owned();
-                self.note(&going, Fate::Failed(why)).await;
+                self.note(&going, DeliveryStatus::Failed(why)).await;
             }
         }
     }
@@ -434,16 +437,16 @@ impl Sender {
         tenant.is_some_and(|tenant| tenant.is_taken(going.conversation, going.seq))
     }
 
-    async fn note(&self, going: &OutboundMessage, fate: Fate) {
+    async fn note(&self, going: &OutboundMessage, fate: DeliveryStatus) {
         // How far a message came is told of the customer; of others only that it did not.
         let fate = match (&going.external, fate) {
             (None, fate) => fate,
-            (Some(name), Fate::Failed(why)) => Fate::Missed(format!("{name}: {why}")),
+            (Some(name), DeliveryStatus::Failed(why)) => DeliveryStatus::Missed(format!("{name}: {why}")),
             (Some(_), _) => return,
         };
         let (conversation, seq) = (going.conversation, going.seq);
-        let command = Command::Fate {
-            sent: Sent::Entry { conversation, seq },
+        let command = Command::UpdateDelivery {
+            sent: SentMessage::Entry { conversation, seq },
             fate: fate.fit(),
         };
         // If leadership ends first, the checkpoint still lists the message and the next leader settles it.

@@ -13,9 +13,9 @@ use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::web_chat;
-use routing::channels::{EMAIL, Reach, SUBJECT};
+use routing::channels::{ChannelAddress, EMAIL, SUBJECT};
 use routing::command::{Command, Value};
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::ids::TenantId;
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
@@ -91,7 +91,7 @@ impl ChannelDrivers for RegisteredDrivers {
         if let Some(subject) = subject.filter(|_| capabilities.threaded) {
             start.attributes.insert(SUBJECT.to_owned(), subject);
         }
-        let reach = Reach {
+        let reach = ChannelAddress {
             account: name.into(),
             address: address.into(),
         };
@@ -106,15 +106,15 @@ impl ChannelDrivers for RegisteredDrivers {
         by: &Identity,
         start: &Start,
         recipient: Recipient,
-    ) -> Result<Reach, Problem> {
+    ) -> Result<ChannelAddress, Problem> {
         files::routes::can_be_told(state, by.tenant).await?;
         if recipient.is_new {
-            let known = Known::Address {
+            let known = ContactUpdate::Address {
                 channel: start.channel.clone(),
                 address: recipient.reach.address.to_string(),
                 theirs: true,
             };
-            let command = Command::LearnOfCustomers {
+            let command = Command::UpdateContacts {
                 news: vec![(start.customer.clone(), known)],
                 by: by.principal(),
             };

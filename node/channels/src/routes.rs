@@ -14,7 +14,7 @@ use engine::{AppState, query};
 use percent_encoding::percent_decode_str;
 use policy::resources::ChannelAccount;
 use protocol::attribute::Attribute;
-use routing::channels::{Fate, Sent, provider_id};
+use routing::channels::{DeliveryStatus, SentMessage, provider_id};
 use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::metrics;
@@ -22,7 +22,7 @@ use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::channel::{DeliveryReceipt, DeliveryStatus, RemoteFile, WebhookError, WebhookRequest};
+use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFile, WebhookError, WebhookRequest};
 use crate::registry::ActiveChannel;
 use crate::{Account, Channels, is_hopeless, note_fate, receive};
 
@@ -207,9 +207,9 @@ async fn note(
     receipt: DeliveryReceipt,
 ) -> Result<(), Problem> {
     let fate = match receipt.status {
-        DeliveryStatus::Delivered => Fate::Delivered,
-        DeliveryStatus::Read => Fate::Read,
-        DeliveryStatus::Failed(why) => Fate::Failed(why),
+        ReceiptStatus::Delivered => DeliveryStatus::Delivered,
+        ReceiptStatus::Read => DeliveryStatus::Read,
+        ReceiptStatus::Failed(why) => DeliveryStatus::Failed(why),
     };
     let address = active.config.normalize_address(receipt.to);
     let question = query::ContactsByAddress {
@@ -223,12 +223,18 @@ async fn note(
         .collect();
     // A campaign may have used this ID before the address was added to a profile.
     let generated = generated_customer_id(&active.channel_name, &address);
-    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, Fate::Failed(_))) {
+    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, DeliveryStatus::Failed(_))) {
         customers.push(generated);
     }
     let id = provider_id(name, &receipt.id);
     for customer in customers {
-        note_fate(state, (tenant, name), Sent::Known { customer, id }, fate.clone()).await?;
+        note_fate(
+            state,
+            (tenant, name),
+            SentMessage::ByProviderId { customer, id },
+            fate.clone(),
+        )
+        .await?;
     }
     Ok(())
 }

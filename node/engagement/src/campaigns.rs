@@ -19,7 +19,7 @@ use policy::resources::{Campaign, ChannelAccount};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
-use routing::channels::{CAMPAIGN, Reach, SUBJECT};
+use routing::channels::{CAMPAIGN, ChannelAddress, SUBJECT};
 use routing::command::{Command, Value};
 use routing::ids::{Channel, TenantId};
 use runtime::clock::now_ms;
@@ -144,7 +144,7 @@ pub(crate) async fn write_to(
         start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
     }
     let command = Command::BeginOutbound {
-        to: Reach {
+        to: ChannelAddress {
             account: campaign.account.into(),
             address: address.into(),
         },

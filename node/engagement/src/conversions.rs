@@ -5,7 +5,7 @@ use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply, feedback, query};
 use protocol::access::Identity;
-use routing::customers::Verdict;
+use routing::customers::FeedbackKind;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Millis, TenantId};
 use runtime::clock;
@@ -92,7 +92,7 @@ async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: Ord
     let mut chosen = None;
     for view in lately_served(state, by.tenant, customer, clock::now_ms()).await? {
         let verdicts = feedback::of(state, by.tenant, view.conversation).await?;
-        let orders: Vec<&str> = verdicts.iter().filter_map(Verdict::order).collect();
+        let orders: Vec<&str> = verdicts.iter().filter_map(FeedbackKind::order).collect();
         // A page that is loaded again tells it again, perhaps after another chat.
         if orders.contains(&id.as_str()) {
             chosen = Some((view, 0));
@@ -108,7 +108,7 @@ async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: Ord
         return Err(Problem::unprocessable("too_large", why));
     }
     let thousandths = (total * 1_000.0).round() as u64;
-    let verdict = Verdict::Order {
+    let verdict = FeedbackKind::Order {
         id,
         thousandths,
         currency,

@@ -15,8 +15,8 @@ use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity, Who};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
-use routing::channels::{Reach, SUBJECT};
-use routing::command::{Command, Value as Known};
+use routing::channels::{ChannelAddress, SUBJECT};
+use routing::command::{Command, Value as AttributeValue};
 use routing::ids::{AgentId, Channel, ConversationId};
 use routing::limits::BODY_MAX_BYTES;
 use runtime::clock::written;
@@ -170,14 +170,14 @@ pub async fn mail(
         None,
     )?;
     let command = Command::BeginOutbound {
-        to: Reach {
+        to: ChannelAddress {
             account: account.into(),
             address: engine::service::addresses::normalize_email(address).into(),
         },
         conversation: start.conversation,
         channel: start.channel,
         customer: start.customer,
-        attributes: [(SUBJECT.to_owned(), Known::Text(name))].into(),
+        attributes: [(SUBJECT.to_owned(), AttributeValue::Text(name))].into(),
         queue,
         body: Text::plain(text).into(),
         answers_ms: ANSWERS_MS,

@@ -10,7 +10,7 @@ use engine::{AppState, query};
 use policy::mapping::Mapping;
 use policy::resources::{Resource, over};
 use protocol::attribute::origin::for_rules;
-use routing::command::Value as Known;
+use routing::command::Value as AttributeValue;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, TenantId};
 use runtime::cache::ResourceCache;
@@ -117,11 +117,11 @@ pub(crate) async fn customer(
     view: &ConversationView,
 ) -> Result<(Value, bool), Problem> {
     let found = state.query(tenant, query::Contact(view.customer.clone())).await?;
-    let plain = |value: &Known| match value {
-        Known::Text(text) => json!(text),
-        Known::Number(number) => json!(number),
-        Known::Bool(truth) => json!(truth),
-        Known::Decimal(decimal) => json!(decimal.to_string()),
+    let plain = |value: &AttributeValue| match value {
+        AttributeValue::Text(text) => json!(text),
+        AttributeValue::Number(number) => json!(number),
+        AttributeValue::Bool(truth) => json!(truth),
+        AttributeValue::Decimal(decimal) => json!(decimal.to_string()),
     };
     let (said, trusted) = for_rules(&view.attributes);
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();

@@ -12,7 +12,7 @@ use engine::service::commands::resources_of;
 use engine::{AppState, Reply, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Action;
-use routing::channels::Reach;
+use routing::channels::ChannelAddress;
 use routing::command::Command;
 use routing::ids::{Channel, ConversationId};
 use runtime::problem::Problem;
@@ -135,7 +135,7 @@ pub async fn set_external_participant(
             };
             let known = state.query(tenant, question).await?.into_iter().next();
             let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
-            let reach = Reach {
+            let reach = ChannelAddress {
                 account: account.into(),
                 address: address.into(),
             };

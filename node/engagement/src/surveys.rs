@@ -16,7 +16,7 @@ use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity, Who};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
-use routing::customers::{Feedback, Known, Verdict};
+use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::ConversationView;
 use routing::ids::ConversationId;
 use runtime::clock;
@@ -156,7 +156,7 @@ async fn asked(state: &AppState, ticket: &Ticket, survey: Survey) -> Result<Surv
     })
 }
 
-fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Verdict, Problem> {
+fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<FeedbackKind, Problem> {
     if answers.is_empty() {
         return Err(Problem::invalid(
             "invalid_value",
@@ -182,7 +182,7 @@ fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Verdict
         }
     }
     let survey = Some(name);
-    Ok(Verdict::Opinion {
+    Ok(FeedbackKind::Survey {
         survey,
         rating,
         nps,
@@ -195,7 +195,7 @@ pub(super) async fn record(
     state: &AppState,
     identity: &Identity,
     view: &ConversationView,
-    verdict: Verdict,
+    verdict: FeedbackKind,
 ) -> Reply<ReceiptBody> {
     let conversation = view.conversation;
     let entries = lifecycle_entries(state, identity.tenant, conversation).await?;
@@ -205,8 +205,8 @@ pub(super) async fn record(
         agent,
         verdict,
     });
-    let command = Command::LearnOfCustomers {
-        news: vec![(view.customer.clone(), Known::Feedback(feedback))],
+    let command = Command::UpdateContacts {
+        news: vec![(view.customer.clone(), ContactUpdate::Feedback(feedback))],
         by: identity.principal(),
     };
     state.submit(identity, RequestKey::own(), command).await

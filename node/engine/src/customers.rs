@@ -8,7 +8,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use protocol::limits::PAGE_MAX;
 use routing::command::Value;
-use routing::customers::{CustomerFact, Known};
+use routing::customers::{ContactUpdate, ContactUpdateRecord};
 use routing::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use routing::keys::CustomerNumber;
 use runtime::limits::MERGED_MAX;
@@ -56,10 +56,10 @@ struct Told {
 }
 
 impl Told {
-    fn add(&mut self, of: &CustomerId, fact: CustomerFact) {
+    fn add(&mut self, of: &CustomerId, fact: ContactUpdateRecord) {
         self.changed_at_ms = fact.at_ms;
         match fact.known {
-            Known::Fields(fields) => {
+            ContactUpdate::Fields(fields) => {
                 for (name, value) in fields {
                     match value {
                         Some(value) => _ = self.fields.insert(name, value),
@@ -67,7 +67,7 @@ impl Told {
                     }
                 }
             }
-            Known::Address {
+            ContactUpdate::Address {
                 channel,
                 address,
                 theirs,
@@ -79,17 +79,17 @@ impl Told {
                 }
             }
             // It is in the rows of both.
-            Known::Other { other, merged } if fact.customer == *of => match merged {
+            ContactUpdate::Merge { other, merged } if fact.customer == *of => match merged {
                 true => _ = self.others.insert(other),
                 false => _ = self.others.remove(&other),
             },
-            Known::Other { merged, .. } => match merged {
+            ContactUpdate::Merge { merged, .. } => match merged {
                 true => self.part_of = Some(fact.customer),
                 false if self.part_of.as_ref() == Some(&fact.customer) => self.part_of = None,
                 false => {}
             },
             // It has a table of its own.
-            Known::Feedback(_) => {}
+            ContactUpdate::Feedback(_) => {}
         }
     }
 }
@@ -114,7 +114,7 @@ impl CustomerRows<'_> {
         &self,
         table: u8,
         (mut from, until): (Vec<u8>, Vec<u8>),
-        mut told: impl FnMut(CustomerFact),
+        mut told: impl FnMut(ContactUpdateRecord),
     ) -> io::Result<()> {
         loop {
             let page = self.rows.scan(self.shard, table, &from, &until, PAGE_MAX)?;
@@ -146,9 +146,9 @@ impl CustomerRows<'_> {
         if key >= &visit_key(self.tenant, number, ConversationId(u128::MAX))[..] {
             return self.opener.open(row);
         }
-        let fact: Option<CustomerFact> = self.opener.open(row)?;
+        let fact: Option<ContactUpdateRecord> = self.opener.open(row)?;
         Ok(fact.map(|fact| match fact.known {
-            Known::Other { other, .. } if self.number(&other) == number => other,
+            ContactUpdate::Merge { other, .. } if self.number(&other) == number => other,
             _ => fact.customer,
         }))
     }
@@ -266,7 +266,7 @@ impl CustomerRows<'_> {
         let key = |index| address_key(self.tenant, channel, address, index, 0);
         let mut whose = BTreeSet::new();
         self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.known {
-            Known::Address { theirs: true, .. } => _ = whose.insert(fact.customer),
+            ContactUpdate::Address { theirs: true, .. } => _ = whose.insert(fact.customer),
             _ => _ = whose.remove(&fact.customer),
         })?;
         let mut found: Vec<Profile> = Vec::new();

@@ -530,7 +530,7 @@ impl Engine {
         .await?;
         self.command(tenant, key, Command::PutTenant { name }).await?;
         // Before anybody can write anything: what is written without keys is never sealed. If this fails, the leader does it.
-        let begin = Command::BeginKeys { seed: rand::random() };
+        let begin = Command::InitializeKeys { seed: rand::random() };
         match self.propose_and_wait(tenant, None, Box::new(begin)).await {
             Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => Ok(()),
             begun => begun.map(|_| ()),

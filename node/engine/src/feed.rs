@@ -81,7 +81,7 @@ impl Feed {
                 conversation.to_string(),
                 json!({ "conversation": conversation, "customer": unless_erased(&customer), "channel": channel }),
             ),
-            FeedItem::Forgotten { conversation } => (
+            FeedItem::Erased { conversation } => (
                 "conversation.forgotten".to_owned(),
                 conversation.to_string(),
                 json!({ "conversation": conversation }),

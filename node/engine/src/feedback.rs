@@ -6,7 +6,7 @@ use cluster::storage::RowStore;
 use protocol::attribute::origin::for_rules;
 use protocol::limits::PAGE_MAX;
 use routing::command::Value;
-use routing::customers::{Feedback, Verdict};
+use routing::customers::{Feedback, FeedbackKind};
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, Millis, QueueId, TenantId};
 use runtime::error::EngineError;
@@ -44,7 +44,7 @@ pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
 impl Paged for (Position, Option<FeedbackRow>) {
     fn text_bytes(&self) -> usize {
         match self.1.as_ref().map(|heard| &heard.feedback.verdict) {
-            Some(Verdict::Opinion { words, .. }) => words.values().map(String::len).sum(),
+            Some(FeedbackKind::Survey { words, .. }) => words.values().map(String::len).sum(),
             _ => 0,
         }
     }
@@ -111,7 +111,7 @@ pub async fn each(
 }
 
 /// All that has come of one conversation.
-pub async fn of(state: &AppState, tenant: TenantId, id: ConversationId) -> Result<Vec<Verdict>, Problem> {
+pub async fn of(state: &AppState, tenant: TenantId, id: ConversationId) -> Result<Vec<FeedbackKind>, Problem> {
     let mut all = Vec::new();
     let keep = |heard: FeedbackRow| {
         all.push(heard.feedback.verdict);

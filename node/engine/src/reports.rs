@@ -9,7 +9,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use routing::ids::{AgentId, Channel, Millis, QueueId, TenantId};
 use routing::rejection::Rejection;
-use routing::report::{Figures, QUARTER_HOUR_MS, Ratio, RowKey, Subject, jain_index, quarter_hour_of};
+use routing::report::{Metrics, QUARTER_HOUR_MS, Ratio, RowKey, Subject, jain_index, quarter_hour_of};
 use routing::state::Tenant;
 use routing::view::{Presence, QueueRates};
 use runtime::error::EngineError;
@@ -70,7 +70,7 @@ pub struct ReportLine {
     /// Name of the queue or agent, while it is there.
     pub name: Option<String>,
     /// What.
-    pub figures: Figures,
+    pub figures: Metrics,
 }
 
 impl ReportQuery {
@@ -129,7 +129,7 @@ impl ReportQuery {
 /// Lines being added up.
 struct Sheet<'a> {
     question: &'a ReportQuery,
-    lines: BTreeMap<LineKey, Figures>,
+    lines: BTreeMap<LineKey, Metrics>,
 }
 
 impl<'a> Sheet<'a> {
@@ -146,7 +146,7 @@ impl<'a> Sheet<'a> {
     }
 
     fn lines(self, names: &Names) -> Vec<ReportLine> {
-        let line = |(key, figures): (LineKey, Figures)| ReportLine {
+        let line = |(key, figures): (LineKey, Metrics)| ReportLine {
             name: names.get(&key),
             key,
             figures,
@@ -154,7 +154,7 @@ impl<'a> Sheet<'a> {
         self.lines.into_iter().map(line).collect()
     }
 
-    fn add(&mut self, key: &RowKey, figures: &Figures) -> Result<(), EngineError> {
+    fn add(&mut self, key: &RowKey, figures: &Metrics) -> Result<(), EngineError> {
         let Some(line) = self.question.line_of(key) else {
             return Ok(());
         };
@@ -261,7 +261,7 @@ pub struct LiveReport {
     /// From the first quarter hour that is told of.
     pub from_ms: Millis,
     /// All queues together, with everybody's time.
-    pub all: Figures,
+    pub all: Metrics,
     /// Jain's index of the agents' occupancy, in thousandths.
     pub occupancy_jain_per_mille: Option<u64>,
     /// Agents by presence: available, away, draining, suspect, offline.
@@ -278,7 +278,7 @@ pub struct LiveQueue {
     /// What it is called.
     pub name: String,
     /// Of the quarter hours that are told of, with the time of its agents.
-    pub figures: Figures,
+    pub figures: Metrics,
     /// Jain's index of its agents' occupancy, in thousandths.
     pub occupancy_jain_per_mille: Option<u64>,
     /// Observed of its service.
@@ -290,8 +290,8 @@ pub struct LiveQueue {
 /// Of a tenant's state.
 pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
     let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::REPORT_QUARTERS_KEPT * QUARTER_HOUR_MS);
-    let mut all = Figures::default();
-    let mut by_queue: BTreeMap<QueueId, Figures> = BTreeMap::new();
+    let mut all = Metrics::default();
+    let mut by_queue: BTreeMap<QueueId, Metrics> = BTreeMap::new();
     for (key, row) in tenant.report().filter(|(key, _)| key.quarter_ms >= from_ms) {
         if let Subject::Queue { .. } | Subject::Customers { .. } = key.subject {
             all.add(row);
@@ -300,13 +300,13 @@ pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
             by_queue.entry(queue).or_default().add(row);
         }
     }
-    let times: BTreeMap<AgentId, Figures> = tenant
+    let times: BTreeMap<AgentId, Metrics> = tenant
         .agents_time(from_ms, at_ms)
         .into_iter()
         .map(|(agent, time)| {
-            let figures = Figures {
+            let figures = Metrics {
                 time,
-                ..Figures::default()
+                ..Metrics::default()
             };
             (agent, figures)
         })
@@ -344,7 +344,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
     LiveReport {
         at_ms,
         from_ms,
-        occupancy_jain_per_mille: fairness(times.values().map(Figures::occupancy).collect()),
+        occupancy_jain_per_mille: fairness(times.values().map(Metrics::occupancy).collect()),
         agents,
         queues: queues.collect(),
         all,

@@ -184,7 +184,7 @@ impl AppState {
         let mut to = to.to_string();
         // The address of a login may be longer than a record has room for.
         to.truncate(to.floor_char_boundary(REMARK_MAX_BYTES));
-        let command = Command::NoteChange {
+        let command = Command::RecordChange {
             did: did.to_owned(),
             to,
             by: by.principal(),

@@ -18,7 +18,7 @@ use moka::sync::Cache;
 use routing::command::Value;
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
 use routing::limits::{ADMISSION_QUEUES_MAX, PRIORITY_DEFAULT, REQUIREMENTS_MAX};
-use routing::numbers::Numbers;
+use routing::numbers::SplitMix64;
 use routing::settings::{Classification, Policy, Preference, Requirement, Rule};
 
 use protocol::attribute::float;
@@ -100,7 +100,7 @@ impl Default for Classifier {
 /// finds the same part.
 pub fn split_draw(conversation: ConversationId) -> u64 {
     const SPLITS: u64 = 0x73_706c_6974;
-    Numbers::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64 ^ SPLITS).draw()
+    SplitMix64::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64 ^ SPLITS).draw()
 }
 
 /// How a conversation begins that no rule matches: as the tenant says; in its only queue, if it has said nothing, by rules or otherwise.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use routing::event::CloseOutcome;
 use routing::ids::{ConversationId, Millis, QueueId};
-use routing::numbers::Numbers;
+use routing::numbers::SplitMix64;
 
 use super::trace::TracedConversation;
 
@@ -174,7 +174,7 @@ fn draw(conversation: ConversationId, stream: u64) -> f64 {
 
 /// A number that follows from the id alone; the streams are few: `stream` counts along one line of numbers.
 fn seed(conversation: ConversationId, stream: u64) -> u64 {
-    let mut numbers = Numbers::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64);
+    let mut numbers = SplitMix64::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64);
     for _ in 0..stream {
         numbers.draw();
     }

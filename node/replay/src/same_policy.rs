@@ -9,12 +9,14 @@ use std::sync::Arc;
 use routing::command::{Command, PresenceChange, Principal, Role, Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{AgentItemKind, ConversationView, Entry, Event};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, Millis, QueueId};
-use routing::numbers::Numbers;
+use routing::numbers::SplitMix64;
 use routing::settings::{
     AgentSettings, Calendar, CalendarSettings, Capacity, ChannelCapacity, Classification, Membership, Policy,
     QueueSettings, WeeklyHours,
 };
-use routing::simulation::{Act, Arrival, End, Input, Outcome, Patience, Reply, Service, Sink, Step, What, World};
+use routing::simulation::{
+    Arrival, End, Input, InputKind, Outcome, Patience, Reply, Service, Sink, Step, StepAction, World,
+};
 use routing::state::Tenant;
 use routing::view::Presence;
 
@@ -41,18 +43,18 @@ type Treatment = (&'static str, fn(&mut Arrival));
 
 /// What is done with conversations, one after the other. Times in seconds.
 fn everything() -> Vec<Treatment> {
-    use Act::{Closes, GoesOn, HandsOver, Joins, Leaves, Pauses, PutOff, Reopens, Transfers};
-    const LATER: Act = PutOff {
+    use StepAction::{Closes, HandsOver, Joins, Leaves, Pauses, Reopens, Resumes, Snoozes, Transfers};
+    const LATER: StepAction = Snoozes {
         for_ms: 600_000,
         keep_age: false,
     };
     vec![
         ("served", |_| {}),
         ("paused", |a| {
-            a.story = steps(&[(20, Pauses), (400, GoesOn), (20, Closes)])
+            a.story = steps(&[(20, Pauses), (400, Resumes), (20, Closes)])
         }),
         ("paused twice", |a| {
-            a.story = steps(&[(5, Pauses), (200, GoesOn), (5, Pauses), (300, GoesOn), (9, Closes)]);
+            a.story = steps(&[(5, Pauses), (200, Resumes), (5, Pauses), (300, Resumes), (9, Closes)]);
         }),
         ("transferred to a queue", |a| {
             a.story = steps(&[(30, Transfers(TransferTarget::Queue(SALES))), (50, Closes)]);
@@ -93,8 +95,8 @@ fn everything() -> Vec<Treatment> {
     ]
 }
 
-fn steps(all: &[(u64, Act)]) -> Vec<Step> {
-    let step = |(after_s, what): &(u64, Act)| Step {
+fn steps(all: &[(u64, StepAction)]) -> Vec<Step> {
+    let step = |(after_s, what): &(u64, StepAction)| Step {
         after_ms: after_s * 1_000,
         what: what.clone(),
     };
@@ -201,7 +203,7 @@ impl Sink for Kept {
 fn workload(of: &[Treatment]) -> Vec<Input> {
     let mut inputs = Vec::new();
     let mut act = |at_ms, command| {
-        let what = What::Command(Box::new(command));
+        let what = InputKind::Command(Box::new(command));
         inputs.push(Input { at_ms, what });
     };
     for (agent, _) in agents() {
@@ -216,7 +218,7 @@ fn workload(of: &[Treatment]) -> Vec<Input> {
         act(FROM_MS + HOUR_MS, Command::SetPresence { agent, presence });
     }
     act(FROM_MS + HOUR_MS * 3 / 2, Command::SignOut { agent: AgentId(3) });
-    let mut numbers = Numbers::new(20_261_217);
+    let mut numbers = SplitMix64::new(20_261_217);
     let mut at_ms = FROM_MS + 1_000;
     for n in 0.. {
         at_ms += 2_000 + numbers.below(18_000);
@@ -240,7 +242,7 @@ fn workload(of: &[Treatment]) -> Vec<Input> {
         ];
         arrival.wrap_up_ms = Some(0);
         of[n % of.len()].1(&mut arrival);
-        let what = What::Arrival(Box::new(arrival));
+        let what = InputKind::Arrival(Box::new(arrival));
         inputs.push(Input { at_ms, what });
     }
     inputs.sort_by_key(|input| input.at_ms);

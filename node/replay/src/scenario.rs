@@ -3,7 +3,7 @@
 use routing::command::{Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, UnassignReason};
 use routing::ids::{AgentId, Millis};
-use routing::simulation::{Act, Step};
+use routing::simulation::{Step, StepAction};
 
 /// How long an agent to whom it was transferred is waited for alone: transcripts do not say.
 const TRANSFER_WAIT_MS: u64 = 60_000;
@@ -65,12 +65,16 @@ pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
     } = extractor;
     // Wrap-ups are in no transcript: what is left of the time with agents is theirs.
     let wrap_ms = view.served_ms.saturating_sub(held_ms);
-    let last_close = extracted.steps.iter_mut().rev().find(|step| step.what == Act::Closes);
+    let last_close = extracted
+        .steps
+        .iter_mut()
+        .rev()
+        .find(|step| step.what == StepAction::Closes);
     if let Some(close) = last_close {
         close.after_ms += wrap_ms;
     }
     if let [only] = &extracted.steps[..]
-        && only.what == Act::Closes
+        && only.what == StepAction::Closes
     {
         extracted.steps.clear();
     }
@@ -85,11 +89,11 @@ pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
 }
 
 impl Extractor<'_> {
-    fn step(&mut self, at_ms: Millis, what: Act) {
+    fn step(&mut self, at_ms: Millis, what: StepAction) {
         let since_ms = self.since_ms.replace(at_ms).unwrap_or(at_ms);
         let after_ms = std::mem::take(&mut self.over_ms) + at_ms.saturating_sub(since_ms);
         self.held_ms += match what {
-            Act::Reopens => 0,
+            StepAction::Reopens => 0,
             _ => at_ms.saturating_sub(since_ms),
         };
         self.extracted.steps.push(Step { after_ms, what });
@@ -132,7 +136,7 @@ impl Extractor<'_> {
                 let keep_age = schedule.keep_age;
                 if self.since_ms.is_some() {
                     let for_ms = until_ms.saturating_sub(at_ms);
-                    self.step(at_ms, Act::PutOff { for_ms, keep_age });
+                    self.step(at_ms, StepAction::Snoozes { for_ms, keep_age });
                     self.since_ms = None;
                 } else if self.extracted.answered_at_ms.is_none() && until_ms > at_ms {
                     let until = ScheduleUntil::At { at_ms: until_ms };
@@ -140,28 +144,28 @@ impl Extractor<'_> {
                     self.waits_since_ms = until_ms;
                 }
             }
-            EntryKind::Paused => self.step(at_ms, Act::Pauses),
-            EntryKind::Resumed => self.step(at_ms, Act::GoesOn),
+            EntryKind::Paused => self.step(at_ms, StepAction::Pauses),
+            EntryKind::Resumed => self.step(at_ms, StepAction::Resumes),
             EntryKind::ParticipantJoined { agent, role } if !role.supervises() && self.since_ms.is_some() => {
                 let (agent, role) = (*agent, *role);
-                self.step(at_ms, Act::Joins { agent, role });
+                self.step(at_ms, StepAction::Joins { agent, role });
             }
             EntryKind::ParticipantLeft { agent, role }
                 if !role.supervises() && self.since_ms.is_some() && !self.closed =>
             {
-                self.step(at_ms, Act::Leaves { agent: *agent });
+                self.step(at_ms, StepAction::Leaves { agent: *agent });
             }
             EntryKind::Closed { outcome } => {
                 self.extracted.first_end.get_or_insert((at_ms, *outcome));
                 self.closed = true;
                 if self.since_ms.is_some() {
-                    self.step(at_ms, Act::Closes);
+                    self.step(at_ms, StepAction::Closes);
                 }
             }
             EntryKind::Reopened => {
                 self.closed = false;
                 if self.since_ms.is_some() {
-                    self.step(at_ms, Act::Reopens);
+                    self.step(at_ms, StepAction::Reopens);
                 }
                 self.since_ms = None;
             }
@@ -170,21 +174,21 @@ impl Extractor<'_> {
     }
 
     /// What kind of transfer the entries behind it make it.
-    fn transfer(&self, at: usize, at_ms: Millis) -> Act {
+    fn transfer(&self, at: usize, at_ms: Millis) -> StepAction {
         let next = self.entries[at + 1..].iter().take_while(|entry| entry.at_ms == at_ms);
         for entry in next {
             match entry.kind {
-                EntryKind::Moved { queue } => return Act::Transfers(TransferTarget::Queue(queue)),
-                EntryKind::TookOver { agent } => return Act::HandsOver { agent },
+                EntryKind::Moved { queue } => return StepAction::Transfers(TransferTarget::Queue(queue)),
+                EntryKind::TookOver { agent } => return StepAction::HandsOver { agent },
                 EntryKind::ParticipantLeft { agent, .. } if self.next_joined(at) == Some((agent, at_ms)) => {
-                    return Act::HandsOver { agent };
+                    return StepAction::HandsOver { agent };
                 }
                 _ => {}
             }
         }
         let (agent, _) = self.next_joined(at).unwrap_or((AgentId(0), 0));
         let wait_ms = TRANSFER_WAIT_MS;
-        Act::Transfers(TransferTarget::Agent { agent, wait_ms })
+        StepAction::Transfers(TransferTarget::Agent { agent, wait_ms })
     }
 
     fn next_joined(&self, at: usize) -> Option<(AgentId, Millis)> {

@@ -8,7 +8,7 @@ use routing::command::{Command, PresenceChange, Principal};
 use routing::event::CloseOutcome;
 use routing::ids::{AgentId, CustomerId, Millis, QueueId};
 use routing::settings::{AgentSettings, Classification, Policy};
-use routing::simulation::{Arrival, Input, Patience, Reply, Service, SimulationError, What, World};
+use routing::simulation::{Arrival, Input, InputKind, Patience, Reply, Service, SimulationError, World};
 use routing::view::Presence;
 
 use super::metrics::{Collector, Queues, RunMetrics};
@@ -101,13 +101,13 @@ pub fn simulate_until(
         };
         inputs.push(Input {
             at_ms: conversation.started_at_ms.max(trace.from_ms),
-            what: What::Arrival(Box::new(arrival(people, conversation, classification, accept_ms))),
+            what: InputKind::Arrival(Box::new(arrival(people, conversation, classification, accept_ms))),
         });
     }
     // Agents who were there to the end are there to the end.
     inputs.push(Input {
         at_ms: trace.until_ms,
-        what: What::Nothing,
+        what: InputKind::Nothing,
     });
     inputs.sort_by_key(|input| input.at_ms);
     let mut gatherer = Collector::new(Queues::of(&plan.policy), trace.from_ms, trace.until_ms);
@@ -243,7 +243,7 @@ fn opening(from_ms: Millis, now: &BTreeMap<AgentId, Presence>) -> Vec<Input> {
 fn input(at_ms: Millis, command: Command) -> Input {
     Input {
         at_ms,
-        what: What::Command(Box::new(command)),
+        what: InputKind::Command(Box::new(command)),
     }
 }
 

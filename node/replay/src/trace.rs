@@ -7,7 +7,7 @@ use routing::command::{Schedule, Value};
 use routing::event::{CloseOutcome, ConversationView, Entry};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::settings::{AgentSettings, Policy, Requirement, Selector};
-use routing::simulation::{Act, Step};
+use routing::simulation::{Step, StepAction};
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -118,7 +118,7 @@ impl TracedConversation {
 
     /// Time for which it took somebody's capacity.
     pub fn work_ms(&self) -> u64 {
-        let works = |step: &&Step| !matches!(step.what, Act::GoesOn | Act::Reopens);
+        let works = |step: &&Step| !matches!(step.what, StepAction::Resumes | StepAction::Reopens);
         match self.story.is_empty() {
             true => self.served_ms,
             false => self.story.iter().filter(works).map(|step| step.after_ms).sum(),

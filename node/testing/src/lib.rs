@@ -346,7 +346,7 @@ impl Backend for InMemoryBackend {
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
         self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
         // As the engine does.
-        self.apply(tenant, None, Command::BeginKeys { seed: [7; 16] })?;
+        self.apply(tenant, None, Command::InitializeKeys { seed: [7; 16] })?;
         let place = TenantRecord {
             tenant,
             name,

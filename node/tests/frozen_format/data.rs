@@ -8,14 +8,14 @@ use engine::metadata::MetadataReply;
 use engine::rpc;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
-use routing::customers::{CustomerFact, Feedback};
+use routing::customers::{ContactUpdateRecord, Feedback};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::feed::FeedItem;
 use routing::files::FileHead;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
-use routing::keys::{CustomerNumber, Place};
+use routing::keys::{CustomerNumber, KeyPath};
 use routing::rejection::Rejection;
-use routing::report::{Figures, RowKey};
+use routing::report::{Metrics, RowKey};
 use routing::resources::{ResourceId, ResourceVersion};
 use routing::state::State;
 use routing::view::Presence;
@@ -74,12 +74,12 @@ fn add_frames(all: &mut Description) {
 
 fn add_row_values(all: &mut Description) {
     all.visit::<ConversationView>();
-    all.visit::<CustomerFact>();
+    all.visit::<ContactUpdateRecord>();
     all.visit::<ResourceVersion>();
     all.visit::<Entry>();
     all.visit::<FeedItem>();
     all.visit::<Feedback>();
-    all.visit::<Figures>();
+    all.visit::<Metrics>();
     all.visit::<FileHead>();
     all.visit::<Presence>();
     all.visit::<RowKey>();
@@ -87,7 +87,7 @@ fn add_row_values(all: &mut Description) {
     // The bytes of an encrypted row also depend on the cipher and on how its key is derived.
     let mut state = State::new();
     let name = "shop".to_owned();
-    for (index, command) in (1..).zip([Command::PutTenant { name }, Command::BeginKeys { seed: [7; 16] }]) {
+    for (index, command) in (1..).zip([Command::PutTenant { name }, Command::InitializeKeys { seed: [7; 16] }]) {
         let envelope = Envelope {
             schema: COMMAND_SCHEMA,
             tenant: TENANT,
@@ -97,7 +97,7 @@ fn add_row_values(all: &mut Description) {
         state.apply(index, index, &envelope, &mut Vec::new()).unwrap();
     }
     let keys = state.tenant(TENANT).unwrap().keys();
-    let place = Place::conversation(ConversationId(2));
+    let place = KeyPath::conversation(ConversationId(2));
     let encrypted = tables::Encryptor::default().seal(TENANT, keys, place, &"text").unwrap();
     all.0.insert(format!("encrypted row = {encrypted:x}"));
     all.0.insert(format!("plain row = {:x}", tables::plain(&"text")));

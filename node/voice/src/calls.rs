@@ -19,7 +19,7 @@ use routing::channels::TELEPHONE_LINE;
 use routing::command::{
     Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value,
 };
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
 use runtime::clock::now_ms;
@@ -232,13 +232,13 @@ impl Line {
             }
         }
         let customer = generated_customer_id(CHANNEL, number);
-        let known = Known::Address {
+        let known = ContactUpdate::Address {
             channel: Channel(CHANNEL.to_owned()),
             address: number.to_owned(),
             theirs: true,
         };
         let (news, by) = (vec![(customer.clone(), known)], Principal::Customer(customer.clone()));
-        self.try_to(None, Command::LearnOfCustomers { news, by }).await?;
+        self.try_to(None, Command::UpdateContacts { news, by }).await?;
         Ok(customer)
     }
 

@@ -143,7 +143,7 @@ impl Pages {
             has_erasure |= read
                 .items
                 .iter()
-                .any(|record| matches!(record.item, FeedItem::Forgotten { .. }));
+                .any(|record| matches!(record.item, FeedItem::Erased { .. }));
             events.extend(read.items.into_iter().map(|record| {
                 let (number, at_ms) = (record.number, record.at_ms);
                 let event = self.feed.event(record);

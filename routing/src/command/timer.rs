@@ -27,7 +27,7 @@ pub enum Timer {
     /// The presence lease of a suspect agent ends.
     LeaseEnd { agent: AgentId },
     /// Idempotency windows not used for a day are forgotten.
-    ForgetWindows,
+    ExpireIdempotency,
     /// Step `step` of its queue's relaxations.
     Relaxation { conversation: ConversationId, step: u8 },
     /// Ring `ring` opens for it.
@@ -48,7 +48,7 @@ pub enum Timer {
     /// A quarter hour of the KPIs ends.
     QuarterHour,
     /// A queue has room for those who want in.
-    LetIn { queue: QueueId },
+    AdmitDeferred { queue: QueueId },
     /// The oldest unsent message of a conversation fails.
     DeliveryDeadline { conversation: ConversationId },
 }

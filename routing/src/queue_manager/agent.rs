@@ -8,7 +8,7 @@ use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Millis};
 use crate::limits::CHANNELS_MAX;
 use crate::settings::AgentSettings;
-use crate::view::{NoRoom, Pace, Presence, Speeds};
+use crate::view::{HandleTimes, NoCapacity, Pace, Presence};
 
 /// Presence without its words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl From<&Presence> for PresenceKind {
 
 /// Conversations that an agent holds or is about to hold, by the profile's channels.
 #[derive(Debug, Default)]
-pub(super) struct Holding {
+pub(super) struct AgentLoad {
     /// By position of the channel in the profile, with one more slot for the channels that it does not list.
     pub(super) by_channel: [u16; CHANNELS_MAX + 1],
     /// Of channels that the settings no longer name.
@@ -59,7 +59,7 @@ pub(super) struct Holding {
     pub(super) paced: u32,
 }
 
-impl Holding {
+impl AgentLoad {
     pub(super) fn conversations(&self) -> u32 {
         let known = self.by_channel.iter().map(|&count| u32::from(count));
         known.sum::<u32>().saturating_add(self.others)
@@ -73,14 +73,14 @@ pub(super) struct Agent {
     pub(super) profile: u32,
     pub(super) presence: PresenceKind,
     /// As the state says.
-    pub(super) held: Holding,
+    pub(super) held: AgentLoad,
     /// Offered by decisions that are on their way.
-    pub(super) reserved: Holding,
+    pub(super) reserved: AgentLoad,
     pub(super) idle_since_ms: Millis,
     /// Since `today_since_ms`.
     pub(super) handled_today: u32,
     pub(super) today_since_ms: Millis,
-    pub(super) speeds: Arc<Speeds>,
+    pub(super) speeds: Arc<HandleTimes>,
     /// An offer to them was refused, and nothing has been heard since.
     pub(super) resting: bool,
     /// When the last picture came, on the queue manager's count of events.
@@ -113,25 +113,25 @@ impl Agent {
     }
 
     /// [`Supply::no_room`], with what is reserved counted.
-    pub(super) fn no_room(&self, profile: &Profile, slot: usize) -> Option<NoRoom> {
+    pub(super) fn no_room(&self, profile: &Profile, slot: usize) -> Option<NoCapacity> {
         let shape = &profile.channels()[slot];
         if self.count(slot) >= shape.concurrent_max {
-            return Some(NoRoom::ChannelFull);
+            return Some(NoCapacity::ChannelFull);
         }
         if self.used_like(shape).saturating_add(shape.cost) > profile.pool_of(shape) {
             return Some(match shape.interruptible {
-                true => NoRoom::InterruptibleFull,
-                false => NoRoom::TotalFull,
+                true => NoCapacity::InterruptibleFull,
+                false => NoCapacity::TotalFull,
             });
         }
         let mut held = (0..profile.channels().len()).filter(|&other| self.count(other) > 0);
         let lasting = held.clone().any(|other| !profile.channels()[other].interruptible);
         let busy = lasting || self.held.others > 0 || self.reserved.others > 0;
         if shape.exclusive && busy {
-            return Some(NoRoom::ExclusiveNeedsAll);
+            return Some(NoCapacity::ExclusiveNeedsAll);
         }
         held.any(|other| profile.channels()[other].exclusive)
-            .then_some(NoRoom::ExclusiveHeld)
+            .then_some(NoCapacity::ExclusiveHeld)
     }
 
     /// What [`Self::room`] and [`Self::paced_until_ms`] should be.

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use pathfinding::kuhn_munkres::kuhn_munkres;
 use pathfinding::matrix::Matrix;
 
-use super::best::{Best, Rank};
+use super::best::{Rank, TopCandidates};
 use super::choice::Choice;
 use super::hashing::IdMap;
 use super::index::{Index, SharedChannel};
@@ -50,7 +50,7 @@ struct Row {
 
 /// Room at an agent.
 #[derive(Debug)]
-struct Room<'a> {
+struct AgentCapacity<'a> {
     agent: u32,
     /// The first row that names them.
     row: &'a Row,
@@ -171,7 +171,7 @@ impl Index {
             if self.queues[self.queue_of_class[class as usize] as usize].at_once > 1 {
                 break;
             }
-            let mut best = Best::of(wanted);
+            let mut best = TopCandidates::of(wanted);
             self.best_agents(class, &mut best);
             let Some(&(_, slot)) = self.classes[class].order.first() else {
                 break;
@@ -252,7 +252,7 @@ impl Index {
         for row in rows {
             for &Rank { agent, .. } in &row.best {
                 let at = *room_of.entry(agent).or_insert_with(|| {
-                    rooms.push(Room {
+                    rooms.push(AgentCapacity {
                         agent,
                         row,
                         named: 0,

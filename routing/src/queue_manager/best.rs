@@ -75,12 +75,12 @@ impl Rank {
 
 /// The best few, best first.
 #[derive(Debug)]
-pub(super) struct Best {
+pub(super) struct TopCandidates {
     ranks: Vec<Rank>,
     wanted: usize,
 }
 
-impl Best {
+impl TopCandidates {
     pub(super) fn of(wanted: usize) -> Self {
         Self {
             ranks: Vec::with_capacity(wanted + 1),
@@ -121,7 +121,7 @@ impl Best {
 
 impl Index {
     /// The best agents that are free for a class, looking at the heads of its pools' sets only.
-    pub(super) fn best_agents(&self, class: u32, best: &mut Best) {
+    pub(super) fn best_agents(&self, class: u32, best: &mut TopCandidates) {
         let class = &self.classes[class];
         let spec = &self.specs[class.key.spec];
         if let Some(only) = class.key.only {
@@ -172,7 +172,7 @@ impl Index {
     }
 
     /// By what is the same for all agents of a pool, then the longest idle.
-    fn by_idle(&self, class: &Class, spec: &Spec, best: &mut Best, part: impl Fn(u32) -> u64) {
+    fn by_idle(&self, class: &Class, spec: &Spec, best: &mut TopCandidates, part: impl Fn(u32) -> u64) {
         let mut last = (u64::MAX, Millis::MAX);
         spec.row.iter_both(&self.free_pools).for_each(|pool| {
             // Most pools are passed over by this, and nothing else of them is fetched from memory.
@@ -198,7 +198,7 @@ impl Index {
         });
     }
 
-    fn by_load(&self, class: &Class, spec: &Spec, best: &mut Best) {
+    fn by_load(&self, class: &Class, spec: &Spec, best: &mut TopCandidates) {
         for pool in spec.row.iter_both(&self.free_pools) {
             let pool = &self.pools[pool];
             let whole = self.profiles[pool.profile].total();
@@ -225,7 +225,7 @@ impl Index {
         }
     }
 
-    fn by_today(&self, class: &Class, spec: &Spec, best: &mut Best) {
+    fn by_today(&self, class: &Class, spec: &Spec, best: &mut TopCandidates) {
         for pool in spec.row.iter_both(&self.free_pools) {
             for &(today, idle_since_ms, id, agent) in self.pools[pool].by_today.iter().flatten() {
                 if !class.excludes(id)
@@ -243,7 +243,7 @@ impl Index {
         }
     }
 
-    fn by_slowdown(&self, class: &Class, spec: &Spec, queue: &Queue, best: &mut Best) {
+    fn by_slowdown(&self, class: &Class, spec: &Spec, queue: &Queue, best: &mut TopCandidates) {
         let unobserved = slowdown::unobserved(queue.handle_ms);
         for pool in spec.row.iter_both(&self.free_pools) {
             let Some(all) = &self.pools[pool].by_slowdown else {
@@ -269,7 +269,7 @@ impl Index {
         }
     }
 
-    fn by_turn(&self, class: &Class, spec: &Spec, last_turn: Option<AgentId>, best: &mut Best) {
+    fn by_turn(&self, class: &Class, spec: &Spec, last_turn: Option<AgentId>, best: &mut TopCandidates) {
         for pool in spec.row.iter_both(&self.free_pools) {
             let Some(ids) = &self.pools[pool].by_id else { continue };
             // After the last turn, then from the first again.

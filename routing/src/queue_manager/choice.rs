@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::best::{self, Best, Rank};
+use super::best::{self, Rank, TopCandidates};
 use super::bits::Members;
 use super::cross;
 use super::index::{Index, Queue, SharedChannel};
 use super::order;
 use super::slab::NONE;
 use super::wait_estimate::quantiles_of;
-use super::waiting::{Class, Remembered, Waiting};
+use super::waiting::{Class, RecordedEstimate, Waiting};
 use crate::command::Explanation;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::EXPLAINED_CANDIDATES;
@@ -56,7 +56,7 @@ impl Index {
                 return None;
             };
             let at_once = self.queues[self.queue_of_class[class as usize] as usize].at_once;
-            let mut best = Best::of(at_once.max(if explained { EXPLAINED_CANDIDATES } else { 1 }));
+            let mut best = TopCandidates::of(at_once.max(if explained { EXPLAINED_CANDIDATES } else { 1 }));
             self.best_agents(class, &mut best);
             if !best.ranks().is_empty() {
                 return self.take(class, &best, explained, now_ms);
@@ -86,7 +86,7 @@ impl Index {
     }
 
     /// Reserves the head of the class, and room for it at each to whom it is offered.
-    fn take(&mut self, handle: u32, best: &Best, explained: bool, now_ms: Millis) -> Option<Choice> {
+    fn take(&mut self, handle: u32, best: &TopCandidates, explained: bool, now_ms: Millis) -> Option<Choice> {
         let class = &self.classes[handle];
         let spec = &self.specs[class.key.spec];
         let queue_handle = spec.key.queue as usize;
@@ -138,7 +138,7 @@ impl Index {
                 .collect(),
             tie_break: self.words(waiting, best.first(), class, queue),
             estimate: match waiting.remembered {
-                Remembered::New => Some(quantiles_of(queue.answer_ms)),
+                RecordedEstimate::New => Some(quantiles_of(queue.answer_ms)),
                 other => other.estimate(),
             },
             ..Explanation::default()

@@ -4,7 +4,7 @@
 //! - Weighted: stride scheduling (C. A. Waldspurger, W. E. Weihl, "Stride scheduling: deterministic proportional-share resource
 //!   management", MIT/LCS/TM-528, 1995). A queue's pass grows by 1/weight with each conversation served, and the least pass goes
 //!   first. A queue that had nobody to serve begins at the pass of the last one served, so that it does not save up its share.
-//!   The state notes the same passes ([`crate::view::Turns`]), and a new leader's queue manager goes on from them.
+//!   The state notes the same passes ([`crate::view::RotationState`]), and a new leader's queue manager goes on from them.
 //! - Fixed queue ratio: I. Gurvich, W. Whitt, "Queue-and-idleness-ratio controls in many-server service systems", Mathematics of
 //!   Operations Research 34(2), 2009. The queue i of greatest Qᵢ − pᵢ ΣQ, of all queues of the tenant, among those that somebody
 //!   is free for; Qᵢ counts what may be offered now.
@@ -18,7 +18,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::index::{Index, Queue};
-use super::order::{OrderKey, Place};
+use super::order::{OrderInput, OrderKey};
 use crate::ids::Millis;
 use crate::settings::{CrossQueue, RoutingSettings};
 use crate::view::{QueueRates, stride};
@@ -38,7 +38,7 @@ pub(super) struct Totals {
 
 /// How strongly the first of a queue asks to be served: the greater `gain / per` first.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Claim {
+pub(super) struct QueueClaim {
     expedited: bool,
     gain: i128,
     /// Above 0.
@@ -46,7 +46,7 @@ pub(super) struct Claim {
     across: OrderKey,
 }
 
-impl Claim {
+impl QueueClaim {
     /// Whether this one goes before the other.
     pub(super) fn is_before(&self, other: &Self) -> bool {
         if self.expedited || other.expedited || (self.gain, self.per) == (other.gain, other.per) {
@@ -100,7 +100,7 @@ impl Index {
     }
 
     /// The claim of a queue whose first stands at `place`.
-    pub(super) fn claim(&self, queue: &Queue, place: &Place, totals: &Totals, now_ms: Millis) -> Claim {
+    pub(super) fn claim(&self, queue: &Queue, place: &OrderInput, totals: &Totals, now_ms: Millis) -> QueueClaim {
         let (gain, per) = match self.routing.cross_queue {
             CrossQueue::PriorityThenAge => (0, 1),
             CrossQueue::StrictRank => (-i128::from(queue.terms.rank), 1),
@@ -123,7 +123,7 @@ impl Index {
                 (derivative, i128::from(handle_ms.clamp(1, SPAN_MAX_MS)))
             }
         };
-        Claim {
+        QueueClaim {
             expedited: place.expedited,
             gain,
             per,
@@ -169,7 +169,7 @@ impl Index {
 }
 
 /// The less, the longer it has waited; earlier commands first.
-fn age(place: &Place) -> i128 {
+fn age(place: &OrderInput) -> i128 {
     i128::from(place.since_ms) << 64 | i128::from(place.arrival)
 }
 

@@ -1,29 +1,29 @@
 //! Weighted random choice, reproducible from the log.
 //!
-//! The seed is the conversation's id and the number of its offers so far; from it follow [`Numbers`].
+//! The seed is the conversation's id and the number of its offers so far; from it follow [`SplitMix64`].
 //! Candidates stand in the order of their ids, each as wide as its weight; the number drawn, uniform below the sum of weights (by rejection, so without bias), points at one of them.
 //! So the draw depends on who may have the conversation and on nothing that only one queue manager knows. What follows the first
 //! is drawn from those left.
 //!
 //! Cost: O(pools × log² agents) for each one drawn: agents of a profile have the same weight, so a pool's sum is its count.
 
-use super::best::{Best, Rank};
+use super::best::{Rank, TopCandidates};
 use super::index::{Index, Queue};
 use super::ranked::Ranked;
 use super::waiting::{Class, Spec};
 use crate::ids::{AgentId, ConversationId};
-use crate::numbers::Numbers;
+use crate::numbers::SplitMix64;
 
-fn seeded(conversation: ConversationId, offers: u32) -> Numbers {
+fn seeded(conversation: ConversationId, offers: u32) -> SplitMix64 {
     let mut seed = 0;
     for part in [conversation.0 as u64, (conversation.0 >> 64) as u64, offers.into()] {
-        seed = Numbers::new(seed ^ part).draw();
+        seed = SplitMix64::new(seed ^ part).draw();
     }
-    Numbers::new(seed)
+    SplitMix64::new(seed)
 }
 
 /// Free agents of one weight, and which of them are still in question.
-struct Part<'a> {
+struct WeightGroup<'a> {
     agents: &'a Ranked<(AgentId, u32)>,
     weight: u64,
     from: usize,
@@ -32,7 +32,7 @@ struct Part<'a> {
 
 /// Who may be drawn: all in the parts but those who are gone, who are in them too.
 struct Urn<'a> {
-    parts: Vec<Part<'a>>,
+    parts: Vec<WeightGroup<'a>>,
     gone: Vec<(AgentId, u64)>,
 }
 
@@ -82,14 +82,14 @@ impl Urn<'_> {
 
 impl Index {
     /// Draws as many as are wanted for the conversation in `slot`.
-    pub(super) fn by_draw(&self, class: &Class, spec: &Spec, queue: &Queue, slot: u32, best: &mut Best) {
+    pub(super) fn by_draw(&self, class: &Class, spec: &Spec, queue: &Queue, slot: u32, best: &mut TopCandidates) {
         let weight_in = |profile: u32| {
             let membership = self.profiles[profile].membership(queue.id);
             u64::from(membership.map_or(1, |membership| membership.weight.max(1)))
         };
         let parts = spec.row.iter_both(&self.free_pools).filter_map(|pool| {
             let pool = &self.pools[pool];
-            Some(Part {
+            Some(WeightGroup {
                 agents: pool.ranked.as_ref()?,
                 weight: weight_in(pool.profile),
                 from: 0,
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn every_number_points_at_whom_it_should() {
         let (one, three, five) = (set((0..700).step_by(2)), set([3, 5, 9, 801]), set([1, 1_000]));
-        let part = |agents, weight| Part {
+        let part = |agents, weight| WeightGroup {
             agents,
             weight,
             from: 0,
@@ -169,7 +169,7 @@ mod tests {
         let (light, heavy) = (set([1, 2]), set([3]));
         let mut drawn = [0_u32; 4];
         for conversation in 0..8_000 {
-            let part = |agents, weight| Part {
+            let part = |agents, weight| WeightGroup {
                 agents,
                 weight,
                 from: 0,

@@ -1,10 +1,10 @@
 //! Why, and why not. Counts go by profile, not by agent, so that every decision can afford its explanation.
 
 use super::agent::PresenceKind;
-use super::index::{Fails, Index};
+use super::index::{Index, Mismatch};
 use super::timers::Timers;
 use super::waiting::{Class, Spec};
-use super::{AgentWhyNot, Failed, NextStep, WhyNot};
+use super::{AgentEligibility, FailedPredicate, NextStep, WaitDiagnosis};
 use crate::command::Timer;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::{REQUIREMENTS_MAX, SELECTORS_MAX};
@@ -61,11 +61,11 @@ impl Index {
             counts.considered += profile.agents;
             counts.presence += profile.agents - profile.available;
             match relation.fails {
-                Fails::Ring => counts.ring += profile.available,
-                Fails::Selector(at) => counts.selectors[usize::from(at).min(SELECTORS_MAX - 1)] += profile.available,
-                Fails::Skill(at) => counts.skills[usize::from(at).min(REQUIREMENTS_MAX - 1)] += profile.available,
-                Fails::Channel => counts.channel += profile.available,
-                Fails::Nothing => {
+                Mismatch::Ring => counts.ring += profile.available,
+                Mismatch::Selector(at) => counts.selectors[usize::from(at).min(SELECTORS_MAX - 1)] += profile.available,
+                Mismatch::Skill(at) => counts.skills[usize::from(at).min(REQUIREMENTS_MAX - 1)] += profile.available,
+                Mismatch::Channel => counts.channel += profile.available,
+                Mismatch::Nothing => {
                     let free = self.pools[relation.pool].by_idle.len() as u32;
                     counts.capacity += profile.available - free;
                     counts.eligible += free;
@@ -96,7 +96,7 @@ impl Index {
         agent: Option<AgentId>,
         now_ms: Millis,
         timers: &Timers,
-    ) -> Option<WhyNot> {
+    ) -> Option<WaitDiagnosis> {
         let &slot = self.waiting_of.get(&conversation)?;
         let waiting = &self.waiting[slot];
         let class = &self.classes[waiting.class];
@@ -109,7 +109,7 @@ impl Index {
             (waiting.resting, "refused"),
             (waiting.for_opening, "closed"),
         ];
-        Some(WhyNot {
+        Some(WaitDiagnosis {
             conversation,
             queue: queue.id,
             policy_version: self.policy_version,
@@ -123,9 +123,9 @@ impl Index {
             removed: counts.removed(spec),
             agent: agent.map(|id| {
                 let reasons = self.reasons(class, spec, id);
-                let mut failed: Vec<String> = reasons.iter().map(Failed::code).collect();
+                let mut failed: Vec<String> = reasons.iter().map(FailedPredicate::code).collect();
                 failed.dedup();
-                AgentWhyNot {
+                AgentEligibility {
                     agent: id,
                     failed,
                     reasons,
@@ -183,9 +183,9 @@ impl Index {
     }
 
     /// The same as [`Self::failed`], with values.
-    fn reasons(&self, class: &Class, spec: &Spec, id: AgentId) -> Vec<Failed> {
+    fn reasons(&self, class: &Class, spec: &Spec, id: AgentId) -> Vec<FailedPredicate> {
         let Some(&handle) = self.agent_of.get(&id) else {
-            return vec![Failed::Unknown];
+            return vec![FailedPredicate::Unknown];
         };
         let agent = &self.agents[handle];
         let profile = &self.profiles[agent.profile];
@@ -194,24 +194,24 @@ impl Index {
         let mut failed = Vec::new();
         if agent.presence != PresenceKind::Available {
             let is = agent.presence.word();
-            failed.push(Failed::Presence { is });
+            failed.push(FailedPredicate::Presence { is });
         }
         if class.key.only != Some(id) {
             match profile.membership(queue).map(|membership| membership.tier) {
-                None => failed.push(Failed::Queue { queue }),
-                Some(ring) if !self.rings_of(spec).serve(ring) => failed.push(Failed::Ring { ring }),
+                None => failed.push(FailedPredicate::Queue { queue }),
+                Some(ring) if !self.rings_of(spec).serve(ring) => failed.push(FailedPredicate::Ring { ring }),
                 Some(_) => {}
             }
             let attributes = &agent.settings.attributes;
             for selector in spec.key.selectors.iter().filter(|selector| !selector.holds(attributes)) {
-                failed.push(Failed::Attribute {
+                failed.push(FailedPredicate::Attribute {
                     attribute: selector.attribute.clone(),
                 });
             }
             for wanted in spec.key.required.iter() {
                 let has = agent.settings.skills.get(&wanted.skill).copied().unwrap_or(0);
                 if has < wanted.level {
-                    failed.push(Failed::Skill {
+                    failed.push(FailedPredicate::Skill {
                         skill: wanted.skill.0.clone(),
                         needs: wanted.level,
                         has,
@@ -220,10 +220,10 @@ impl Index {
             }
         }
         match profile.channel(&spec.key.channel) {
-            None => failed.push(Failed::Channel { channel: channel() }),
+            None => failed.push(FailedPredicate::Channel { channel: channel() }),
             Some(slot) => {
                 if let Some(why) = agent.no_room(profile, slot) {
-                    failed.push(Failed::Room {
+                    failed.push(FailedPredicate::Capacity {
                         why,
                         channel: channel(),
                         held: agent.count(slot),
@@ -231,18 +231,18 @@ impl Index {
                     });
                 }
                 if let Some(until_ms) = agent.paced_until_ms().filter(|_| class.key.only != Some(id)) {
-                    failed.push(Failed::Pace { until_ms });
+                    failed.push(FailedPredicate::Pace { until_ms });
                 }
                 if agent.resting {
-                    failed.push(Failed::Resting);
+                    failed.push(FailedPredicate::Backoff);
                 }
             }
         }
         if class.excludes(id) {
-            failed.push(Failed::Excluded);
+            failed.push(FailedPredicate::Excluded);
         }
         if let Some(agent) = class.key.only.filter(|only| *only != id) {
-            failed.push(Failed::Preference { agent });
+            failed.push(FailedPredicate::Preference { agent });
         }
         failed
     }

@@ -4,17 +4,17 @@ use super::agent::{Agent, PresenceKind};
 use super::bits::BitSet;
 use super::index::Index;
 use super::profile::Profile;
-use super::{AgentFigures, QueueFigures};
+use super::{AgentMetrics, QueueMetrics};
 use crate::limits::PRIORITY_MAX;
 
 impl Index {
-    pub(super) fn figures(&self) -> Vec<QueueFigures> {
-        let mut figures: Vec<QueueFigures> = (self.queues.iter())
-            .map(|queue| QueueFigures {
+    pub(super) fn figures(&self) -> Vec<QueueMetrics> {
+        let mut figures: Vec<QueueMetrics> = (self.queues.iter())
+            .map(|queue| QueueMetrics {
                 queue: queue.id,
                 depth: [0; PRIORITY_MAX as usize + 1],
                 oldest_since_ms: None,
-                agents: AgentFigures::default(),
+                agents: AgentMetrics::default(),
                 slots: 0,
                 free_slots: 0,
                 eligible_free_slots: 0,

@@ -10,9 +10,9 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::bits::{BitSet, Members};
-use super::cross::{Claim, Totals};
+use super::cross::{QueueClaim, Totals};
 use super::index::Index;
-use super::order::Standing;
+use super::order::QueueRank;
 use super::slab::NONE;
 use crate::ids::Millis;
 use crate::settings::CrossQueue;
@@ -23,25 +23,25 @@ const COMMON: u32 = 0;
 const DROPS: u32 = 8;
 
 #[derive(Debug, Default)]
-struct Line {
-    classes: BinaryHeap<Reverse<(Standing, u32)>>,
+struct ClassLine {
+    classes: BinaryHeap<Reverse<(QueueRank, u32)>>,
     /// The top of the heap as it was last looked at.
-    first: Option<(Standing, u32)>,
+    first: Option<(QueueRank, u32)>,
     /// Of the first, while the line is in the ranking.
-    claim: Option<Claim>,
+    claim: Option<QueueClaim>,
 }
 
 /// A line in the ranking.
 #[derive(Clone, Copy, Debug)]
-struct Front {
+struct RankedLine {
     line: u32,
     /// While this pool has somebody free, the line's first has. [`NONE`]: it takes a closer look.
     pool: u32,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Firsts {
-    lines: Vec<Line>,
+pub(super) struct QueueHeads {
+    lines: Vec<ClassLine>,
     /// Lines that have been stood in.
     used: BitSet,
     /// Classes that stand in their line with the head that they have now.
@@ -51,7 +51,7 @@ pub(super) struct Firsts {
     /// Lines that have a first and no claim yet.
     unranked: Vec<u32>,
     /// The strongest claim last.
-    ranking: Vec<Front>,
+    ranking: Vec<RankedLine>,
     /// Pools that lines of the ranking have relied on.
     relied_on: BitSet,
     /// One of those has run empty, or a line takes a closer look: the ranking has to be gone through.
@@ -62,7 +62,7 @@ pub(super) struct Firsts {
     changed: Vec<u32>,
 }
 
-impl Firsts {
+impl QueueHeads {
     /// The class has another head.
     pub(super) fn moved(&mut self, class: u32) {
         self.lined_up.remove(class);
@@ -106,7 +106,7 @@ impl Firsts {
         self.lines[line as usize].first.map_or(NONE, |(_, class)| class)
     }
 
-    fn put_first(&mut self, handle: u32, first: Option<(Standing, u32)>) {
+    fn put_first(&mut self, handle: u32, first: Option<(QueueRank, u32)>) {
         let line = &mut self.lines[handle as usize];
         if std::mem::replace(&mut line.first, first) == first {
             return;
@@ -121,7 +121,7 @@ impl Firsts {
         }
     }
 
-    fn rank(&mut self, front: Front, claim: Claim) {
+    fn rank(&mut self, front: RankedLine, claim: QueueClaim) {
         let at = self.ranking.partition_point(|other| {
             let other = self.lines[other.line as usize].claim.as_ref();
             other.is_some_and(|other| claim.is_before(other))
@@ -131,7 +131,7 @@ impl Firsts {
         self.rely_on(front);
     }
 
-    fn rely_on(&mut self, front: Front) {
+    fn rely_on(&mut self, front: RankedLine) {
         match front.pool {
             NONE => self.in_doubt = true,
             pool => self.relied_on.insert(pool),
@@ -170,7 +170,7 @@ impl Index {
         if std::mem::replace(&mut self.firsts.current, true) {
             return;
         }
-        self.firsts.lines.resize_with(self.queues.len() + 1, Line::default);
+        self.firsts.lines.resize_with(self.queues.len() + 1, ClassLine::default);
         self.firsts.totals = self.totals();
         for word in 0..self.nonempty.word_count() {
             let Members { bits, base } = self.hopeful(word);
@@ -196,7 +196,7 @@ impl Index {
         }
     }
 
-    fn standing(&self, class: u32, now_ms: Millis) -> Standing {
+    fn standing(&self, class: u32, now_ms: Millis) -> QueueRank {
         self.heads[class as usize].standing(self.order_of(class), now_ms)
     }
 
@@ -215,7 +215,7 @@ impl Index {
     }
 
     /// Drops what no longer holds from the top of a line.
-    fn first_in_line(&mut self, line: u32, now_ms: Millis) -> Option<(Standing, u32)> {
+    fn first_in_line(&mut self, line: u32, now_ms: Millis) -> Option<(QueueRank, u32)> {
         let mut dropped = 0;
         loop {
             if dropped == DROPS {
@@ -285,7 +285,7 @@ impl Index {
         strongest.map(|(_, line)| line)
     }
 
-    fn claim_of(&self, line: u32, totals: &Totals, now_ms: Millis) -> Option<Claim> {
+    fn claim_of(&self, line: u32, totals: &Totals, now_ms: Millis) -> Option<QueueClaim> {
         let class = self.firsts.class(line);
         let (_, slot) = self.classes[class].order.first()?;
         let queue = &self.queues[self.queue_of_class[class as usize] as usize];
@@ -293,8 +293,8 @@ impl Index {
     }
 
     /// `None` when nobody is free for the first of a queue apart.
-    fn front(&self, line: u32) -> Option<Front> {
-        let without_pool = Front { line, pool: NONE };
+    fn front(&self, line: u32) -> Option<RankedLine> {
+        let without_pool = RankedLine { line, pool: NONE };
         if line == COMMON {
             return Some(without_pool);
         }
@@ -305,7 +305,7 @@ impl Index {
         }
         let mut pools = spec.row.iter_both(&self.free_pools);
         if class.key.excluded.is_empty() {
-            return pools.next().map(|pool| Front { line, pool });
+            return pools.next().map(|pool| RankedLine { line, pool });
         }
         let mut free = pools.flat_map(|pool| &self.pools[pool].by_idle);
         free.any(|(_, id, _)| !class.excludes(*id)).then_some(without_pool)

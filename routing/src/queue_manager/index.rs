@@ -21,20 +21,20 @@ use std::sync::Arc;
 use super::agent::Agent;
 use super::bits::BitSet;
 use super::choice::Choice;
-use super::firsts::Firsts;
+use super::firsts::QueueHeads;
 use super::hashing::IdMap;
 use super::lanes::Lanes;
 use super::order::{self, OrderKey};
-use super::overtaking::Coming;
+use super::overtaking::RecentArrivals;
 use super::pool::{Pool, Unions};
 use super::profile::{Profile, ProfileKey};
 use super::sharing;
 use super::slab::Slab;
-use super::waiting::{Class, ClassKey, KeptEstimates, Spec, SpecKey, Waiting};
+use super::waiting::{Class, ClassKey, Spec, SpecKey, StoredEstimates, Waiting};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::limits::PARALLEL_OFFERS_MAX;
 use crate::settings::{AssignmentMethod, CrossQueueTerms, Order, QueueSettings, Rings, RoutingSettings, ShareRule};
-use crate::view::{QueueRates, QueueView, Turns};
+use crate::view::{QueueRates, QueueView, RotationState};
 
 /// A queue, as matching sees it.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ pub(super) struct Queue {
     /// Mean time until an offer was accepted, as this queue manager saw it.
     pub(super) answer_ms: u64,
     /// What estimates of the wait are made of.
-    pub(super) coming: Coming,
+    pub(super) coming: RecentArrivals,
     /// The same, by age.
     pub(super) lanes: Lanes,
     pub(super) settings: Arc<QueueSettings>,
@@ -98,7 +98,7 @@ pub(super) struct Index {
     /// When what was last heard of agents happened.
     pub(super) heard_ms: Millis,
     /// Of conversations that wait no longer, but may again after an offer that came to nothing.
-    pub(super) estimates: KeptEstimates,
+    pub(super) estimates: StoredEstimates,
     pub(super) waiting_of: IdMap<ConversationId, u32>,
     pub(super) specs: Slab<Spec>,
     pub(super) spec_of: BTreeMap<SpecKey, u32>,
@@ -156,7 +156,7 @@ pub(super) struct Index {
     /// Classes found so since `reach` was computed.
     pub(super) misses: u32,
     /// The first classes, while decisions are made.
-    pub(super) firsts: Firsts,
+    pub(super) firsts: QueueHeads,
     /// For computing `reach` anew, while decisions are made.
     pub(super) unions: Unions,
 }
@@ -187,7 +187,7 @@ impl Index {
             open: true,
             rates: QueueRates::default(),
             answer_ms: 0,
-            coming: Coming::default(),
+            coming: RecentArrivals::default(),
             lanes: Lanes::default(),
             settings: Arc::new(QueueSettings::named("")),
             profiles: BTreeSet::new(),
@@ -238,7 +238,7 @@ impl Index {
     }
 
     /// What choices before this queue manager's own left behind.
-    pub(super) fn put_turns(&mut self, turns: &Turns) {
+    pub(super) fn put_turns(&mut self, turns: &RotationState) {
         self.pass = turns.pass;
         for (&id, &pass) in &turns.passes {
             let queue = self.queue(id);
@@ -428,20 +428,20 @@ pub(super) struct Relation {
     pub(super) profile: u32,
     /// The profile's pool for the spec's channel.
     pub(super) pool: u32,
-    pub(super) fails: Fails,
+    pub(super) fails: Mismatch,
     /// Sum of the levels in the skills asked for, required and preferred.
     pub(super) score: u32,
 }
 
 impl Relation {
     pub(super) fn compatible(&self) -> bool {
-        self.fails == Fails::Nothing
+        self.fails == Mismatch::Nothing
     }
 }
 
 /// The first predicate of a spec that a profile fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fails {
+pub(super) enum Mismatch {
     Nothing,
     /// Their ring is not open.
     Ring,

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use super::order::{OrderKey, Place};
+use super::order::{OrderInput, OrderKey};
 use crate::ids::Millis;
 use crate::limits::PRIORITIES;
 use crate::settings::Order;
@@ -25,11 +25,11 @@ pub(super) struct Lanes {
 }
 
 impl Lanes {
-    pub(super) fn insert(&mut self, place: &Place) {
+    pub(super) fn insert(&mut self, place: &OrderInput) {
         self.lane(place).insert((place.since_ms, place.arrival));
     }
 
-    pub(super) fn remove(&mut self, place: &Place) {
+    pub(super) fn remove(&mut self, place: &OrderInput) {
         self.lane(place).remove((place.since_ms, place.arrival));
     }
 
@@ -45,12 +45,12 @@ impl Lanes {
     }
 
     /// How many go before this place, now.
-    pub(super) fn ahead(&self, order: &Order, place: &Place, now_ms: Millis) -> u64 {
-        let standing = |place: &Place| OrderKey::within(order, place).standing(order, now_ms);
+    pub(super) fn ahead(&self, order: &Order, place: &OrderInput, now_ms: Millis) -> u64 {
+        let standing = |place: &OrderInput| OrderKey::within(order, place).standing(order, now_ms);
         let mine = standing(place);
-        let before = |(lane, of): (&Lane, Place)| {
+        let before = |(lane, of): (&Lane, OrderInput)| {
             lane.prefix(|&(since_ms, arrival)| {
-                standing(&Place {
+                standing(&OrderInput {
                     since_ms,
                     arrival,
                     ..of
@@ -60,7 +60,7 @@ impl Lanes {
         self.all().map(before).sum()
     }
 
-    fn lane(&mut self, place: &Place) -> &mut Lane {
+    fn lane(&mut self, place: &OrderInput) -> &mut Lane {
         match place.expedited {
             true => &mut self.expedited,
             false => &mut self.by_priority[usize::from(place.priority).min(PRIORITIES - 1)],
@@ -68,8 +68,8 @@ impl Lanes {
     }
 
     /// Each with what its entries have in common.
-    fn all(&self) -> impl Iterator<Item = (&Lane, Place)> {
-        let place = |expedited, priority| Place {
+    fn all(&self) -> impl Iterator<Item = (&Lane, OrderInput)> {
+        let place = |expedited, priority| OrderInput {
             expedited,
             priority,
             since_ms: 0,
@@ -178,7 +178,7 @@ mod tests {
             let mut lanes = Lanes::default();
             let mut all = Vec::new();
             for ((expedited, priority, since_ms), arrival) in coming.into_iter().zip(0..) {
-                let place = Place { expedited, priority, since_ms, arrival };
+                let place = OrderInput { expedited, priority, since_ms, arrival };
                 lanes.insert(&place);
                 all.push(place);
             }
@@ -192,7 +192,7 @@ mod tests {
             prop_assert_eq!(lanes.len(), all.len() as u64);
             prop_assert_eq!(lanes.oldest_since_ms(), all.iter().map(|place| place.since_ms).min());
             let now_ms = 1_200;
-            let standing = |place: &Place| OrderKey::within(&order, place).standing(&order, now_ms);
+            let standing = |place: &OrderInput| OrderKey::within(&order, place).standing(&order, now_ms);
             for place in all.iter().step_by(37) {
                 let scanned = all.iter().filter(|other| standing(other) < standing(place)).count() as u64;
                 prop_assert_eq!(lanes.ahead(&order, place, now_ms), scanned);

@@ -12,7 +12,7 @@ use crate::settings::{Order, QueueSettings};
 
 /// What of a conversation decides its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct OrderInput {
     pub(super) expedited: bool,
     pub(super) priority: u8,
     pub(super) since_ms: Millis,
@@ -39,7 +39,7 @@ impl OrderKey {
     };
 
     /// The place in a class of a queue of this order, targets [resolved].
-    pub(super) fn within(order: &Order, place: &Place) -> Self {
+    pub(super) fn within(order: &Order, place: &OrderInput) -> Self {
         let below = u64::from(PRIORITY_MAX.saturating_sub(place.priority));
         let rank = match order {
             _ if place.expedited => 0,
@@ -71,12 +71,12 @@ impl OrderKey {
     }
 
     /// The place among the heads of several queues that one agent serves, whatever their orders: expedited, priority, age.
-    pub(super) fn across(place: &Place) -> Self {
+    pub(super) fn across(place: &OrderInput) -> Self {
         Self::within(&Order::StrictPriority, place)
     }
 
     /// The place in the whole queue, now.
-    pub(super) fn standing(self, order: &Order, now_ms: Millis) -> Standing {
+    pub(super) fn standing(self, order: &Order, now_ms: Millis) -> QueueRank {
         let rank = match order {
             Order::AccumulatingPriority { rates } if self.rank != 0 => {
                 // Its classes' keys are those of strict priority.
@@ -87,7 +87,7 @@ impl OrderKey {
             }
             _ => u128::from(self.rank),
         };
-        Standing {
+        QueueRank {
             rank,
             since_ms: self.since_ms,
             arrival: self.arrival,
@@ -97,7 +97,7 @@ impl OrderKey {
 
 /// A place in the whole queue at one moment: the smaller goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Standing {
+pub(super) struct QueueRank {
     rank: u128,
     since_ms: Millis,
     arrival: u64,
@@ -140,8 +140,8 @@ pub(super) fn words(order: &Order) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn place(expedited: bool, priority: u8, since_ms: u64, arrival: u64) -> Place {
-        Place {
+    fn place(expedited: bool, priority: u8, since_ms: u64, arrival: u64) -> OrderInput {
+        OrderInput {
             expedited,
             priority,
             since_ms,
@@ -149,7 +149,7 @@ mod tests {
         }
     }
 
-    fn sorted(order: &Order, mut places: Vec<Place>) -> Vec<u64> {
+    fn sorted(order: &Order, mut places: Vec<OrderInput>) -> Vec<u64> {
         places.sort_by_key(|p| OrderKey::within(order, p));
         places.iter().map(|p| p.arrival).collect()
     }
@@ -187,7 +187,7 @@ mod tests {
         let mut rates = [1; PRIORITIES];
         rates[9] = 3;
         let order = Order::AccumulatingPriority { rates };
-        let standing = |p: Place, now_ms| OrderKey::within(&order, &p).standing(&order, now_ms);
+        let standing = |p: OrderInput, now_ms| OrderKey::within(&order, &p).standing(&order, now_ms);
         let (low, high) = (place(false, 2, 1_000, 1), place(false, 9, 1_200, 2));
         // 3 × (now − 1200) exceeds now − 1000 from 1300 on; ties go to the older.
         assert!(standing(low, 1_299) < standing(high, 1_299));

@@ -3,7 +3,7 @@
 //! Arrivals are counted by priority over the last [`WINDOW_MS`] to [`2 × WINDOW_MS`](WINDOW_MS). This is known to one queue manager
 //! alone: estimates follow from it, decisions never do.
 
-use super::order::{OrderKey, Place};
+use super::order::{OrderInput, OrderKey};
 use crate::ids::Millis;
 use crate::limits::{PRIORITIES, PRIORITY_MAX};
 use crate::settings::Order;
@@ -14,13 +14,13 @@ const PARTS: u64 = 4;
 
 /// Newcomers of one queue by priority.
 #[derive(Debug, Default)]
-pub(super) struct Coming {
+pub(super) struct RecentArrivals {
     since_ms: Millis,
     now: [u32; PRIORITIES],
     before: [u32; PRIORITIES],
 }
 
-impl Coming {
+impl RecentArrivals {
     pub(super) fn add(&mut self, priority: u8, now_ms: Millis) {
         let lasted_ms = now_ms.saturating_sub(self.since_ms);
         if lasted_ms >= WINDOW_MS {
@@ -39,17 +39,17 @@ impl Coming {
 
     /// Mean time between two newcomers who will go before somebody at `place`, should that one wait for `wait_ms` from now; 0: there
     /// are none.
-    pub(super) fn overtaken_ms(&self, order: &Order, place: &Place, wait_ms: u64, now_ms: Millis) -> u64 {
+    pub(super) fn overtaken_ms(&self, order: &Order, place: &OrderInput, wait_ms: u64, now_ms: Millis) -> u64 {
         let lasted_ms = now_ms.saturating_sub(self.since_ms);
         if place.expedited || lasted_ms >= 2 * WINDOW_MS {
             return 0;
         }
         let then_ms = now_ms.saturating_add(wait_ms);
-        let standing = |place: &Place| OrderKey::within(order, place).standing(order, then_ms);
+        let standing = |place: &OrderInput| OrderKey::within(order, place).standing(order, then_ms);
         let mine = standing(place);
         let before = |priority: u8, part: u64| {
             let since_ms = now_ms.saturating_add(wait_ms / PARTS * part);
-            let newcomer = Place {
+            let newcomer = OrderInput {
                 expedited: false,
                 priority,
                 since_ms,
@@ -81,8 +81,8 @@ impl Coming {
 mod tests {
     use super::*;
 
-    fn place(priority: u8, since_ms: Millis) -> Place {
-        Place {
+    fn place(priority: u8, since_ms: Millis) -> OrderInput {
+        OrderInput {
             expedited: false,
             priority,
             since_ms,
@@ -92,12 +92,12 @@ mod tests {
 
     #[test]
     fn only_those_count_who_go_before() {
-        let mut coming = Coming::default();
+        let mut coming = RecentArrivals::default();
         for n in 0..60 {
             coming.add(9, n * 10_000);
             coming.add(2, n * 10_000);
         }
-        let between = |order: &Order, place: &Place, wait_ms| coming.overtaken_ms(order, place, wait_ms, 600_000);
+        let between = |order: &Order, place: &OrderInput, wait_ms| coming.overtaken_ms(order, place, wait_ms, 600_000);
         let near = |ms: u64| assert!(ms.abs_diff(10_000) < 500, "{ms}");
         near(between(&Order::StrictPriority, &place(5, 500_000), 1_000_000));
         assert_eq!(between(&Order::StrictPriority, &place(9, 500_000), 1_000_000), 0);

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::hashing::IdMap;
 use super::index::SharedChannel;
 use super::slab::Slab;
-use super::{DecisionId, Settled};
+use super::{DecisionId, DecisionOutcome};
 use crate::command::Timer;
 use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::rejection::Rejection;
@@ -41,7 +41,7 @@ impl PendingOffer {
 
 /// A decision that is on its way.
 #[derive(Clone, Debug)]
-pub(super) enum Pending {
+pub(super) enum PendingDecision {
     Offer(PendingOffer),
     Fire(Timer),
     /// The queue's handle, and the ring.
@@ -50,7 +50,7 @@ pub(super) enum Pending {
 
 /// Who rests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Resting {
+pub(super) enum BackoffTarget {
     Conversation(ConversationId),
     Agent(AgentId),
 }
@@ -58,15 +58,15 @@ pub(super) enum Resting {
 #[derive(Debug, Default)]
 pub(super) struct PendingDecisions {
     last: u64,
-    all: Slab<Pending>,
+    all: Slab<PendingDecision>,
     handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
     /// Seen to be applied; given back before the next decision, when the whole entry has been observed.
     landed: Vec<DecisionId>,
     /// A barrier ends them: known to be applied, or not known at all.
     unsure: BTreeSet<DecisionId>,
-    rests: BTreeMap<Resting, (u32, Millis)>,
-    rest_ends: BTreeSet<(Millis, Resting)>,
+    rests: BTreeMap<BackoffTarget, (u32, Millis)>,
+    rest_ends: BTreeSet<(Millis, BackoffTarget)>,
 }
 
 impl PendingDecisions {
@@ -75,8 +75,8 @@ impl PendingDecisions {
         DecisionId(self.last)
     }
 
-    pub(super) fn add(&mut self, id: DecisionId, pending: Pending) {
-        if let Pending::Offer(offer) = &pending {
+    pub(super) fn add(&mut self, id: DecisionId, pending: PendingDecision) {
+        if let PendingDecision::Offer(offer) = &pending {
             self.offers.insert(offer.conversation, id);
         }
         self.handle_of.insert(id, self.all.insert(pending));
@@ -89,7 +89,9 @@ impl PendingDecisions {
     /// Channels of the offers to an agent.
     pub(super) fn channels_of(&self, agent: AgentId) -> impl Iterator<Item = (&Channel, bool)> {
         self.all.iter().filter_map(move |(_, pending)| match pending {
-            Pending::Offer(offer) if offer.agents().any(|other| other == agent) => Some((&*offer.channel, offer.paced)),
+            PendingDecision::Offer(offer) if offer.agents().any(|other| other == agent) => {
+                Some((&*offer.channel, offer.paced))
+            }
             _ => None,
         })
     }
@@ -98,7 +100,7 @@ impl PendingDecisions {
     pub(super) fn hear(&mut self, conversation: ConversationId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(&handle) = self.handle_of.get(id)
-            && let Pending::Offer(offer) = &mut self.all[handle]
+            && let PendingDecision::Offer(offer) = &mut self.all[handle]
         {
             offer.heard = true;
         }
@@ -107,7 +109,7 @@ impl PendingDecisions {
     /// Something that concerns every conversation of a queue was heard.
     pub(super) fn hear_all(&mut self) {
         for pending in self.all.values_mut() {
-            if let Pending::Offer(offer) = pending {
+            if let PendingDecision::Offer(offer) = pending {
                 offer.heard = true;
             }
         }
@@ -117,7 +119,7 @@ impl PendingDecisions {
     /// one entry.
     pub(super) fn land(&mut self, conversation: ConversationId, agent: AgentId) {
         if let Some(id) = self.offers.get(&conversation)
-            && let Some(Pending::Offer(offer)) = self.get(*id)
+            && let Some(PendingDecision::Offer(offer)) = self.get(*id)
             && offer.agents().any(|other| other == agent)
         {
             self.landed.push(*id);
@@ -132,14 +134,14 @@ impl PendingDecisions {
         std::mem::take(&mut self.unsure).into_iter().collect()
     }
 
-    pub(super) fn get(&self, id: DecisionId) -> Option<&Pending> {
+    pub(super) fn get(&self, id: DecisionId) -> Option<&PendingDecision> {
         self.handle_of.get(&id).map(|&handle| &self.all[handle])
     }
 
     /// Ends a decision.
-    pub(super) fn remove(&mut self, id: DecisionId) -> Option<Pending> {
+    pub(super) fn remove(&mut self, id: DecisionId) -> Option<PendingDecision> {
         let pending = self.all.remove(self.handle_of.remove(&id)?)?;
-        if let Pending::Offer(offer) = &pending {
+        if let PendingDecision::Offer(offer) = &pending {
             self.offers.remove(&offer.conversation);
         }
         self.unsure.remove(&id);
@@ -153,7 +155,7 @@ impl PendingDecisions {
     }
 
     /// From when an offer was refused until something is heard of who rests, or the rest ends.
-    pub(super) fn rest(&mut self, who: Resting, now_ms: Millis) {
+    pub(super) fn rest(&mut self, who: BackoffTarget, now_ms: Millis) {
         let (count, until_ms) = self.rests.get(&who).copied().unwrap_or((0, 0));
         self.rest_ends.remove(&(until_ms, who));
         let until_ms = now_ms.saturating_add(REST_MS << count.min(8));
@@ -162,14 +164,14 @@ impl PendingDecisions {
     }
 
     /// Something was heard.
-    pub(super) fn rouse(&mut self, who: Resting) {
+    pub(super) fn rouse(&mut self, who: BackoffTarget) {
         if let Some((_, until_ms)) = self.rests.remove(&who) {
             self.rest_ends.remove(&(until_ms, who));
         }
     }
 
     /// The next whose rest has ended. The count of refusals in a row goes on.
-    pub(super) fn take_rested(&mut self, now_ms: Millis) -> Option<Resting> {
+    pub(super) fn take_rested(&mut self, now_ms: Millis) -> Option<BackoffTarget> {
         let &(until_ms, who) = self.rest_ends.first().filter(|(until_ms, _)| *until_ms <= now_ms)?;
         self.rest_ends.remove(&(until_ms, who));
         Some(who)
@@ -182,15 +184,15 @@ impl PendingDecisions {
 
 /// Who has to rest after an offer came to nothing; nobody: it may be tried again at once, with somebody else or later. `unheard`
 /// are those of its agents of whom nothing was heard since.
-pub(super) fn rests_after(offer: &PendingOffer, unheard: &[AgentId], result: &Settled) -> Vec<Resting> {
-    let conversation = Resting::Conversation(offer.conversation);
+pub(super) fn rests_after(offer: &PendingOffer, unheard: &[AgentId], result: &DecisionOutcome) -> Vec<BackoffTarget> {
+    let conversation = BackoffTarget::Conversation(offer.conversation);
     match result {
         // The log is full: a moment's rest.
-        Settled::NotProposed => vec![conversation],
-        Settled::Rejected(
+        DecisionOutcome::NotProposed => vec![conversation],
+        DecisionOutcome::Rejected(
             Rejection::NoCapacity { .. } | Rejection::WrongPresence { .. } | Rejection::UnknownAgent(_),
-        ) => unheard.iter().copied().map(Resting::Agent).collect(),
-        Settled::Rejected(_) if !offer.heard && unheard.len() == 1 + offer.others.len() => vec![conversation],
-        Settled::Rejected(_) | Settled::Applied | Settled::Unknown => Vec::new(),
+        ) => unheard.iter().copied().map(BackoffTarget::Agent).collect(),
+        DecisionOutcome::Rejected(_) if !offer.heard && unheard.len() == 1 + offer.others.len() => vec![conversation],
+        DecisionOutcome::Rejected(_) | DecisionOutcome::Applied | DecisionOutcome::Unknown => Vec::new(),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::index::{Fails, Relation};
+use super::index::{Mismatch, Relation};
 use super::slab::NONE;
 use super::waiting::SpecKey;
 use crate::command::Value;
@@ -129,11 +129,11 @@ impl Profile {
             .iter()
             .position(|selector| !selector.holds(&self.key.attributes));
         let fails = match (lacking, slot) {
-            _ if !in_ring => Fails::Ring,
-            _ if failed.is_some() => Fails::Selector(failed.unwrap_or(0) as u8),
-            (Some(at), _) => Fails::Skill(at as u8),
-            (None, None) => Fails::Channel,
-            (None, Some(_)) => Fails::Nothing,
+            _ if !in_ring => Mismatch::Ring,
+            _ if failed.is_some() => Mismatch::Selector(failed.unwrap_or(0) as u8),
+            (Some(at), _) => Mismatch::Skill(at as u8),
+            (None, None) => Mismatch::Channel,
+            (None, Some(_)) => Mismatch::Nothing,
         };
         let asked = spec.required.iter().chain(spec.preferred.iter());
         Relation {

@@ -20,7 +20,7 @@ type RingKey = (u32, u8);
 
 /// What is known of a ring beyond the pictures.
 #[derive(Clone, Copy, Debug, Default)]
-struct Known {
+struct RingState {
     /// Since when it is shared.
     since_ms: Option<Millis>,
     proposed: Option<(DecisionId, bool)>,
@@ -40,7 +40,7 @@ pub(super) struct Share {
 /// Which rings should be shared, and when to look again.
 #[derive(Debug, Default)]
 pub(super) struct Sharing {
-    rings: BTreeMap<RingKey, Known>,
+    rings: BTreeMap<RingKey, RingState>,
     wakes: BTreeSet<(Millis, u32)>,
     wake_of: BTreeMap<u32, Millis>,
 }

@@ -2,12 +2,12 @@
 //!
 //! An agent who has k at once and takes h(k) for each spends k × h(k) of waiting customers' time on them; one more adds
 //! (k + 1) × h(k + 1) − k × h(k). Whoever adds least is chosen. h is what was observed of this agent at each level
-//! ([`Speeds`]); a level that was not observed counts as the nearest observed one below it, else above. Of an agent of whom
+//! ([`HandleTimes`]); a level that was not observed counts as the nearest observed one below it, else above. Of an agent of whom
 //! nothing is known every further conversation counts with the queue's mean handling time, so that among such agents the one
 //! with fewest is chosen, and they stand neither before nor behind all others.
 
 use crate::ids::Millis;
-use crate::view::{SPEED_LEVELS, Speeds};
+use crate::view::{HandleTimes, SPEED_LEVELS};
 
 /// Slowdowns may be negative (observations vary); keys are not: this is no slowdown.
 const ZERO: u64 = 1 << 62;
@@ -31,7 +31,7 @@ impl Slowdown {
         held: 0,
     };
 
-    pub(super) fn of(speeds: &Speeds, held: u32) -> Self {
+    pub(super) fn of(speeds: &HandleTimes, held: u32) -> Self {
         let time = |level: u32| match handle_ms(speeds, level) {
             Some(ms) => Some(i128::from(level) * i128::from(ms)),
             None => (level == 0).then_some(0),
@@ -63,7 +63,7 @@ fn key(added_ms: i128) -> u64 {
     (added_ms.clamp(-bound, bound) + i128::from(ZERO)) as u64
 }
 
-fn handle_ms(speeds: &Speeds, level: u32) -> Option<Millis> {
+fn handle_ms(speeds: &HandleTimes, level: u32) -> Option<Millis> {
     let at = usize::try_from(level.checked_sub(1)?).map_or(SPEED_LEVELS, |at| at + 1);
     let (lower, higher) = speeds.handle_ms.split_at(at.min(SPEED_LEVELS));
     let observed = |ms: &&Millis| **ms > 0;
@@ -75,13 +75,13 @@ fn handle_ms(speeds: &Speeds, level: u32) -> Option<Millis> {
 mod tests {
     use super::*;
 
-    fn speeds(handle_ms: &[u64]) -> Speeds {
-        let mut speeds = Speeds::default();
+    fn speeds(handle_ms: &[u64]) -> HandleTimes {
+        let mut speeds = HandleTimes::default();
         speeds.handle_ms[..handle_ms.len()].copy_from_slice(handle_ms);
         speeds
     }
 
-    fn added(speeds: &Speeds, held: u32) -> i64 {
+    fn added(speeds: &HandleTimes, held: u32) -> i64 {
         added_ms(Slowdown::of(speeds, held).part)
     }
 
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn who_is_not_known_counts_with_the_queues_time() {
-        let unknown = Slowdown::of(&Speeds::default(), 3);
+        let unknown = Slowdown::of(&HandleTimes::default(), 3);
         assert!(!unknown.observed && unknown.held == 3);
         assert_eq!(added_ms(unobserved(250)), 250);
         assert!(unobserved(u64::MAX) > unobserved(1) && added(&speeds(&[u64::MAX]), 5) > 0);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::agent::{Agent, Holding, PresenceKind};
+use super::agent::{Agent, AgentLoad, PresenceKind};
 use super::bits::Members;
 use super::index::Index;
 use super::pool::{FreeKey, Pool};
@@ -183,8 +183,8 @@ impl Index {
             settings: Arc::clone(&supply.settings),
             profile,
             presence: PresenceKind::Offline,
-            held: Holding::default(),
-            reserved: Holding::default(),
+            held: AgentLoad::default(),
+            reserved: AgentLoad::default(),
             idle_since_ms: 0,
             handled_today: 0,
             today_since_ms: 0,

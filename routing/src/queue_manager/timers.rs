@@ -23,13 +23,13 @@ struct Entry {
 pub(super) struct Timers {
     entries: BTreeMap<Timer, Entry>,
     /// Those that are not proposed.
-    ready: BTreeSet<Turn>,
+    ready: BTreeSet<FiringOrder>,
 }
 
 /// When a deadline is proposed. Of several at once the hours come first: what they open or close decides what the others mean.
-type Turn = (Millis, bool, Timer);
+type FiringOrder = (Millis, bool, Timer);
 
-fn turn(at_ms: Millis, timer: Timer) -> Turn {
+fn turn(at_ms: Millis, timer: Timer) -> FiringOrder {
     (at_ms, !matches!(timer, Timer::CalendarEdge { .. }), timer)
 }
 

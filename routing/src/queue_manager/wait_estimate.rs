@@ -25,10 +25,10 @@
 use super::agent::PresenceKind;
 use super::figures;
 use super::index::Index;
-use super::order::Place;
+use super::order::OrderInput;
 use super::profile::Profile;
 use super::timers::Timers;
-use super::waiting::{Remembered, Spec, SpecKey};
+use super::waiting::{RecordedEstimate, Spec, SpecKey};
 use crate::command::{Timer, WaitEstimate};
 use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::limits::{self, PRIORITY_MAX};
@@ -55,7 +55,7 @@ const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
 
 /// What the wait of one place follows from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Facts {
+pub(super) struct EstimateInput {
     /// Before it, for the same agents.
     pub(super) ahead: u64,
     /// Slots that serve it, in thousandths: a slot that serves other queues too counts in part.
@@ -73,7 +73,7 @@ pub(super) struct Facts {
 }
 
 /// `None`: nobody is there, or nothing has been observed.
-pub(super) fn wait(facts: &Facts) -> Option<WaitEstimate> {
+pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     if facts.slots_milli == 0 {
         return None;
     }
@@ -97,7 +97,7 @@ pub(super) fn wait(facts: &Facts) -> Option<WaitEstimate> {
 }
 
 /// Mean and variance of the stage in the middle of `block` stages from the one with `from` ahead.
-fn stage(facts: &Facts, from: u64, block: u64) -> (u128, u128) {
+fn stage(facts: &EstimateInput, from: u64, block: u64) -> (u128, u128) {
     let per_ms = |times: u128, ms: u128| (times << RATE_BITS).checked_div(ms).unwrap_or(0);
     let served = per_ms(facts.slots_milli.into(), 1_000 * u128::from(facts.handle_ms));
     // Twice the number ahead, so that the middle of a block is whole.
@@ -159,7 +159,7 @@ fn quantiles(mean: u128, variance: u128) -> WaitEstimate {
 
 /// Who serves a demand.
 #[derive(Default)]
-struct Staff {
+struct Staffing {
     /// In thousandths, of agents whose pace allows more.
     slots_milli: u64,
     free: u64,
@@ -225,7 +225,7 @@ impl Index {
             None => self.serving_newcomers(queue, self.queues[queue as usize].rings),
         };
         let staff = self.staff(queue, &served, &[]);
-        let place = Place {
+        let place = OrderInput {
             expedited: false,
             priority: PRIORITY_MAX / 2 + 1,
             since_ms: now_ms,
@@ -256,16 +256,16 @@ impl Index {
     }
 
     /// What the wait of a newcomer until an offer follows from, nobody overtaking.
-    pub(super) fn facts_for_newcomer(&self, handle: u32, rings: Rings) -> Facts {
+    pub(super) fn facts_for_newcomer(&self, handle: u32, rings: Rings) -> EstimateInput {
         let staff = self.staff(handle, &self.serving_newcomers(handle, rings), &[]);
         let queue = &self.queues[handle as usize];
-        Facts {
+        EstimateInput {
             ahead: queue.lanes.len(),
             slots_milli: staff.slots_milli,
             free: staff.free,
             handle_ms: queue.rates.handle_ms,
             patience_ms: queue.rates.patience_ms,
-            ..Facts::default()
+            ..EstimateInput::default()
         }
     }
 
@@ -282,9 +282,16 @@ impl Index {
         queue.profiles.iter().filter_map(roomiest).collect()
     }
 
-    fn wait_for(&self, handle: u32, place: &Place, ahead: u64, staff: &Staff, now_ms: Millis) -> Option<WaitEstimate> {
+    fn wait_for(
+        &self,
+        handle: u32,
+        place: &OrderInput,
+        ahead: u64,
+        staff: &Staffing,
+        now_ms: Millis,
+    ) -> Option<WaitEstimate> {
         let queue = &self.queues[handle as usize];
-        let mut facts = Facts {
+        let mut facts = EstimateInput {
             ahead,
             slots_milli: staff.slots_milli,
             free: staff.free,
@@ -319,18 +326,18 @@ impl Index {
         let slot = profile.channel(&spec.key.channel)?;
         let queue = &self.queues[spec.key.queue as usize];
         (agent.presence == PresenceKind::Available).then_some(())?;
-        wait(&Facts {
+        wait(&EstimateInput {
             slots_milli: 1_000 * u64::from(figures::slots_of(profile, slot)),
             free: u64::from(agent.has_room(slot)),
             handle_ms: queue.rates.handle_ms,
             answer_ms: queue.answer_ms,
-            ..Facts::default()
+            ..EstimateInput::default()
         })
     }
 
     /// Of the available agents of these profiles, each with a channel's position.
-    fn staff(&self, queue: u32, served: &[(u32, usize)], without: &[AgentId]) -> Staff {
-        let mut staff = Staff::default();
+    fn staff(&self, queue: u32, served: &[(u32, usize)], without: &[AgentId]) -> Staffing {
+        let mut staff = Staffing::default();
         for &(handle, slot) in served {
             let profile = &self.profiles[handle];
             let gone = without
@@ -406,7 +413,7 @@ impl Index {
         (ahead * rivals).div_ceil(all.max(1))
     }
 
-    pub(super) fn remember(&mut self, conversation: ConversationId, remembered: Remembered) {
+    pub(super) fn remember(&mut self, conversation: ConversationId, remembered: RecordedEstimate) {
         if let Some(&slot) = self.waiting_of.get(&conversation) {
             self.waiting[slot].remembered = remembered;
         }
@@ -431,9 +438,9 @@ impl Index {
             let Some(&slot) = self.waiting_of.get(&conversation) else {
                 continue;
             };
-            if self.waiting[slot].remembered == Remembered::New {
+            if self.waiting[slot].remembered == RecordedEstimate::New {
                 let estimate = explained.then(|| self.estimate_slot(slot, now_ms, timers)).flatten();
-                self.waiting[slot].remembered = Remembered::from(estimate);
+                self.waiting[slot].remembered = RecordedEstimate::from(estimate);
             }
         }
     }
@@ -449,13 +456,13 @@ pub(super) fn quantiles_of(mean_ms: u64) -> WaitEstimate {
 mod tests {
     use super::*;
 
-    fn facts(ahead: u64, slots: u64, handle_ms: u64, patience_ms: u64) -> Facts {
-        Facts {
+    fn facts(ahead: u64, slots: u64, handle_ms: u64, patience_ms: u64) -> EstimateInput {
+        EstimateInput {
             ahead,
             slots_milli: slots * 1_000,
             handle_ms,
             patience_ms,
-            ..Facts::default()
+            ..EstimateInput::default()
         }
     }
 
@@ -501,7 +508,7 @@ mod tests {
     fn nothing_is_said_of_what_nobody_serves_or_knows_and_free_slots_mean_now() {
         assert_eq!(wait(&facts(3, 0, 60_000, 0)), None);
         assert_eq!(wait(&facts(3, 2, 0, 0)), None);
-        let free = Facts {
+        let free = EstimateInput {
             free: 4,
             ..facts(3, 5, 0, 0)
         };
@@ -511,7 +518,7 @@ mod tests {
     #[test]
     fn who_goes_before_makes_each_stage_a_busy_period() {
         // µ = 1/10 s, λ = 1/20 s: 20 s in the mean.
-        let overtaken = Facts {
+        let overtaken = EstimateInput {
             overtaken_ms: 20_000,
             ..facts(0, 6, 60_000, 0)
         };
@@ -519,7 +526,7 @@ mod tests {
         near((mean >> STAGE_BITS) as u64, 20_000, 1);
         near((variance / mean) as u64 >> STAGE_BITS, 60_000, 2);
         // More than can be served: long, and not for ever.
-        let flooded = Facts {
+        let flooded = EstimateInput {
             overtaken_ms: 1,
             ..overtaken
         };
@@ -537,12 +544,12 @@ mod tests {
 
     #[test]
     fn what_is_largest_does_not_overflow() {
-        let most = Facts {
+        let most = EstimateInput {
             ahead: limits::CONVERSATIONS_MAX as u64,
             slots_milli: 1,
             handle_ms: limits::DURATION_MAX_MS,
             patience_ms: limits::DURATION_MAX_MS,
-            ..Facts::default()
+            ..EstimateInput::default()
         };
         let long = wait(&most).expect("observed");
         assert!(long.p90_ms >= long.p50_ms && long.p50_ms > limits::DURATION_MAX_MS);

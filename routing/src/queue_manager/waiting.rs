@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::bits::BitSet;
 use super::hashing::IdMap;
 use super::index::{Index, Relation, SharedChannel};
-use super::order::{self, OrderKey, Place};
+use super::order::{self, OrderInput, OrderKey};
 use super::slab::NONE;
 use crate::command::WaitEstimate;
 use crate::ids::{AgentId, ConversationId, Millis};
@@ -39,12 +39,12 @@ pub(super) struct Waiting {
     /// An offer of it was refused, and nothing has been heard since.
     pub(super) resting: bool,
     /// What was estimated when it began to wait.
-    pub(super) remembered: Remembered,
+    pub(super) remembered: RecordedEstimate,
 }
 
 /// An estimate that is kept to be measured by. Kept small: there may be a million.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Remembered {
+pub(super) enum RecordedEstimate {
     /// It began to wait before this queue manager did, or nothing could be said.
     #[default]
     Nothing,
@@ -56,7 +56,7 @@ pub(super) enum Remembered {
     },
 }
 
-impl From<Option<WaitEstimate>> for Remembered {
+impl From<Option<WaitEstimate>> for RecordedEstimate {
     fn from(estimate: Option<WaitEstimate>) -> Self {
         let short = |ms: u64| u32::try_from(ms).unwrap_or(u32::MAX);
         estimate.map_or(Self::Nothing, |estimate| Self::Estimate {
@@ -66,7 +66,7 @@ impl From<Option<WaitEstimate>> for Remembered {
     }
 }
 
-impl Remembered {
+impl RecordedEstimate {
     pub(super) fn estimate(self) -> Option<WaitEstimate> {
         match self {
             Self::Nothing => None,
@@ -80,18 +80,18 @@ impl Remembered {
 }
 
 /// What was estimated, in which queue, and since when it is offered.
-type Kept = (Remembered, u32, Millis);
+type StoredEstimate = (RecordedEstimate, u32, Millis);
 
 /// Estimates of conversations that are offered, at most [`ESTIMATES_KEPT`], the oldest making room.
 #[derive(Debug, Default)]
-pub(super) struct KeptEstimates {
-    by_conversation: IdMap<ConversationId, (u64, Kept)>,
+pub(super) struct StoredEstimates {
+    by_conversation: IdMap<ConversationId, (u64, StoredEstimate)>,
     in_order: VecDeque<(u64, ConversationId)>,
     last: u64,
 }
 
-impl KeptEstimates {
-    fn keep(&mut self, conversation: ConversationId, kept: Kept) {
+impl StoredEstimates {
+    fn keep(&mut self, conversation: ConversationId, kept: StoredEstimate) {
         self.last += 1;
         self.by_conversation.insert(conversation, (self.last, kept));
         self.in_order.push_back((self.last, conversation));
@@ -107,14 +107,14 @@ impl KeptEstimates {
     }
 
     /// It waits again, or (for what it is forgotten) will not.
-    pub(super) fn take(&mut self, conversation: ConversationId) -> Option<Kept> {
+    pub(super) fn take(&mut self, conversation: ConversationId) -> Option<StoredEstimate> {
         self.by_conversation.remove(&conversation).map(|(_, kept)| kept)
     }
 }
 
 impl Waiting {
-    pub(super) fn place(&self) -> Place {
-        Place {
+    pub(super) fn place(&self) -> OrderInput {
+        OrderInput {
             expedited: self.expedited,
             priority: self.priority,
             since_ms: self.since_ms,
@@ -206,7 +206,7 @@ impl Index {
                     not_awaited: NONE,
                     proposed: false,
                     resting: false,
-                    remembered: kept.map_or(Remembered::New, |(remembered, ..)| remembered),
+                    remembered: kept.map_or(RecordedEstimate::New, |(remembered, ..)| remembered),
                 });
                 self.waiting_of.insert(demand.conversation, slot);
                 slot

@@ -160,7 +160,7 @@ sums! {
 
 /// All of one row.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Figures {
+pub struct Metrics {
     /// Of the quarter hour in which the customers began to wait.
     pub visits: Visits,
     /// Of the quarter hour in which it was done.
@@ -179,7 +179,7 @@ pub struct Figures {
     pub resolutions: Histogram,
 }
 
-impl Figures {
+impl Metrics {
     /// All of another row.
     pub fn add(&mut self, other: &Self) {
         self.visits.add(&other.visits);

@@ -1,6 +1,6 @@
 //! The formulas of the KPIs, as exact ratios.
 
-use super::Figures;
+use super::Metrics;
 
 /// One millisecond of undivided attention, in the units of [`super::Work::attention`].
 pub const ATTENTION_ONE: u64 = 1 << 16;
@@ -37,7 +37,7 @@ impl Ratio {
     }
 }
 
-impl Figures {
+impl Metrics {
     /// Offered: arrived here or moved here, and neither moved on nor put off.
     pub fn offered(&self) -> u64 {
         let v = &self.visits;
@@ -234,7 +234,7 @@ mod tests {
     /// The example of the requirements: of a hundred, 70 answered in time, 20 late, 10 abandoned in time.
     #[test]
     fn the_four_service_levels_side_by_side() {
-        let figures = Figures {
+        let figures = Metrics {
             visits: Visits {
                 arrived: 100,
                 answered: 90,
@@ -243,7 +243,7 @@ mod tests {
                 abandoned_within: 10,
                 ..Visits::default()
             },
-            ..Figures::default()
+            ..Metrics::default()
         };
         let shown = [
             figures.service_level_answered(),
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn nothing_is_not_zero() {
-        let nothing = Figures::default();
+        let nothing = Metrics::default();
         assert_eq!(nothing.service_level().per_mille(), None);
         assert_eq!(nothing.average_speed_of_answer_ms().mean(), None);
         assert_eq!(jain_index([]).per_mille(), None);
@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn short_abandons_can_be_left_out() {
-        let mut figures = Figures::default();
+        let mut figures = Metrics::default();
         figures.visits.arrived = 20;
         figures.visits.abandoned = 5;
         figures.visits.short_abandoned = 2;

@@ -2,7 +2,7 @@
 
 use super::outcome::{End, Sink};
 use super::visit::Visit;
-use super::workload::Act;
+use super::workload::StepAction;
 use super::{World, close};
 use crate::command::{Author, Command, Schedule, ScheduleUntil};
 use crate::event::CloseOutcome;
@@ -19,22 +19,22 @@ impl World {
         let conversation = id;
         let agent = Author::Agent { agent: by, epoch };
         let commands = match act {
-            Act::Pauses => vec![Command::Pause {
+            StepAction::Pauses => vec![Command::Pause {
                 conversation,
                 agent: by,
                 epoch,
             }],
-            Act::GoesOn => vec![Command::Resume {
+            StepAction::Resumes => vec![Command::Resume {
                 conversation,
                 by: Author::System,
             }],
-            Act::Transfers(target) => vec![Command::Transfer {
+            StepAction::Transfers(target) => vec![Command::Transfer {
                 conversation,
                 by,
                 epoch,
                 target,
             }],
-            Act::PutOff { for_ms, keep_age } => {
+            StepAction::Snoozes { for_ms, keep_age } => {
                 let at_ms = now_ms.saturating_add(for_ms.max(1));
                 let until = ScheduleUntil::At { at_ms };
                 vec![Command::Schedule {
@@ -43,7 +43,7 @@ impl World {
                     schedule: Schedule { until, keep_age },
                 }]
             }
-            Act::Joins { agent, role } => vec![
+            StepAction::Joins { agent, role } => vec![
                 Command::Invite {
                     conversation,
                     by,
@@ -57,15 +57,15 @@ impl World {
                     accept: true,
                 },
             ],
-            Act::Leaves { agent } => vec![Command::LeaveConversation { conversation, agent }],
-            Act::HandsOver { agent } => vec![Command::CompleteTransfer {
+            StepAction::Leaves { agent } => vec![Command::LeaveConversation { conversation, agent }],
+            StepAction::HandsOver { agent } => vec![Command::CompleteTransfer {
                 conversation,
                 by,
                 epoch,
                 to: agent,
             }],
-            Act::Closes => vec![close(id, agent)],
-            Act::Reopens => vec![Command::Reopen {
+            StepAction::Closes => vec![close(id, agent)],
+            StepAction::Reopens => vec![Command::Reopen {
                 conversation,
                 by: Author::Customer,
             }],
@@ -78,7 +78,7 @@ impl World {
         {
             let (after_ms, planned) = visit
                 .next_step()
-                .unwrap_or((0, super::Planned::EndsService { agent: by, epoch }));
+                .unwrap_or((0, super::PlannedAction::EndsService { agent: by, epoch }));
             self.intend(after_ms, id, planned);
         }
     }
@@ -91,7 +91,7 @@ impl World {
             sink.ended(&visit.clone().outcome(now_ms, End::Closed(outcome)));
         }
         let reopens = visit.arrival.story.get(visit.step);
-        if reopens.is_some_and(|step| step.what == Act::Reopens)
+        if reopens.is_some_and(|step| step.what == StepAction::Reopens)
             && let Some((after_ms, planned)) = visit.next_step()
         {
             self.intend(after_ms, id, planned);

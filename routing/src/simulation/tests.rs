@@ -86,12 +86,12 @@ fn arrival(number: u128, takes_ms: u64) -> Arrival {
 }
 
 fn at(at_ms: Millis, arrival: Arrival) -> Input {
-    let what = What::Arrival(Box::new(arrival));
+    let what = InputKind::Arrival(Box::new(arrival));
     Input { at_ms, what }
 }
 
 fn told(at_ms: Millis, command: Command) -> Input {
-    let what = What::Command(Box::new(command));
+    let what = InputKind::Command(Box::new(command));
     Input { at_ms, what }
 }
 

@@ -1,16 +1,16 @@
 //! A conversation while it is open, and what its people will do.
 
 use super::outcome::{End, Outcome};
-use super::workload::{Act, Arrival, Patience};
+use super::workload::{Arrival, Patience, StepAction};
 use crate::ids::{AgentId, ConversationId, Epoch, Millis, QueueId};
 
 /// What somebody will do at a moment that is known already.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Planned {
+pub(super) enum PlannedAction {
     /// The customer has waited long enough.
     Leaves,
     /// The story's step of this number comes; void when something else has begun since.
-    GoesOn { step: usize, begun: u32 },
+    NextStep { step: usize, begun: u32 },
     /// The agent says a word to the customer: without one nobody was answered.
     Greets { agent: AgentId, epoch: Epoch },
     /// The agent is done; void under another epoch.
@@ -112,10 +112,10 @@ impl Visit {
     }
 
     /// The time before the next step begins, or goes on; gives what is left of it. `None`: the story is over.
-    pub(super) fn next_step(&mut self) -> Option<(u64, Planned)> {
+    pub(super) fn next_step(&mut self) -> Option<(u64, PlannedAction)> {
         let step = self.arrival.story.get(self.step)?;
         self.begun += 1;
-        let planned = Planned::GoesOn {
+        let planned = PlannedAction::NextStep {
             step: self.step,
             begun: self.begun,
         };
@@ -123,7 +123,7 @@ impl Visit {
     }
 
     /// Ends the time before a step that is done now.
-    pub(super) fn takes_step(&mut self, at_ms: Millis) -> Option<Act> {
+    pub(super) fn takes_step(&mut self, at_ms: Millis) -> Option<StepAction> {
         let step = self.arrival.story.get(self.step)?;
         self.step += 1;
         self.step_over_ms = 0;

@@ -14,12 +14,12 @@ pub struct Input {
     /// When.
     pub at_ms: Millis,
     /// What.
-    pub what: What,
+    pub what: InputKind,
 }
 
 /// See [`Input`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum InputKind {
     /// A customer comes.
     Arrival(Box<Arrival>),
     /// Anything else that is said to the state at that moment: shifts, settings, overrides. A refusal is counted.
@@ -87,21 +87,21 @@ pub struct Step {
     /// Milliseconds.
     pub after_ms: u64,
     /// What.
-    pub what: Act,
+    pub what: StepAction,
 }
 
 /// See [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Act {
+pub enum StepAction {
     /// It frees its agent's capacity.
     Pauses,
     /// Back to the same agent, if they have room.
-    GoesOn,
+    Resumes,
     /// To a queue, or to an agent first.
     Transfers(TransferTarget),
     /// It waits again after so long.
-    PutOff {
+    Snoozes {
         /// Milliseconds.
         for_ms: u64,
         /// At its old place.
@@ -180,7 +180,7 @@ pub struct Reply {
 pub fn shift(agent: AgentId, from_ms: Millis, until_ms: Millis) -> [Input; 2] {
     let input = |at_ms, command| Input {
         at_ms,
-        what: What::Command(Box::new(command)),
+        what: InputKind::Command(Box::new(command)),
     };
     [
         input(

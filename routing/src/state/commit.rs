@@ -30,7 +30,7 @@ impl Tenant {
         }) {
             self.kept.streams.change(item.agent, |stream| stream.push(item.clone()));
         }
-        let mut pictures = Pictures::default();
+        let mut pictures = ViewEvents::default();
         let (mut let_in, fired) = (self.let_in_timers(), changes.let_in);
         let quarter_hour = self.kept.report.timer();
         report::fold(&mut self.kept, &mut changes, &mut events);
@@ -116,7 +116,7 @@ impl Tenant {
         events
     }
 
-    fn commit_queue(&mut self, id: QueueId, after: Option<Arc<Queue>>, pictures: &mut Pictures) {
+    fn commit_queue(&mut self, id: QueueId, after: Option<Arc<Queue>>, pictures: &mut ViewEvents) {
         let before = self.kept.queues.get(&id).cloned();
         self.index.queue(id, before.as_deref(), after.as_deref());
         match after {
@@ -150,7 +150,7 @@ impl Tenant {
         id: ConversationId,
         mut after: Option<Arc<Conversation>>,
         events: &mut Vec<Event>,
-        pictures: &mut Pictures,
+        pictures: &mut ViewEvents,
     ) {
         if let Some(row) = after.as_mut().and_then(Arc::get_mut) {
             row.shrink(&self.index.needs);
@@ -179,7 +179,7 @@ impl Tenant {
         }
     }
 
-    fn commit_agent(&mut self, id: AgentId, after: Option<Arc<Agent>>, pictures: &mut Pictures) {
+    fn commit_agent(&mut self, id: AgentId, after: Option<Arc<Agent>>, pictures: &mut ViewEvents) {
         let before = match &after {
             Some(row) => self.kept.agents.put(id, row.clone()),
             None => self.kept.agents.remove(&id),
@@ -205,7 +205,7 @@ impl Tenant {
         }
     }
 
-    fn forget_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut Pictures) {
+    fn forget_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut ViewEvents) {
         for key in keys {
             self.kept.windows.remove(key);
         }
@@ -221,14 +221,14 @@ impl Tenant {
 
 /// The queue manager's part of a command's events, in the order that suits it.
 #[derive(Default)]
-struct Pictures {
+struct ViewEvents {
     /// Of queues and the whole tenant, then of conversations, then of agents: as they are committed.
     changed: Vec<Event>,
     ended: Vec<Event>,
     timers: Vec<Event>,
 }
 
-impl Pictures {
+impl ViewEvents {
     fn timers(&mut self, before: &[Due], after: &[Due]) {
         tell_timers(before, after, &mut self.timers);
     }

@@ -11,7 +11,7 @@ use super::platform::resources::Resource;
 use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::rows::queue::Queue;
-use super::rows::tenant::{CalendarRow, Kept, OfferTurn, Rules, Tenant};
+use super::rows::tenant::{CalendarRow, OfferTurn, Rules, Tenant, TenantRows};
 use crate::command::Principal;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::files::Upload;
@@ -23,7 +23,7 @@ use crate::settings::{PolicyVersion, RoutingSettings};
 
 /// The log index and the timestamp of a command.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
+pub(crate) struct LogPosition {
     pub index: u64,
     pub at_ms: Millis,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Changes {
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
     /// Of the KPIs.
     pub quarter_over: bool,
-    /// A queue's [`Timer::LetIn`] was fired.
+    /// A queue's [`Timer::AdmitDeferred`] was fired.
     pub(super) let_in: bool,
     pub(super) name: Option<Arc<str>>,
     pub(super) skills: Option<Arc<BTreeMap<SkillName, String>>>,
@@ -76,8 +76,8 @@ pub(crate) struct Changes {
 
 impl<'a> Draft<'a> {
     /// `room`: empty, for the events.
-    pub(super) fn new(base: &'a Tenant, moment: Moment, by: Option<&'a Principal>, room: Vec<Event>) -> Self {
-        let Moment { index, at_ms } = moment;
+    pub(super) fn new(base: &'a Tenant, moment: LogPosition, by: Option<&'a Principal>, room: Vec<Event>) -> Self {
+        let LogPosition { index, at_ms } = moment;
         let changes = Changes {
             at_ms,
             arrivals: base.kept.arrivals,
@@ -105,7 +105,7 @@ impl<'a> Draft<'a> {
         self.base
     }
 
-    pub(super) fn kept(&self) -> &'a Kept {
+    pub(super) fn kept(&self) -> &'a TenantRows {
         &self.base.kept
     }
 

@@ -43,15 +43,15 @@ struct Answer {
     number: u64,
     /// Since the first of all; wraps around.
     after_ms: Millis,
-    conversation: Whose,
+    conversation: ConversationRef,
     seq: Option<Seq>,
     epoch: Option<Epoch>,
     /// The fingerprint of the command that used the number.
-    planned: Planned,
+    planned: CommandFingerprint,
 }
 
 #[derive(Serialize, Deserialize)]
-enum Whose {
+enum ConversationRef {
     First,
     Other(Option<ConversationId>),
 }
@@ -59,16 +59,16 @@ enum Whose {
 /// A window as it stands in snapshots.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Unpacked {
-    answers: Vec<(u64, Receipt, Planned)>,
+    answers: Vec<(u64, Receipt, CommandFingerprint)>,
     floor: Option<u64>,
     last_used_ms: Millis,
 }
 
 /// All that whoever gave a command said, in short: a retry says the same, another command does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Planned(u32);
+pub(crate) struct CommandFingerprint(u32);
 
-impl Planned {
+impl CommandFingerprint {
     pub(crate) fn of(command: &Command) -> Self {
         let hash = match command {
             // The usual command: nothing of it is copied.
@@ -147,7 +147,11 @@ fn as_written(calendar: &mut Calendar) {
 
 impl Window {
     /// The first answer, if the number has had one. Refused when nobody can say any more, and when it was given to something else.
-    pub(crate) fn answer(&self, number: u64, planned: impl FnOnce() -> Planned) -> Result<Option<Receipt>, Rejection> {
+    pub(crate) fn answer(
+        &self,
+        number: u64,
+        planned: impl FnOnce() -> CommandFingerprint,
+    ) -> Result<Option<Receipt>, Rejection> {
         if number > self.newest {
             return Ok(None);
         }
@@ -162,7 +166,7 @@ impl Window {
         }
     }
 
-    pub(crate) fn remember(&mut self, number: u64, receipt: &Receipt, planned: Planned) {
+    pub(crate) fn remember(&mut self, number: u64, receipt: &Receipt, planned: CommandFingerprint) {
         self.last_used_ms = receipt.at_ms;
         if self.count == 0 {
             self.first = (receipt.at_ms, receipt.conversation);
@@ -171,8 +175,8 @@ impl Window {
             number,
             after_ms: receipt.at_ms.wrapping_sub(self.first.0),
             conversation: match receipt.conversation == self.first.1 {
-                true => Whose::First,
-                false => Whose::Other(receipt.conversation),
+                true => ConversationRef::First,
+                false => ConversationRef::Other(receipt.conversation),
             },
             seq: receipt.seq,
             epoch: receipt.epoch,
@@ -240,8 +244,8 @@ impl Window {
         Receipt {
             at_ms: self.first.0.wrapping_add(answer.after_ms),
             conversation: match answer.conversation {
-                Whose::First => self.first.1,
-                Whose::Other(conversation) => conversation,
+                ConversationRef::First => self.first.1,
+                ConversationRef::Other(conversation) => conversation,
             },
             seq: answer.seq,
             epoch: answer.epoch,
@@ -290,7 +294,7 @@ fn take(packed: &mut &[u8]) -> Option<Answer> {
 pub(crate) fn forget_timer(forget_at_ms: Option<Millis>) -> Option<Due> {
     forget_at_ms.map(|at_ms| Due {
         at_ms,
-        timer: Timer::ForgetWindows,
+        timer: Timer::ExpireIdempotency,
     })
 }
 

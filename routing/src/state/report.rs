@@ -19,20 +19,20 @@ pub(crate) use leg::Leg;
 pub use live::WaitingClass;
 pub(crate) use meter::Meter;
 pub(crate) use repeats::Resolutions;
-pub(crate) use waits::KeptWaits;
+pub(crate) use waits::PackedWaits;
 
 use super::draft::{Changes, Draft};
 use super::rows::agent::Agent;
-use super::rows::chunked_map::Rows;
+use super::rows::chunked_map::ChunkedMap;
 use super::rows::conversation::{Conversation, Stage};
 use super::rows::queue::Queue;
-use super::rows::tenant::{CalendarRow, Kept};
+use super::rows::tenant::{CalendarRow, TenantRows};
 use crate::command::{Due, Timer};
 use crate::event::{CloseOutcome, Event, Receipt};
 use crate::ids::{AgentId, CalendarId, ConversationId, Millis, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::report::{Figures, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
+use crate::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
 
 /// What the state keeps of it.
@@ -41,9 +41,9 @@ pub(crate) struct Report {
     /// End of the current quarter hour, while there is something to tell.
     pub due_ms: Option<Millis>,
     /// The current quarter hour and the last ones, and late news of older ones.
-    pub rows: Rows<RowKey, Figures>,
+    pub rows: ChunkedMap<RowKey, Metrics>,
     /// Of everybody who is signed in.
-    pub meters: Rows<AgentId, Meter>,
+    pub meters: ChunkedMap<AgentId, Meter>,
     /// Who was helped, and may come back.
     pub resolutions: Resolutions,
     /// Waiting time of all in a queue since the last who abandoned it.
@@ -72,11 +72,11 @@ pub(crate) fn quarter_hour(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
 }
 
 /// One command's changes, being folded.
-struct Fold<'a> {
+struct ReportFold<'a> {
     at_ms: Millis,
     report: &'a mut Report,
     /// As they were.
-    agents: &'a Rows<AgentId, Agent>,
+    agents: &'a ChunkedMap<AgentId, Agent>,
     queues: &'a BTreeMap<QueueId, Arc<Queue>>,
     calendars: &'a BTreeMap<CalendarId, Arc<CalendarRow>>,
     routing: &'a RoutingSettings,
@@ -92,8 +92,8 @@ struct Fold<'a> {
 
 /// Books what a command changes. May change rows of queues and agents (what is learned) and of conversations (their legs), and
 /// appends the rows that leave.
-pub(crate) fn fold(kept: &mut Kept, changes: &mut Changes, events: &mut Vec<Event>) {
-    let Kept {
+pub(crate) fn fold(kept: &mut TenantRows, changes: &mut Changes, events: &mut Vec<Event>) {
+    let TenantRows {
         report,
         conversations,
         agents,
@@ -113,7 +113,7 @@ pub(crate) fn fold(kept: &mut Kept, changes: &mut Changes, events: &mut Vec<Even
         return;
     }
     let mut after = std::mem::take(&mut changes.conversations);
-    let mut fold = Fold {
+    let mut fold = ReportFold {
         at_ms: changes.at_ms,
         report,
         agents,
@@ -202,14 +202,14 @@ pub(crate) fn working(row: Option<&Conversation>) -> Vec<AgentId> {
     owner.into_iter().chain(beside).collect()
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     /// Adds to a row, which is made when it is not there.
-    fn book(&mut self, quarter_ms: Millis, subject: Subject, add: impl FnOnce(&mut Figures)) {
+    fn book(&mut self, quarter_ms: Millis, subject: Subject, add: impl FnOnce(&mut Metrics)) {
         self.report.rows.change(RowKey { quarter_ms, subject }, add);
     }
 
     /// In the current quarter hour: of the queue of a conversation, and of an agent.
-    fn book_work(&mut self, row: &Conversation, agent: Option<AgentId>, add: impl Fn(&mut Figures)) {
+    fn book_work(&mut self, row: &Conversation, agent: Option<AgentId>, add: impl Fn(&mut Metrics)) {
         let quarter_ms = quarter_hour_of(self.at_ms);
         self.book_both(quarter_ms, row, agent, add);
     }
@@ -219,7 +219,7 @@ impl Fold<'_> {
         quarter_ms: Millis,
         row: &Conversation,
         agent: Option<AgentId>,
-        add: impl Fn(&mut Figures),
+        add: impl Fn(&mut Metrics),
     ) {
         let (queue, channel) = (row.queue, row.channel.clone());
         self.book(quarter_ms, Subject::Queue { queue, channel }, &add);

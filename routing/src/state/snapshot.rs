@@ -18,9 +18,9 @@ use xxhash_rust::xxh3::Xxh3;
 use super::idempotency::{Unpacked, Window, WindowKey};
 use super::report::{Report, Resolutions};
 use super::rows::agent::Agent;
-use super::rows::chunked_map::Rows;
+use super::rows::chunked_map::ChunkedMap;
 use super::rows::queue::Queue;
-use super::rows::tenant::Kept;
+use super::rows::tenant::TenantRows;
 use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::feed::FeedCount;
@@ -29,7 +29,7 @@ use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
 use crate::json_encoding;
 use crate::keys::Keys;
 use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
-use crate::view::{Mention, Presence, QueueRates, Speeds, Turns};
+use crate::view::{HandleTimes, Mention, Presence, QueueRates, RotationState};
 
 const MAGIC: [u8; 6] = *b"kaiwaS";
 /// A row's encoded bytes, at most: the largest is a tenant's list of rules.
@@ -37,8 +37,8 @@ const FRAME_MAX_BYTES: u32 = 64 << 20;
 
 /// A state at one moment, to be written beside the running one.
 #[derive(Clone, Debug)]
-pub struct Captured {
-    pub(crate) tenants: Vec<(TenantId, Kept)>,
+pub struct CapturedState {
+    pub(crate) tenants: Vec<(TenantId, TenantRows)>,
     pub(crate) index: u64,
     pub(crate) at_ms: Millis,
     pub(crate) digest: u64,
@@ -60,7 +60,7 @@ struct TenantHeader {
     arrivals: u64,
     forget_at_ms: Option<Millis>,
     resources_version: u64,
-    turns: Arc<Turns>,
+    turns: Arc<RotationState>,
     feed: Arc<FeedCount>,
     audit: Arc<AuditChain>,
     uploads: Arc<BTreeMap<FileId, Upload>>,
@@ -87,13 +87,13 @@ struct ReportHeader {
     resolutions: u64,
 }
 
-impl Captured {
+impl CapturedState {
     /// Writes it whole.
     ///
     /// # Errors
     /// Whatever `to` fails with.
     pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let mut out = Out {
+        let mut out = FrameWriter {
             to,
             hash: Xxh3::new(),
             frame: Vec::new(),
@@ -160,8 +160,8 @@ impl Captured {
     }
 }
 
-pub(crate) fn read(from: &mut dyn Read) -> io::Result<Captured> {
-    let mut source = In {
+pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
+    let mut source = FrameReader {
         from,
         hash: Xxh3::new(),
     };
@@ -191,7 +191,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<Captured> {
     if u64::from_le_bytes(written) != counted {
         return Err(garbage("the hash does not match"));
     }
-    Ok(Captured {
+    Ok(CapturedState {
         tenants,
         index: header.index,
         at_ms: header.at_ms,
@@ -233,7 +233,7 @@ impl HasSettings for Agent {
     type Settings = AgentSettings;
     type Rest = (
         (Presence, BTreeMap<Channel, u16>, Millis, u64, u8, bool),
-        (Millis, Vec<Millis>, u32, Millis, Arc<Speeds>),
+        (Millis, Vec<Millis>, u32, Millis, Arc<HandleTimes>),
     );
 
     fn parts(&self) -> (&AgentSettings, Self::Rest) {
@@ -279,13 +279,13 @@ fn garbage(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_owned())
 }
 
-struct Out<'a> {
+struct FrameWriter<'a> {
     to: &'a mut dyn Write,
     hash: Xxh3,
     frame: Vec<u8>,
 }
 
-impl Out<'_> {
+impl FrameWriter<'_> {
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.hash.update(bytes);
         self.to.write_all(bytes)
@@ -327,21 +327,21 @@ impl Out<'_> {
         Ok(())
     }
 
-    fn rows<K: Ord + Clone + Serialize, V: Serialize>(&mut self, rows: &Rows<K, V>) -> io::Result<()> {
+    fn rows<K: Ord + Clone + Serialize, V: Serialize>(&mut self, rows: &ChunkedMap<K, V>) -> io::Result<()> {
         rows.iter().try_for_each(|row| self.frame(&row))
     }
 
-    fn windows(&mut self, rows: &Rows<WindowKey, Window>) -> io::Result<()> {
+    fn windows(&mut self, rows: &ChunkedMap<WindowKey, Window>) -> io::Result<()> {
         rows.iter().try_for_each(|(key, row)| self.frame(&(key, row.unpack())))
     }
 }
 
-struct In<'a> {
+struct FrameReader<'a> {
     from: &'a mut dyn Read,
     hash: Xxh3,
 }
 
-impl In<'_> {
+impl FrameReader<'_> {
     fn bytes<const N: usize>(&mut self) -> io::Result<[u8; N]> {
         let mut bytes = [0; N];
         self.from.read_exact(&mut bytes)?;
@@ -387,7 +387,7 @@ impl In<'_> {
         Ok(frame)
     }
 
-    fn rows<K, V>(&mut self, count: u64) -> io::Result<Rows<K, V>>
+    fn rows<K, V>(&mut self, count: u64) -> io::Result<ChunkedMap<K, V>>
     where
         K: Ord + Clone + DeserializeOwned,
         V: DeserializeOwned,
@@ -399,8 +399,8 @@ impl In<'_> {
         &mut self,
         count: u64,
         next: impl Fn(&mut Self) -> io::Result<(K, V)>,
-    ) -> io::Result<Rows<K, V>> {
-        let mut rows = Rows::default();
+    ) -> io::Result<ChunkedMap<K, V>> {
+        let mut rows = ChunkedMap::default();
         for _ in 0..count {
             let (key, row) = next(self)?;
             if rows.put(key, Arc::new(row)).is_some() {
@@ -424,7 +424,7 @@ impl In<'_> {
         })
     }
 
-    fn tenant(&mut self) -> io::Result<(TenantId, Kept)> {
+    fn tenant(&mut self) -> io::Result<(TenantId, TenantRows)> {
         let header: TenantHeader = self.frame()?;
         let (resources, keys) = (self.rows(header.resources)?, Arc::new(self.keys(header.seeds)?));
         let (skills, rules) = (self.settings()?, self.settings()?);
@@ -434,7 +434,7 @@ impl In<'_> {
             let (id, row) = self.row_with_settings()?;
             queues.insert(id, Arc::new(row));
         }
-        let kept = Kept {
+        let kept = TenantRows {
             name: header.name,
             arrivals: header.arrivals,
             forget_at_ms: header.forget_at_ms,

@@ -23,7 +23,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::ExclusionEnd { conversation } => start::exclusion_end(d, conversation),
         Timer::Archive { conversation } => close::archive(d, conversation),
         Timer::LeaseEnd { agent } => presence::lease_end(d, agent),
-        Timer::ForgetWindows => forget_windows(d),
+        Timer::ExpireIdempotency => forget_windows(d),
         Timer::Relaxation { conversation, step } => relax::relax(d, conversation, step),
         Timer::RingOpens { conversation, ring } => relax::ring_opens(d, conversation, ring),
         Timer::IdlePause { conversation, epoch } => idle::idle(d, conversation, epoch),
@@ -32,7 +32,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::Scheduled { conversation } => snooze::due(d, conversation),
         Timer::InvitationEnd { conversation, agent } => participants::invitation_end(d, conversation, agent),
         Timer::CalendarEdge { calendar } => calendar::edge(d, calendar),
-        Timer::LetIn { queue } => deferred_admission::let_in(d, queue),
+        Timer::AdmitDeferred { queue } => deferred_admission::let_in(d, queue),
         Timer::DeliveryDeadline { conversation } => outbox::expire(d, conversation),
     }
 }

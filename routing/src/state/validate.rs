@@ -12,13 +12,13 @@ use crate::rejection::Rejection;
 use crate::settings::{Classification, Requirement, Selector, SelectorTest};
 
 /// What settings may name.
-pub(crate) trait Known {
+pub(crate) trait KnownIds {
     fn skill(&self, skill: &SkillName) -> Result<(), Rejection>;
     fn queue(&self, queue: QueueId) -> Result<(), Rejection>;
     fn calendar(&self, calendar: CalendarId) -> Result<(), Rejection>;
 }
 
-impl Known for Draft<'_> {
+impl KnownIds for Draft<'_> {
     fn skill(&self, skill: &SkillName) -> Result<(), Rejection> {
         match self.skills().contains_key(skill) {
             true => Ok(()),
@@ -36,9 +36,9 @@ impl Known for Draft<'_> {
 }
 
 /// Whatever is named is there: for settings that are looked at by themselves.
-pub(crate) struct AllKnown;
+pub(crate) struct AnyIds;
 
-impl Known for AllKnown {
+impl KnownIds for AnyIds {
     fn skill(&self, _: &SkillName) -> Result<(), Rejection> {
         Ok(())
     }
@@ -233,14 +233,14 @@ pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(
 }
 
 /// Skills that a conversation is to ask for, by hand or as it waits.
-pub(crate) fn asked(d: &impl Known, required: &[Requirement], preferred: &[Requirement]) -> Result<(), Rejection> {
+pub(crate) fn asked(d: &impl KnownIds, required: &[Requirement], preferred: &[Requirement]) -> Result<(), Rejection> {
     let number = required.len() + preferred.len();
     at_most("number of skills asked for", number, limits::REQUIREMENTS_MAX)?;
     requirements(d, required)?;
     requirements(d, preferred)
 }
 
-pub(crate) fn requirements(d: &impl Known, asked: &[Requirement]) -> Result<(), Rejection> {
+pub(crate) fn requirements(d: &impl KnownIds, asked: &[Requirement]) -> Result<(), Rejection> {
     for (at, one) in asked.iter().enumerate() {
         level(one.level)?;
         d.skill(&one.skill)?;

@@ -12,7 +12,7 @@ use routing::event::{
     AgentItem, AgentItemKind, ConversationView, EntryKind, Event, OfferOutcome, Phase, UnassignReason,
 };
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
-use routing::report::{ATTENTION_ONE, Figures, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
+use routing::report::{ATTENTION_ONE, Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use routing::view::{Presence, Supply};
 
 /// Divisible by every number of conversations that an agent has here.
@@ -46,7 +46,7 @@ struct Span {
 
 #[derive(Default)]
 pub(super) struct NaiveReport {
-    pub rows: BTreeMap<RowKey, Figures>,
+    pub rows: BTreeMap<RowKey, Metrics>,
     /// Attention in `WHOLE`ths of a millisecond, instead of the rows', and how often it was rounded there.
     pub attention: BTreeMap<RowKey, (u64, u64)>,
     conversations: BTreeMap<ConversationId, Conversation>,
@@ -169,7 +169,7 @@ impl NaiveReport {
         }
     }
 
-    fn row(&mut self, quarter_ms: Millis, subject: Subject) -> &mut Figures {
+    fn row(&mut self, quarter_ms: Millis, subject: Subject) -> &mut Metrics {
         self.rows.entry(RowKey { quarter_ms, subject }).or_default()
     }
 
@@ -369,8 +369,8 @@ impl NaiveReport {
 }
 
 /// What was told must be what was counted.
-pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Figures>) {
-    let nothing = Figures::default();
+pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Metrics>) {
+    let nothing = Metrics::default();
     let keys: BTreeSet<&RowKey> = naive.rows.keys().chain(counted.keys()).collect();
     for key in keys {
         let (told, is) = (

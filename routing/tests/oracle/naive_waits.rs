@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use routing::event::{CloseOutcome, Phase};
 use routing::ids::{Channel, ConversationId, Millis, QueueId};
-use routing::report::{Figures, RowKey, Subject, quarter_hour_of};
+use routing::report::{Metrics, RowKey, Subject, quarter_hour_of};
 
 /// What a conversation was after a command.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ impl Step {
 
 pub(super) type Courses = BTreeMap<ConversationId, Vec<Step>>;
 
-pub(super) fn count(courses: &Courses, targets: &BTreeMap<QueueId, u64>, rows: &mut BTreeMap<RowKey, Figures>) {
+pub(super) fn count(courses: &Courses, targets: &BTreeMap<QueueId, u64>, rows: &mut BTreeMap<RowKey, Metrics>) {
     for steps in courses.values() {
         for by_queue in [true, false] {
             count_one(steps, by_queue, targets, rows);
@@ -49,10 +49,10 @@ pub(super) fn count(courses: &Courses, targets: &BTreeMap<QueueId, u64>, rows: &
     }
 }
 
-fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, rows: &mut BTreeMap<RowKey, Figures>) {
+fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, rows: &mut BTreeMap<RowKey, Metrics>) {
     let together = |a: &Step, b: &Step| a.in_care() && b.in_care() && (!by_queue || a.queue == b.queue);
     let channel = Arc::new(steps[0].channel.clone());
-    let mut row = |at_ms: Millis, queue: Option<QueueId>, add: &dyn Fn(&mut Figures)| {
+    let mut row = |at_ms: Millis, queue: Option<QueueId>, add: &dyn Fn(&mut Metrics)| {
         let channel = channel.clone();
         let subject = match by_queue {
             true => Subject::Visits { queue, channel },
@@ -112,14 +112,14 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
             let rested = (since..at).filter(|at| steps[*at].phase == Phase::Scheduled);
             let rested_ms: u64 = rested.map(|at| steps[at + 1].at_ms - steps[at].at_ms).sum();
             let reply_ms = end.at_ms - steps[since].at_ms - rested_ms;
-            let answered = |row: &mut Figures| {
+            let answered = |row: &mut Metrics| {
                 row.visits.answered += 1;
                 row.visits.answered_within += u64::from(waited_ms <= target_ms);
                 row.visits.answered_wait_ms += waited_ms;
                 row.wait_max_ms = row.wait_max_ms.max(waited_ms);
                 row.waits.record(waited_ms);
             };
-            let replied = |row: &mut Figures| {
+            let replied = |row: &mut Metrics| {
                 row.work.replied += u64::from(end.word);
                 row.work.first_reply_ms += if end.word { reply_ms } else { 0 };
             };

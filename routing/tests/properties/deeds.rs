@@ -450,7 +450,7 @@ impl Act {
                 let timers = tenant.views().timers;
                 let due = timers.get(usize::from(*n) % timers.len().max(1));
                 Command::Fire {
-                    timer: due.map_or(Timer::ForgetWindows, |due| due.timer),
+                    timer: due.map_or(Timer::ExpireIdempotency, |due| due.timer),
                 }
             }
             Self::Pull(c, a) => {
@@ -462,7 +462,7 @@ impl Act {
             }
             Self::Assign(c, a) => {
                 let conversation = pick(tenant, *c, &[])?.conversation;
-                Command::AssignByHand {
+                Command::AssignManually {
                     conversation,
                     agent: agent(*a),
                     by: admin(),

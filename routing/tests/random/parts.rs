@@ -3,9 +3,9 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use routing::channels::{Fate, Reach, Sent};
+use routing::channels::{ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::*;
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::event::ConversationView;
 use routing::features::{BotState, PushSubscription};
 use routing::files::Blob;
@@ -13,7 +13,7 @@ use routing::ids::*;
 use routing::keys::RuleNumber;
 use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
-use routing::turn::{Moves, Then, Turn};
+use routing::turn::{BotActions, BotOutcome, Turn};
 
 use super::{agent, author, body, conversation, epoch, queue};
 
@@ -22,13 +22,13 @@ const START_MS: u64 = 1_000_000;
 
 fn turn() -> impl Strategy<Value = Command> {
     let then = prop_oneof![
-        Just(Then::Wait),
-        (queue(), option::of(agent())).prop_map(|(queue, agent)| Then::HandOver { queue, agent }),
-        any::<bool>().prop_map(|resolved| Then::Close { resolved }),
+        Just(BotOutcome::Wait),
+        (queue(), option::of(agent())).prop_map(|(queue, agent)| BotOutcome::Handoff { queue, agent }),
+        any::<bool>().prop_map(|resolved| BotOutcome::Close { resolved }),
     ];
     let moves =
         (vec(body(), 0..3), option::of(body()), option::of(0u8..7), then).prop_map(|(messages, note, rating, then)| {
-            Moves {
+            BotActions {
                 messages,
                 note,
                 rating,
@@ -43,7 +43,7 @@ fn turn() -> impl Strategy<Value = Command> {
         });
     let owner = option::of((agent(), epoch(), moves));
     (conversation(), option::of(0u8..11), owner).prop_map(|(conversation, priority, owner)| {
-        Command::Turn(Box::new(Turn {
+        Command::ApplyTurn(Box::new(Turn {
             conversation,
             after: None,
             attributes: Default::default(),
@@ -174,8 +174,8 @@ fn platform() -> impl Strategy<Value = Command> {
         }),
         (customer(), customer()).prop_map(|(visitor, customer)| Command::Identify { visitor, customer }),
         (customer(), customer(), any::<bool>()).prop_map(move |(customer, other, merged)| {
-            let news = vec![(customer, Known::Other { other, merged })];
-            Command::LearnOfCustomers { news, by: by() }
+            let news = vec![(customer, ContactUpdate::Merge { other, merged })];
+            Command::UpdateContacts { news, by: by() }
         }),
         (file(), conversation(), bytes()).prop_map(move |(file, conversation, bytes)| Command::BeginFile {
             file,
@@ -196,17 +196,17 @@ fn platform() -> impl Strategy<Value = Command> {
             elsewhere: false,
         }),
         (file(), bytes()).prop_map(|(file, bytes)| Command::RemoveFile { file, bytes }),
-        any::<[u8; 16]>().prop_map(|seed| Command::BeginKeys { seed }),
-        (conversation(), customer()).prop_map(move |(conversation, customer)| Command::Forget {
+        any::<[u8; 16]>().prop_map(|seed| Command::InitializeKeys { seed }),
+        (conversation(), customer()).prop_map(move |(conversation, customer)| Command::Erase {
             conversations: vec![conversation],
             customers: vec![customer],
             by: by(),
         }),
-        (0u64..3, 0u32..3).prop_map(|(before_ms, rule)| Command::ForgetBefore {
+        (0u64..3, 0u32..3).prop_map(|(before_ms, rule)| Command::PurgeBefore {
             rule: RuleNumber(rule),
             before_ms,
         }),
-        conversation().prop_map(move |conversation| Command::Look { conversation, by: by() }),
+        conversation().prop_map(move |conversation| Command::RecordView { conversation, by: by() }),
         (conversation(), agent(), body(), vec(agent(), 0..3)).prop_map(|(conversation, agent, body, whom)| {
             Command::Mention {
                 conversation,
@@ -215,12 +215,12 @@ fn platform() -> impl Strategy<Value = Command> {
                 whom,
             }
         }),
-        (agent(), 0u64..40).prop_map(|(agent, until)| Command::SeeMentions { agent, until }),
-        conversation().prop_map(|conversation| Command::WantPerson { conversation }),
+        (agent(), 0u64..40).prop_map(|(agent, until)| Command::MarkMentionsSeen { agent, until }),
+        conversation().prop_map(|conversation| Command::RequestHuman { conversation }),
         turn(),
         (conversation(), customer(), 0u64..6, any::<bool>(), body()).prop_map(
-            |(conversation, customer, provider, goes_on, body)| Command::Receive {
-                from: Reach {
+            |(conversation, customer, provider, goes_on, body)| Command::ReceiveMessage {
+                from: ChannelAddress {
                     account: "line".into(),
                     address: customer.0.as_str().into()
                 },
@@ -241,7 +241,7 @@ fn platform() -> impl Strategy<Value = Command> {
         ),
         (conversation(), customer(), body(), 0u64..3).prop_map(|(conversation, customer, body, minutes)| {
             Command::BeginOutbound {
-                to: Reach {
+                to: ChannelAddress {
                     account: "line".into(),
                     address: customer.0.as_str().into(),
                 },
@@ -256,7 +256,7 @@ fn platform() -> impl Strategy<Value = Command> {
             }
         }),
         (conversation(), customer(), any::<bool>()).prop_map(|(conversation, customer, joins)| {
-            let reach = Reach {
+            let reach = ChannelAddress {
                 account: "line".into(),
                 address: customer.0.as_str().into(),
             };
@@ -267,14 +267,14 @@ fn platform() -> impl Strategy<Value = Command> {
             }
         }),
         feature_command(),
-        (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, fate)| Command::Fate {
-            sent: Sent::Entry { conversation, seq },
+        (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, fate)| Command::UpdateDelivery {
+            sent: SentMessage::Entry { conversation, seq },
             fate: [
-                Fate::Taken(Some(seq)),
-                Fate::Delivered,
-                Fate::Read,
-                Fate::Failed(String::new()),
-                Fate::Missed(String::new())
+                DeliveryStatus::Accepted(Some(seq)),
+                DeliveryStatus::Delivered,
+                DeliveryStatus::Read,
+                DeliveryStatus::Failed(String::new()),
+                DeliveryStatus::Missed(String::new())
             ][fate]
                 .clone(),
         }),

@@ -1,12 +1,12 @@
 //! What comes from customers, and what is known of them.
 
-use routing::channels::{ACCOUNT_KIND, Fate, Reach, Sent};
+use routing::channels::{ACCOUNT_KIND, ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::{Command, Principal, Value};
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::ids::{Channel, CustomerId};
 use routing::resources::{ResourceChange, ResourceContent, ResourceId};
 use routing::settings::Classification;
-use routing::turn::{Moves, Then, Turn};
+use routing::turn::{BotActions, BotOutcome, Turn};
 
 use super::parse::{Fallible, Names, Words, attributes, body, parts, principal};
 
@@ -18,8 +18,8 @@ pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comm
         .split_once('@')
         .ok_or("customer@account")?;
     let queues = parts(words.key("queues")).map(|queue| names.queue(queue)).collect();
-    Ok(Command::Receive {
-        from: Reach {
+    Ok(Command::ReceiveMessage {
+        from: ChannelAddress {
             account: account.into(),
             address: customer.into(),
         },
@@ -68,7 +68,7 @@ pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<
         .split_once('@')
         .ok_or("customer@account")?;
     Ok(Command::BeginOutbound {
-        to: Reach {
+        to: ChannelAddress {
             account: account.into(),
             address: customer.into(),
         },
@@ -91,7 +91,7 @@ pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> 
         .more()
         .and_then(|at| at.split_once('@'))
         .map(|(address, account)| {
-            let reach = Reach {
+            let reach = ChannelAddress {
                 account: account.into(),
                 address: address.into(),
             };
@@ -106,25 +106,25 @@ pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> 
 
 /// `fate c1 7 delivered`: what became of an answer.
 pub(super) fn fate(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let sent = Sent::Entry {
+    let sent = SentMessage::Entry {
         conversation: names.conversation(words.next("conversation")?),
         seq: words.next("seq")?.parse()?,
     };
     let sent = match words.key("known") {
-        Some(id) => Sent::Known {
+        Some(id) => SentMessage::ByProviderId {
             customer: CustomerId(id.to_owned()),
             id: words.number("id", 0)?,
         },
         None => sent,
     };
     let fate = match words.next("fate")? {
-        "taken" => Fate::Taken(words.key("as").map(str::parse).transpose()?),
-        "delivered" => Fate::Delivered,
-        "read" => Fate::Read,
-        "missed" => Fate::Missed("driver: away".to_owned()),
-        why => Fate::Failed(why.to_owned()),
+        "taken" => DeliveryStatus::Accepted(words.key("as").map(str::parse).transpose()?),
+        "delivered" => DeliveryStatus::Delivered,
+        "read" => DeliveryStatus::Read,
+        "missed" => DeliveryStatus::Missed("driver: away".to_owned()),
+        why => DeliveryStatus::Failed(why.to_owned()),
     };
-    Ok(Command::Fate { sent, fate })
+    Ok(Command::UpdateDelivery { sent, fate })
 }
 
 /// `customer hana field=plan@gold`, `customer hana address=email@hana@example.org`, `customer hana other=guest`; `not` takes the last two back.
@@ -140,20 +140,20 @@ pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
     let known = match (field.map(two), address.map(two)) {
         (Some((name, value)), _) => {
             let value = (!value.is_empty()).then_some(Value::Text(value));
-            Known::Fields([(name, value)].into())
+            ContactUpdate::Fields([(name, value)].into())
         }
-        (None, Some((channel, address))) => Known::Address {
+        (None, Some((channel, address))) => ContactUpdate::Address {
             channel: Channel(channel),
             address,
             theirs: so,
         },
-        _ => Known::Other {
+        _ => ContactUpdate::Merge {
             other: CustomerId(other.unwrap_or_default().to_owned()),
             merged: so,
         },
     };
     let news = vec![(customer, known)];
-    Ok(Command::LearnOfCustomers { news, by })
+    Ok(Command::UpdateContacts { news, by })
 }
 
 /// `turn c1 by=bot epoch=1 after=2 say="one,two" to=people first=mia`; a model's has no `by`.
@@ -161,12 +161,12 @@ pub(super) fn turn(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command
     let conversation = names.conversation(words.next("conversation")?);
     let agent = words.key("first").map(|agent| names.agent(agent));
     let queue = words.key("to").map(|queue| names.queue(queue));
-    let moves = Moves {
+    let moves = BotActions {
         messages: parts(words.key("say")).map(body).collect(),
-        then: queue.map_or(Then::Wait, |queue| Then::HandOver { queue, agent }),
-        ..Moves::default()
+        then: queue.map_or(BotOutcome::Wait, |queue| BotOutcome::Handoff { queue, agent }),
+        ..BotActions::default()
     };
-    Ok(Command::Turn(Box::new(Turn {
+    Ok(Command::ApplyTurn(Box::new(Turn {
         conversation,
         after: words.key("after").map(str::parse).transpose()?,
         attributes: attributes(words)

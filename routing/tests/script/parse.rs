@@ -300,7 +300,7 @@ fn start(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
 fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
     let kind = words.next("timer")?;
     match kind {
-        "forget_windows" => return Ok(Timer::ForgetWindows),
+        "forget_windows" => return Ok(Timer::ExpireIdempotency),
         "quarter_hour" => return Ok(Timer::QuarterHour),
         _ => {}
     }
@@ -311,7 +311,7 @@ fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
         });
     }
     if kind == "let_in" {
-        return Ok(Timer::LetIn {
+        return Ok(Timer::AdmitDeferred {
             queue: names.queue(who),
         });
     }
@@ -515,13 +515,13 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
             customer: CustomerId(words.next("customer")?.to_owned()),
         },
         "upload" => upload(names, words)?,
-        "keys" => Command::BeginKeys { seed: [7; 16] },
-        "forget" => Command::Forget {
+        "keys" => Command::InitializeKeys { seed: [7; 16] },
+        "forget" => Command::Erase {
             conversations: parts(words.key("said")).map(|c| names.conversation(c)).collect(),
             customers: parts(words.key("known")).map(|c| CustomerId(c.to_owned())).collect(),
             by: principal(names, words.key("by").unwrap_or("admin@root")),
         },
-        "look" => Command::Look {
+        "look" => Command::RecordView {
             conversation: names.conversation(words.next("conversation")?),
             by: principal(names, words.next("by whom")?),
         },
@@ -541,14 +541,14 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
             conversation: names.conversation(words.next("conversation")?),
             classification: Some(classification(names, words)?).filter(|given| !given.queues.is_empty()),
         },
-        "want_person" => Command::WantPerson {
+        "want_person" => Command::RequestHuman {
             conversation: names.conversation(words.next("conversation")?),
         },
-        "see_mentions" => Command::SeeMentions {
+        "see_mentions" => Command::MarkMentionsSeen {
             agent: names.agent(words.next("agent")?),
             until: words.next("until")?.parse()?,
         },
-        "forget_before" => Command::ForgetBefore {
+        "forget_before" => Command::PurgeBefore {
             rule: RuleNumber::default(),
             before_ms: words.next("when, in ms")?.parse()?,
         },
@@ -712,7 +712,7 @@ fn agents_command(
         "pull" => Command::Pull { conversation, agent },
         "assign" => {
             let by = principal(names, words.key("by").unwrap_or("admin@root"));
-            Command::AssignByHand {
+            Command::AssignManually {
                 conversation,
                 agent,
                 by,

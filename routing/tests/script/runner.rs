@@ -22,7 +22,7 @@ use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Princi
 use routing::event::{Event, Receipt, TenantEvent};
 use routing::ids::{AgentId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants::{self, History};
-use routing::queue_manager::{QueueManager, Settled};
+use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
 use routing::settings::Policy;
 use routing::state::State;
@@ -335,10 +335,10 @@ impl Runner {
                     other => writeln!(out, "decided: {other:?}")?,
                 }
                 let settled = match self.apply(None, decision.command, out)? {
-                    Ok(_) => Settled::Applied,
+                    Ok(_) => DecisionOutcome::Applied,
                     Err(rejection) => {
                         writeln!(out, "{}", self.refusal(&rejection))?;
-                        Settled::Rejected(rejection)
+                        DecisionOutcome::Rejected(rejection)
                     }
                 };
                 if let Some(queue_manager) = &mut self.queue_manager {

@@ -3,7 +3,7 @@
 use routing::command::{Author, Principal, Reader, Schedule, ScheduleUntil, Timer, Value};
 use routing::event::{AgentItemKind, ConversationView, EntryKind, Event, OfferOutcome};
 use routing::ids::Millis;
-use routing::report::{Figures, RowKey, Subject};
+use routing::report::{Metrics, RowKey, Subject};
 use routing::view::{Demand, Presence, Supply};
 
 use super::parse::Names;
@@ -66,7 +66,7 @@ impl Names {
             Timer::DeliveryDeadline { conversation } => format!("delivery_deadline {}", self.c(*conversation)),
             Timer::Archive { conversation } => format!("archive {}", self.c(*conversation)),
             Timer::LeaseEnd { agent } => format!("lease_end {}", self.a(*agent)),
-            Timer::ForgetWindows => "forget_windows".to_owned(),
+            Timer::ExpireIdempotency => "forget_windows".to_owned(),
             Timer::Relaxation { conversation, step } => format!("relaxation {} step={step}", self.c(*conversation)),
             Timer::RingOpens { conversation, ring } => format!("ring_opens {} ring={ring}", self.c(*conversation)),
             Timer::IdlePause { conversation, epoch } => {
@@ -81,7 +81,7 @@ impl Names {
             }
             Timer::CalendarEdge { calendar } => format!("calendar_edge {}", self.k(*calendar)),
             Timer::QuarterHour => "quarter_hour".to_owned(),
-            Timer::LetIn { queue } => format!("let_in {}", self.q(*queue)),
+            Timer::AdmitDeferred { queue } => format!("let_in {}", self.q(*queue)),
         }
     }
 
@@ -552,13 +552,13 @@ impl Names {
                 format!("of customer {customer} {by} says {:?}", fact.known)
             }
             Event::KeysChanged => "other keys".to_owned(),
-            Event::Forgotten { conversation } => format!("forgot {}", self.c(*conversation)),
+            Event::Erased { conversation } => format!("forgot {}", self.c(*conversation)),
             other => format!("{other:?}"),
         }
     }
 
     /// A row of the KPIs: what is not zero.
-    pub(super) fn report(&self, key: &RowKey, figures: &Figures) -> String {
+    pub(super) fn report(&self, key: &RowKey, figures: &Metrics) -> String {
         let subject = match &key.subject {
             Subject::Queue { queue, channel } => {
                 format!("{} {}", queue.map_or("no queue", |queue| self.q(queue)), channel.0)

@@ -3,7 +3,7 @@
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use routing::invariants::Violation;
-use routing::queue_manager::Settled;
+use routing::queue_manager::DecisionOutcome;
 
 use super::leader::Leader;
 use super::log::{Origin, Proposal, Replica};
@@ -141,7 +141,7 @@ impl World {
         for Proposal { origin, .. } in lost {
             self.counts.lost += 1;
             if let Origin::Decision { term, id } = origin {
-                let result = Settled::Unknown;
+                let result = DecisionOutcome::Unknown;
                 self.plan(500, Happening::Settle { term, id, result });
             }
         }

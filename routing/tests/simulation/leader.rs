@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use routing::event::{AgentItemKind, Event};
 use routing::ids::{AgentId, Channel, ConversationId, Millis};
 use routing::invariants::Violation;
-use routing::queue_manager::{Decision, DecisionId, QueueManager, Settled};
+use routing::queue_manager::{Decision, DecisionId, DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
 use routing::settings::RoutingSettings;
 use routing::state::Tenant;
@@ -238,20 +238,20 @@ impl Leader {
     }
 
     /// What became of a decision.
-    pub(super) fn settle(&mut self, id: DecisionId, result: &Settled, counts: &mut Counts) {
+    pub(super) fn settle(&mut self, id: DecisionId, result: &DecisionOutcome, counts: &mut Counts) {
         let at_ms = self.told.now_ms;
         match result {
-            Settled::Applied => {}
-            Settled::Unknown => counts.unknown += 1,
-            Settled::Rejected(_) | Settled::NotProposed => counts.decisions_refused += 1,
+            DecisionOutcome::Applied => {}
+            DecisionOutcome::Unknown => counts.unknown += 1,
+            DecisionOutcome::Rejected(_) | DecisionOutcome::NotProposed => counts.decisions_refused += 1,
         }
         match result {
-            Settled::Applied | Settled::Unknown => {
+            DecisionOutcome::Applied | DecisionOutcome::Unknown => {
                 if let Some(flight) = self.flights.get_mut(&id) {
                     flight.settled = true;
                 }
             }
-            Settled::Rejected(why) => {
+            DecisionOutcome::Rejected(why) => {
                 if let Some(flight) = self.flights.remove(&id) {
                     self.refused.insert(flight.conversation, at_ms);
                     let of_agent = matches!(
@@ -262,7 +262,7 @@ impl Leader {
                     self.refused_agents.extend(agents.map(|agent| (agent, at_ms)));
                 }
             }
-            Settled::NotProposed => {
+            DecisionOutcome::NotProposed => {
                 if let Some(flight) = self.flights.remove(&id) {
                     self.refused.insert(flight.conversation, at_ms);
                 }

@@ -14,7 +14,7 @@ use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
 use routing::event::Receipt;
 use routing::ids::{Millis, TenantId};
 use routing::invariants::Violation;
-use routing::queue_manager::{Decision, DecisionId, Settled};
+use routing::queue_manager::{Decision, DecisionId, DecisionOutcome};
 use routing::rejection::Rejection;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -54,7 +54,11 @@ pub(super) enum Happening {
     /// It wakes.
     Wake { term: u64 },
     /// It learns what became of a decision.
-    Settle { term: u64, id: DecisionId, result: Settled },
+    Settle {
+        term: u64,
+        id: DecisionId,
+        result: DecisionOutcome,
+    },
     /// It asks for a read barrier.
     Barrier { term: u64 },
     /// The leader is no leader any more, and does not know.
@@ -358,9 +362,9 @@ impl World {
             Origin::Request { request, .. } => self.plan(after_ms, Happening::Reply { request, result }),
             Origin::Decision { term, id } => {
                 let result = match result {
-                    _ if self.chance(self.rates.unknown) => Settled::Unknown,
-                    Ok(_) => Settled::Applied,
-                    Err(why) => Settled::Rejected(why),
+                    _ if self.chance(self.rates.unknown) => DecisionOutcome::Unknown,
+                    Ok(_) => DecisionOutcome::Applied,
+                    Err(why) => DecisionOutcome::Rejected(why),
                 };
                 self.plan(after_ms, Happening::Settle { term, id, result });
             }
@@ -405,7 +409,7 @@ impl World {
         self.decide(term)
     }
 
-    fn settle(&mut self, term: u64, id: DecisionId, result: &Settled) -> Result<(), Violation> {
+    fn settle(&mut self, term: u64, id: DecisionId, result: &DecisionOutcome) -> Result<(), Violation> {
         let Some(leader) = self.leaders.get_mut(&term) else {
             return Ok(());
         };
@@ -454,12 +458,12 @@ impl World {
         let deposed = self.leaders[&term].deposed;
         let (envelope, origin) = (envelope(command, None), Origin::Decision { term, id });
         if self.chance(self.rates.full) {
-            let result = Settled::NotProposed;
+            let result = DecisionOutcome::NotProposed;
             self.plan(2, Happening::Settle { term, id, result });
         } else if self.chance(self.rates.unknown) {
             // Lost on the way to the log, and nobody says so: only a barrier tells.
             self.counts.lost += 1;
-            let result = Settled::Unknown;
+            let result = DecisionOutcome::Unknown;
             self.plan(60, Happening::Settle { term, id, result });
         } else if !deposed {
             self.propose(term, envelope, origin);
@@ -467,7 +471,7 @@ impl World {
             self.propose(leading, envelope, origin);
         } else {
             self.counts.lost += 1;
-            let result = Settled::Unknown;
+            let result = DecisionOutcome::Unknown;
             self.plan(400, Happening::Settle { term, id, result });
         }
     }

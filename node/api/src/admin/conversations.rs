@@ -125,7 +125,7 @@ pub async fn assign(
     JsonBody(AssignBody { agent }): JsonBody<AssignBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
-    let command = Command::AssignByHand {
+    let command = Command::AssignManually {
         conversation,
         agent,
         by: identity.principal(),

@@ -6,7 +6,7 @@ use engine::feedback::{self, FeedbackRow};
 use engine::http::input::moment;
 use engine::reports::{Grouping, ReportQuery, within};
 use engine::{AppState, Reply, query};
-use routing::customers::Verdict;
+use routing::customers::FeedbackKind;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
 use routing::report::Ratio;
 use runtime::limits::{FEEDBACK_HOURS_MAX, FEEDBACK_WORDS, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
@@ -121,7 +121,7 @@ impl FeedbackFigures {
     /// Rows of one conversation come one after another.
     fn add(&mut self, heard: &FeedbackRow) {
         match &heard.feedback.verdict {
-            Verdict::Opinion { rating, nps, .. } => {
+            FeedbackKind::Survey { rating, nps, .. } => {
                 self.ratings += u64::from(rating.is_some());
                 self.satisfied += u64::from(matches!(rating, Some(4..)));
                 self.nps_answers += u64::from(nps.is_some());
@@ -131,7 +131,7 @@ impl FeedbackFigures {
                 let net = 100.0 * (self.promoters as f64 - self.detractors as f64);
                 self.nps = (self.nps_answers > 0).then(|| (net / self.nps_answers as f64).round() as i64);
             }
-            Verdict::Order {
+            FeedbackKind::Order {
                 thousandths, currency, ..
             } => {
                 let conversation = heard.feedback.conversation;
@@ -177,7 +177,7 @@ impl FeedbackBody {
             .entry(heard.started_at_ms - into_step_ms)
             .or_default()
             .add(&heard);
-        if let Verdict::Opinion { rating, nps, words, .. } = heard.feedback.verdict
+        if let FeedbackKind::Survey { rating, nps, words, .. } = heard.feedback.verdict
             && !words.is_empty()
         {
             self.words.push_front(FeedbackWords {

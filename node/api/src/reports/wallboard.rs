@@ -6,7 +6,7 @@ use bytes::Bytes;
 use engine::reports::wallboard::{BoardAgent, BoardCounts, BoardWaiting, WallboardSnapshot};
 use engine::{AppState, query};
 use routing::ids::{ConversationId, QueueId, TenantId};
-use routing::report::Figures;
+use routing::report::Metrics;
 use runtime::cache::TtlCache;
 use runtime::clock::now_ms;
 use runtime::limits::WALLBOARD_CACHE_TTL;
@@ -71,8 +71,8 @@ pub struct BoardFigures {
     pub occupancy: Option<f64>,
 }
 
-impl From<&Figures> for BoardFigures {
-    fn from(figures: &Figures) -> Self {
+impl From<&Metrics> for BoardFigures {
+    fn from(figures: &Metrics) -> Self {
         Self {
             offered: figures.offered(),
             answered: figures.visits.answered,

@@ -11,7 +11,7 @@ use engine::service::reads::secrets_of;
 use policy::language::{is_greeting, pick};
 use policy::resources::{Flow, FlowAnswerType, FlowHttpRequest, FlowStep};
 use routing::features::FlowState;
-use routing::turn::{MESSAGES_MAX, Then};
+use routing::turn::{BotOutcome, MESSAGES_MAX};
 use runtime::http_client::{Request, RequestError, expression};
 use runtime::problem::Problem;
 use serde_json::{Value, json};
@@ -117,7 +117,7 @@ impl Run<'_> {
         }
         for _ in 0..=STEPS_MAX {
             let Some(step) = self.flow.steps.get(self.place.step) else {
-                self.talk.moves.then = Then::HandOver {
+                self.talk.moves.then = BotOutcome::Handoff {
                     queue: self.talk.people,
                     agent: None,
                 };
@@ -239,7 +239,7 @@ impl Run<'_> {
             };
         }
         if let Some(to) = &step.handoff {
-            self.talk.moves.then = Then::HandOver {
+            self.talk.moves.then = BotOutcome::Handoff {
                 queue: to.queue.unwrap_or(self.talk.people),
                 agent: to.agent,
             };
@@ -252,7 +252,7 @@ impl Run<'_> {
                 self.talk.moves.rating =
                     Some(rating.ok_or_else(|| format!("`{text}` gives no number from 1 to 5"))? as u8);
             }
-            self.talk.moves.then = Then::Close {
+            self.talk.moves.then = BotOutcome::Close {
                 resolved: !end.unresolved,
             };
         } else if step.ask.is_none() && step.choose.is_none() {

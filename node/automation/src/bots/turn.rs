@@ -18,7 +18,7 @@ use routing::ids::{AgentId, ConversationId, QueueId, Seq, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use routing::rejection::Rejection;
 use routing::settings::{Classification, Selector};
-use routing::turn::{Moves, Then, Turn};
+use routing::turn::{BotActions, BotOutcome, Turn};
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::metrics;
@@ -56,7 +56,7 @@ pub(crate) struct Talk {
     pub said: Vec<String>,
     /// As they will be.
     pub attributes: BTreeMap<String, Kept>,
-    pub moves: Moves,
+    pub moves: BotActions,
     /// For or against an article.
     pub vote: Option<(String, bool)>,
 }
@@ -99,19 +99,19 @@ impl Talk {
 
     /// Hands over, and tells people why.
     pub(crate) fn give_up(&mut self, why: &str) {
-        self.moves = Moves {
+        self.moves = BotActions {
             messages: std::mem::take(&mut self.moves.messages),
             ..given_up(self.people, why)
         };
     }
 }
 
-fn given_up(queue: QueueId, why: &str) -> Moves {
+fn given_up(queue: QueueId, why: &str) -> BotActions {
     let note = format!("Handed over: {why:.500}.");
-    Moves {
+    BotActions {
         note: Some(Text::plain(&note).into()),
-        then: Then::HandOver { queue, agent: None },
-        ..Moves::default()
+        then: BotOutcome::Handoff { queue, agent: None },
+        ..BotActions::default()
     }
 }
 
@@ -245,7 +245,7 @@ async fn answer(
         people: bot.handoff_queue,
         said,
         attributes: (*view.attributes).clone(),
-        moves: Moves::default(),
+        moves: BotActions::default(),
         vote: None,
     };
     let mut failed = None;
@@ -254,7 +254,7 @@ async fn answer(
         if let Some(left_ms) = due_ms.checked_sub(now_ms()) {
             return Ok(Some(Duration::from_millis(left_ms)));
         }
-        talk.moves.then = Then::Close { resolved: false };
+        talk.moves.then = BotOutcome::Close { resolved: false };
     } else if wants_person(&talk) {
         talk.give_up("the customer asked for a person");
     } else if bot.url.is_some() {
@@ -328,16 +328,16 @@ async fn propose(
             priority: None,
             owner,
         };
-        state.backend.command(tenant, None, Command::Turn(Box::new(turn)))
+        state.backend.command(tenant, None, Command::ApplyTurn(Box::new(turn)))
     };
     if let Some(why) = &failed {
         talk.give_up(why);
     }
     let mut outcome = match talk.moves.then {
         _ if failed.is_some() => "failed",
-        Then::Wait => "answered",
-        Then::HandOver { .. } => "handoff",
-        Then::Close { .. } => "closed",
+        BotOutcome::Wait => "answered",
+        BotOutcome::Handoff { .. } => "handoff",
+        BotOutcome::Close { .. } => "closed",
     };
     talk.moves.rating = talk.moves.rating.filter(|_| view.rating.is_none());
     let names = view.attributes.keys().chain(talk.attributes.keys());

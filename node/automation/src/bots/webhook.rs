@@ -8,7 +8,7 @@ use engine::{AppState, query};
 use policy::resources::{Bot, Flow, Secret};
 use reqwest::header::CONTENT_TYPE;
 use routing::event::{ConversationView, Entry};
-use routing::turn::Then;
+use routing::turn::BotOutcome;
 use runtime::http_client::{at_most, client, short};
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -84,7 +84,7 @@ pub(super) async fn ask(
         }
     }
     if reply.end {
-        talk.moves.then = Then::Close { resolved: true };
+        talk.moves.then = BotOutcome::Close { resolved: true };
     }
     let Some(to) = reply.hand_over else { return Ok(Ok(())) };
     let (mut queue, mut agent) = (bot.handoff_queue, None);
@@ -99,7 +99,7 @@ pub(super) async fn ask(
         let found = state.query(tenant, query::AgentByName(name)).await?;
         agent = found.map(|found| found.agent);
     }
-    talk.moves.then = Then::HandOver { queue, agent };
+    talk.moves.then = BotOutcome::Handoff { queue, agent };
     Ok(Ok(()))
 }
 

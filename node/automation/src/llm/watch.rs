@@ -302,7 +302,7 @@ impl Helper<'_> {
         tags: BTreeSet<String>,
         priority: Option<u8>,
     ) {
-        let command = Command::Turn(Box::new(Turn {
+        let command = Command::ApplyTurn(Box::new(Turn {
             conversation: view.conversation,
             after: None,
             attributes: found.into_iter().map(|(name, value)| (name, Some(value))).collect(),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use engine::AppState;
 use engine::service::commands::resources_of;
 use policy::resources::{ChannelAccount, EmailService, Resource};
-use routing::channels::{Fate, Sent};
+use routing::channels::{DeliveryStatus, SentMessage};
 use routing::ids::TenantId;
 use runtime::cache::TtlCache;
 use runtime::metrics;
@@ -108,8 +108,8 @@ pub(crate) async fn take(state: &AppState, to: &TenantMailbox, (address, sender)
             taken.map(drop)
         }
         Some(ParsedEmail::Bounce(conversation, seq, why)) => {
-            let sent = Sent::Entry { conversation, seq };
-            note_fate(state, (*tenant, "mail"), sent, Fate::Failed(why)).await
+            let sent = SentMessage::Entry { conversation, seq };
+            note_fate(state, (*tenant, "mail"), sent, DeliveryStatus::Failed(why)).await
         }
         Some(ParsedEmail::Ignored) => {
             tracing::info!(%tenant, account, "a mail of our own, or a report that says nothing new, is not taken as a customer's");

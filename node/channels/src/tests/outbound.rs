@@ -1,6 +1,6 @@
 //! Conversations that staff start on a channel, and replies that cannot be delivered.
 
-use routing::channels::{Fate, Reach, Route, Sent, provider_id};
+use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, provider_id};
 use routing::command::Command;
 use serde_json::{Value, json};
 use testing::{AIKO, OURS, TestNode, TestResponse, agent, customer, supervisor};
@@ -53,8 +53,8 @@ fn id_of(started: TestResponse) -> String {
 fn unsent(rig: &TestNode, conversation: &str, seq: u64) -> Option<String> {
     let state = rig.node.state.read();
     match state.tenant(OURS).unwrap().route(conversation.parse().unwrap(), seq) {
-        Route::Unsent(Reach { account, address }) => Some(format!("{account} {address}")),
-        Route::Settled | Route::Untracked => None,
+        DeliveryState::Unsent(ChannelAddress { account, address }) => Some(format!("{account} {address}")),
+        DeliveryState::Settled | DeliveryState::Untracked => None,
     }
 }
 
@@ -231,12 +231,12 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;
     let id = id_of(start(&rig, "sms", "guest", json!({"to": {"address": "090-1234-5678"}})).await);
-    let sent = Sent::Entry {
+    let sent = SentMessage::Entry {
         conversation: id.parse().unwrap(),
         seq: 1,
     };
-    let fate = Fate::Taken(Some(provider_id("gateway", "m1")));
-    rig.run(OURS, Command::Fate { sent, fate });
+    let fate = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
+    rig.run(OURS, Command::UpdateDelivery { sent, fate });
     assert_eq!(unsent(&rig, &id, 1), None);
     let merge = json!({"other": "guest"});
     rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();

@@ -10,7 +10,7 @@ use cluster::shards::Lane;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, WaitEstimate};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
-use routing::queue_manager::{Decision, DecisionId, QueueManager as Decider, Settled, WhyNot};
+use routing::queue_manager::{Decision, DecisionId, DecisionOutcome, QueueManager as Decider, WaitDiagnosis};
 use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::limits::DECISIONS_IN_FLIGHT;
@@ -40,13 +40,13 @@ pub enum QueueManagerMessage {
     /// What the log recorded.
     Events(Arc<EventBatch>),
     /// What became of a decision.
-    Settled(DecisionId, Settled),
+    Settled(DecisionId, DecisionOutcome),
     /// A deadline has come.
     Wake,
     /// Report the figures.
     Figures,
     /// Why it waits still, or why not for that agent.
-    Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WhyNot>>),
+    Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WaitDiagnosis>>),
     /// Where it stands in its queue.
     Waiting(ConversationId, oneshot::Sender<Option<WaitStatus>>),
     /// Whether somebody serves the queue, and how long who came now would wait.
@@ -128,16 +128,16 @@ impl QueueManager {
                 .try_propose(tenant, Lane::Decision, &decision.command, DECISION_DEADLINE)
                 .await
             {
-                Ok(Ok(_)) => Settled::Applied,
-                Ok(Err(rejection)) => Settled::Rejected(rejection),
-                Err(ProposeError::OutcomeUnknown) => Settled::Unknown,
+                Ok(Ok(_)) => DecisionOutcome::Applied,
+                Ok(Err(rejection)) => DecisionOutcome::Rejected(rejection),
+                Err(ProposeError::OutcomeUnknown) => DecisionOutcome::Unknown,
                 Err(_) => {
                     // Certainly not proposed; a moment, so that a shard without a leader is not hammered.
                     tokio::time::sleep(Duration::from_millis(50)).await;
-                    Settled::NotProposed
+                    DecisionOutcome::NotProposed
                 }
             };
-            if let Settled::Rejected(why) = &settled
+            if let DecisionOutcome::Rejected(why) = &settled
                 && matches!(why, Rejection::TooLarge { .. } | Rejection::Invalid { .. })
             {
                 // Others are races that were lost; this one would be lost for ever.
@@ -146,10 +146,10 @@ impl QueueManager {
             runtime::metrics::assign_decision(
                 kind,
                 match &settled {
-                    Settled::Applied => "applied",
-                    Settled::Rejected(_) => "rejected",
-                    Settled::NotProposed => "not_proposed",
-                    Settled::Unknown => "unknown",
+                    DecisionOutcome::Applied => "applied",
+                    DecisionOutcome::Rejected(_) => "rejected",
+                    DecisionOutcome::NotProposed => "not_proposed",
+                    DecisionOutcome::Unknown => "unknown",
                 },
             );
             // Settlements are as many as decisions in flight, which are bounded: they go in past the mailbox's count.
@@ -162,9 +162,9 @@ impl QueueManager {
         }
     }
 
-    fn settled(&self, id: DecisionId, settled: Settled, state: &mut Deciding) {
+    fn settled(&self, id: DecisionId, settled: DecisionOutcome, state: &mut Deciding) {
         state.in_flight = state.in_flight.saturating_sub(1);
-        if settled == Settled::Unknown {
+        if settled == DecisionOutcome::Unknown {
             state.unknown.push(id);
             self.begin_barrier(state);
         } else {
@@ -179,7 +179,7 @@ impl QueueManager {
         }
         state.barrier_runs = true;
         for id in state.unknown.drain(..) {
-            state.decider.settle(id, Settled::Unknown);
+            state.decider.settle(id, DecisionOutcome::Unknown);
         }
         let (leader, tenant) = (self.leader.clone(), self.tenant);
         tokio::spawn(async move {

@@ -53,7 +53,7 @@ fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
     let state = leader.state.read();
     let without = state.tenants().filter(|(_, tenant)| !tenant.keys().any());
     without
-        .map(|(id, _)| (id, Command::BeginKeys { seed: rand::random() }))
+        .map(|(id, _)| (id, Command::InitializeKeys { seed: rand::random() }))
         .collect()
 }
 
@@ -78,7 +78,7 @@ fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
             };
             let newest = rule.keeps(ConversationId(u128::from(newest_ms) << 80));
             if keys.any() && !keys.forgot(newest) {
-                old.push((tenant, Command::ForgetBefore { rule, before_ms }));
+                old.push((tenant, Command::PurgeBefore { rule, before_ms }));
             }
         }
     }

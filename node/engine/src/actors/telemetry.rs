@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use routing::event::{CloseOutcome, Event, OfferOutcome, TenantEvent, UnassignReason};
 use routing::ids::{QueueId, TenantId};
 use routing::limits::PRIORITY_MAX;
-use routing::queue_manager::QueueFigures;
+use routing::queue_manager::QueueMetrics;
 use routing::report::Ratio;
 use routing::settings::QueueSettings;
 use routing::state::State;
@@ -105,7 +105,7 @@ fn answered(tenant: &str, queue: &QueueSettings, waited_ms: u64) {
 }
 
 /// The gauges of one queue.
-pub fn report_queue(tenant: &str, queue: &str, figures: &QueueFigures, now_ms: u64) {
+pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u64) {
     for (priority, depth) in (0u8..).zip(figures.depth) {
         metrics::queue_depth(tenant, queue, priority, u64::from(depth));
     }

@@ -18,7 +18,7 @@ use futures::future::join_all;
 use parking_lot::RwLock;
 use policy::resources::{RedactionRule, Redactor, Resource};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
-use routing::customers::{Known as Told, Verdict};
+use routing::customers::{ContactUpdate, FeedbackKind};
 use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -79,7 +79,7 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         | Command::PostWhisper { body, .. }
         | Command::Mention { body, .. } => vec![&mut body.text],
         Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
-        Command::Receive { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
+        Command::ReceiveMessage { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
             let texts = attributes.values_mut().filter_map(text);
             texts.chain([&mut body.text]).collect()
         }
@@ -88,8 +88,8 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         } => written_at_start(attributes, message.as_mut()),
         Command::StartOutbound(start) => written_at_start(&mut start.attributes, start.message.as_mut()),
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
-        Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
-        Command::Turn(turn) => {
+        Command::UpdateContacts { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
+        Command::ApplyTurn(turn) => {
             let bodies = turn
                 .owner
                 .iter_mut()
@@ -116,9 +116,9 @@ fn written_at_start<'a>(
 }
 
 /// To a survey.
-fn answers(told: &mut Told) -> Vec<&mut String> {
-    if let Told::Feedback(feedback) = told
-        && let Verdict::Opinion { words, .. } = &mut feedback.verdict
+fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
+    if let ContactUpdate::Feedback(feedback) = told
+        && let FeedbackKind::Survey { words, .. } = &mut feedback.verdict
     {
         return words.values_mut().collect();
     }

@@ -3,7 +3,7 @@
 
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Millis, QueueId};
-use routing::queue_manager::{Failed, WhyNot};
+use routing::queue_manager::{FailedPredicate, WaitDiagnosis};
 use routing::state::Tenant;
 use routing::words::{self, Offer, why_not_chosen, why_this, why_waiting};
 
@@ -15,7 +15,7 @@ pub(crate) fn explained(
     now_ms: Millis,
     view: &ConversationView,
     asked: Option<AgentId>,
-    waiting: Option<&WhyNot>,
+    waiting: Option<&WaitDiagnosis>,
 ) -> RoutingExplanation {
     let names = Names(tenant);
     match waiting {
@@ -77,32 +77,32 @@ fn decided(tenant: &Tenant, view: &ConversationView, asked: Option<AgentId>) -> 
 }
 
 /// What of an agent's settings keeps them from a conversation of a queue.
-fn lacking(tenant: &Tenant, view: &ConversationView, queue: QueueId, asked: AgentId) -> Vec<Failed> {
+fn lacking(tenant: &Tenant, view: &ConversationView, queue: QueueId, asked: AgentId) -> Vec<FailedPredicate> {
     let Some(agent) = tenant.agent(asked) else {
-        return vec![Failed::Unknown];
+        return vec![FailedPredicate::Unknown];
     };
     let settings = &agent.settings;
     let member = settings.queues.contains_key(&queue);
     let skills = view.required.iter().filter_map(|wanted| {
         let has = settings.skills.get(&wanted.skill).copied().unwrap_or(0);
-        (has < wanted.level).then(|| Failed::Skill {
+        (has < wanted.level).then(|| FailedPredicate::Skill {
             skill: wanted.skill.0.clone(),
             needs: wanted.level,
             has,
         })
     });
     let attributes = view.selectors.iter().filter(|one| !one.holds(&settings.attributes));
-    let attributes = attributes.map(|one| Failed::Attribute {
+    let attributes = attributes.map(|one| FailedPredicate::Attribute {
         attribute: one.attribute.clone(),
     });
     let channel = &view.channel;
     let served = settings.capacity.of(channel).is_some();
     (!member)
-        .then_some(Failed::Queue { queue })
+        .then_some(FailedPredicate::Queue { queue })
         .into_iter()
         .chain(skills)
         .chain(attributes)
-        .chain((!served).then(|| Failed::Channel {
+        .chain((!served).then(|| FailedPredicate::Channel {
             channel: channel.0.to_string(),
         }))
         .collect()

@@ -3,7 +3,7 @@
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Entry, Phase};
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, Seq};
-use routing::keys::{Place, Seed};
+use routing::keys::{KeyPath, Seed};
 use runtime::error::EngineError;
 use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS};
 use serde::{Deserialize, Serialize};
@@ -150,6 +150,6 @@ pub struct ConversationKey(pub ConversationId);
 
 impl ConversationKey {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<Seed>, EngineError> {
-        Ok(replica.opener.keys().key(Place::conversation(self.0)))
+        Ok(replica.opener.keys().key(KeyPath::conversation(self.0)))
     }
 }

@@ -9,7 +9,7 @@ use routing::command::{Explanation, WaitEstimate};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::Classification;
-use routing::state::Prospect;
+use routing::state::AdmissionPreview;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -137,7 +137,7 @@ pub struct Availability {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueAvailability {
     /// The queue that would accept the conversation, and its business hours.
-    pub prospect: Prospect,
+    pub prospect: AdmissionPreview,
     /// Whether an eligible agent is online.
     pub staffed: bool,
     /// The estimated wait, or `None` if the queue is not staffed or has too little history.

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use policy::resources::ChannelAccount;
 use protocol::access::Identity;
-use routing::channels::{Reach, provider_id};
+use routing::channels::{ChannelAddress, provider_id};
 use routing::ids::{CustomerId, TenantId};
 use routing::limits::CUSTOMER_MAX_BYTES;
 use runtime::problem::Problem;
@@ -49,7 +49,7 @@ pub struct Destination {
 /// The account and address that a new conversation's messages are sent to.
 pub struct Recipient {
     /// The account and address.
-    pub reach: Reach,
+    pub reach: ChannelAddress,
     /// Whether the address must be saved to the customer's profile.
     pub is_new: bool,
 }
@@ -88,5 +88,5 @@ pub trait ChannelDrivers: Send + Sync {
         by: &Identity,
         start: &Start,
         recipient: Recipient,
-    ) -> Result<Reach, Problem>;
+    ) -> Result<ChannelAddress, Problem>;
 }

@@ -156,7 +156,7 @@ impl Start {
     }
 
     /// Returns the command for a conversation that staff start, whose messages are sent to `to`.
-    pub fn outbound_command(self, classification: Classification, to: routing::channels::Reach) -> Command {
+    pub fn outbound_command(self, classification: Classification, to: routing::channels::ChannelAddress) -> Command {
         Command::StartOutbound(Box::new(OutboundStart {
             to,
             conversation: self.conversation,
@@ -244,7 +244,7 @@ pub async fn audit_view(
     if access_log_dedup.is_some_and(|access_log_dedup| access_log_dedup.has(&look)) {
         return Ok(());
     }
-    note(core, identity, Command::Look { conversation, by }).await?;
+    note(core, identity, Command::RecordView { conversation, by }).await?;
     if let Some(access_log_dedup) = access_log_dedup {
         access_log_dedup.noted(look);
     }

@@ -99,7 +99,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::OverrideConversation { conversation, .. }
         | Command::Transfer { conversation, .. }
         | Command::Pull { conversation, .. }
-        | Command::AssignByHand { conversation, .. }
+        | Command::AssignManually { conversation, .. }
         | Command::AcceptOffer { conversation, .. }
         | Command::DeclineOffer { conversation, .. }
         | Command::FinishWrapUp { conversation, .. }
@@ -118,12 +118,12 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RequestCallback { conversation, .. }
         | Command::Rate { conversation, .. }
         | Command::BeginFile { conversation, .. }
-        | Command::Look { conversation, .. }
+        | Command::RecordView { conversation, .. }
         | Command::Mention { conversation, .. }
-        | Command::WantPerson { conversation }
-        | Command::Receive { conversation, .. }
+        | Command::RequestHuman { conversation }
+        | Command::ReceiveMessage { conversation, .. }
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
-        Command::Turn(turn) => Some(turn.conversation),
+        Command::ApplyTurn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
         | Command::StartOutbound(_)
         | Command::PutTenant { .. }
@@ -149,16 +149,16 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::ExtendDays { .. }
         | Command::ChangeResources { .. }
         | Command::Checkpoint { .. }
-        | Command::LearnOfCustomers { .. }
+        | Command::UpdateContacts { .. }
         | Command::Identify { .. }
         | Command::AppendFile { .. }
         | Command::FinishFile { .. }
         | Command::RemoveFile { .. }
-        | Command::BeginKeys { .. }
-        | Command::Forget { .. }
-        | Command::ForgetBefore { .. }
-        | Command::NoteChange { .. }
-        | Command::SeeMentions { .. }
-        | Command::Fate { .. } => None,
+        | Command::InitializeKeys { .. }
+        | Command::Erase { .. }
+        | Command::PurgeBefore { .. }
+        | Command::RecordChange { .. }
+        | Command::MarkMentionsSeen { .. }
+        | Command::UpdateDelivery { .. } => None,
     }
 }

@@ -12,14 +12,14 @@ use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, 
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use routing::command::Command;
-use routing::customers::{Feedback, Known, Verdict};
+use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::{
     AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
 };
 use routing::feed::FeedItem;
 use routing::files::parts;
 use routing::ids::TenantId;
-use routing::keys::Place;
+use routing::keys::KeyPath;
 use routing::rejection::Rejection;
 use routing::state::State;
 use serde::Serialize;
@@ -147,7 +147,7 @@ impl Writing<'_> {
         self.rows.push(Row { table, key, value });
     }
 
-    fn seal<T: Serialize>(&mut self, tenant: TenantId, place: Place, value: &T) -> Option<Bytes> {
+    fn seal<T: Serialize>(&mut self, tenant: TenantId, place: KeyPath, value: &T) -> Option<Bytes> {
         let keys = self.state.tenant(tenant)?.keys();
         self.sealer.seal(tenant, keys, place, value)
     }
@@ -159,7 +159,7 @@ impl Writing<'_> {
             let tenant = *tenant;
             match event {
                 Event::Entry(entry) => {
-                    let sealed = self.seal(tenant, Place::conversation(entry.conversation), entry);
+                    let sealed = self.seal(tenant, KeyPath::conversation(entry.conversation), entry);
                     // No row of a run can be removed.
                     if sealed.is_some() {
                         self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
@@ -168,7 +168,7 @@ impl Writing<'_> {
                 // The last word is that of the archive: a note after the end, for one, changes no view before it.
                 Event::Archived { view, .. } => self.closed(tenant, view),
                 Event::Conversation(view) if view.phase == Phase::Closed => self.closed(tenant, view),
-                Event::Forgotten { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
+                Event::Erased { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
                 Event::Agent(AgentItem {
                     agent,
                     agent_seq,
@@ -193,11 +193,11 @@ impl Writing<'_> {
                     offset,
                     content,
                 } => {
-                    let sealed = self.seal(tenant, Place::conversation(*conversation), content);
+                    let sealed = self.seal(tenant, KeyPath::conversation(*conversation), content);
                     self.put(FILE_PARTS, part_key(tenant, *file, *offset), sealed);
                 }
                 Event::File(head) => {
-                    let sealed = self.seal(tenant, Place::conversation(head.conversation), head);
+                    let sealed = self.seal(tenant, KeyPath::conversation(head.conversation), head);
                     self.put(FILES, file_key(tenant, head.file), sealed);
                 }
                 Event::FileRemoved { file, bytes } => {
@@ -216,7 +216,7 @@ impl Writing<'_> {
     }
 
     fn closed(&mut self, tenant: TenantId, view: &ConversationView) {
-        let place = Place::conversation(view.conversation);
+        let place = KeyPath::conversation(view.conversation);
         let mut sealed = self.seal(tenant, place, view);
         if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
             // Whom it could go to is the one long thing that matters no more.
@@ -241,22 +241,22 @@ impl Writing<'_> {
                     customer, conversation, ..
                 } => {
                     let number = number(customer);
-                    let sealed = self.seal(tenant, Place::customer(number), customer);
+                    let sealed = self.seal(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
-                Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => {
+                Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => {
                     // Whoever reads one of two that are the same finds the other.
                     let other = match &fact.known {
-                        Known::Other { other, .. } => Some(other),
+                        ContactUpdate::Merge { other, .. } => Some(other),
                         _ => None,
                     };
                     for customer in [&fact.customer].into_iter().chain(other) {
                         let number = number(customer);
-                        let sealed = self.seal(tenant, Place::customer(number), fact);
+                        let sealed = self.seal(tenant, KeyPath::customer(number), fact);
                         self.put(CUSTOMERS, fact_key(tenant, number, index, place), sealed);
                     }
-                    if let Known::Address { channel, address, .. } = &fact.known {
-                        let sealed = self.seal(tenant, Place::customer(number(&fact.customer)), fact);
+                    if let ContactUpdate::Address { channel, address, .. } = &fact.known {
+                        let sealed = self.seal(tenant, KeyPath::customer(number(&fact.customer)), fact);
                         self.put(ADDRESSES, address_key(tenant, channel, address, index, place), sealed);
                     }
                 }
@@ -285,7 +285,7 @@ impl Writing<'_> {
                     ..
                 } => {
                     let (seq, comment) = entries.next().unwrap_or_default();
-                    let verdict = Verdict::Opinion {
+                    let verdict = FeedbackKind::Survey {
                         survey: None,
                         rating: Some(rating),
                         nps: None,
@@ -301,12 +301,12 @@ impl Writing<'_> {
                     )
                 }
                 Event::Customer(fact) => {
-                    let Known::Feedback(feedback) = &fact.known else {
+                    let ContactUpdate::Feedback(feedback) = &fact.known else {
                         continue;
                     };
                     let (kind, name) = match &feedback.verdict {
-                        Verdict::Opinion { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
-                        Verdict::Order { id, .. } => (1, id.as_str()),
+                        FeedbackKind::Survey { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
+                        FeedbackKind::Order { id, .. } => (1, id.as_str()),
                     };
                     // Above every seq, and with a number after it.
                     (
@@ -316,7 +316,7 @@ impl Writing<'_> {
                 }
                 _ => continue,
             };
-            let sealed = self.seal(*tenant, Place::conversation(feedback.conversation), &feedback);
+            let sealed = self.seal(*tenant, KeyPath::conversation(feedback.conversation), &feedback);
             self.put(FEEDBACK, feedback_key(*tenant, (feedback.conversation, number)), sealed);
         }
     }
@@ -406,7 +406,7 @@ mod tests {
         let customer = CustomerId("c".repeat(limits::CUSTOMER_MAX_BYTES));
         let commands = [
             Command::PutTenant { name: "t".to_owned() },
-            Command::BeginKeys { seed: [7; 16] },
+            Command::InitializeKeys { seed: [7; 16] },
             Command::PutQueue {
                 queue,
                 settings: QueueSettings::named("q"),

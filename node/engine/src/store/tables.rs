@@ -23,7 +23,7 @@ use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
 use foldhash::HashMap;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
-use routing::keys::{CustomerNumber, Keys, Place, Seed};
+use routing::keys::{CustomerNumber, KeyPath, Keys, Seed};
 use routing::resources::ResourceId;
 use runtime::limits::CIPHER_CACHE_MAX;
 use serde::Serialize;
@@ -222,7 +222,7 @@ impl Cipher {
 
 /// Seals rows, with the keys that were used lately at hand. They are boxed: each has 700 bytes, and half of a table's places are empty.
 #[derive(Default)]
-pub struct Encryptor(HashMap<(TenantId, Place), Box<Cipher>>);
+pub struct Encryptor(HashMap<(TenantId, KeyPath), Box<Cipher>>);
 
 impl Encryptor {
     /// Some are forgotten, or there are the first.
@@ -231,7 +231,7 @@ impl Encryptor {
     }
 
     /// A row of people; `None`: its key is forgotten, and it has to go.
-    pub fn seal<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: Place, value: &T) -> Option<Bytes> {
+    pub fn seal<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath, value: &T) -> Option<Bytes> {
         if !keys.any() {
             return Some(plain(value));
         }
@@ -259,7 +259,7 @@ pub fn plain<T: Serialize>(value: &T) -> Bytes {
 pub struct Decryptor {
     keys: Arc<Keys>,
     /// Rows of one conversation come one after another.
-    last: RefCell<Option<(Place, Cipher)>>,
+    last: RefCell<Option<(KeyPath, Cipher)>>,
 }
 
 impl Decryptor {
@@ -295,7 +295,7 @@ impl Decryptor {
         };
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, "a sealed row without a key");
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
-        let place = Place(u128::from_be_bytes(*place));
+        let place = KeyPath(u128::from_be_bytes(*place));
         let mut last = self.last.borrow_mut();
         if last.as_ref().is_none_or(|(known, _)| *known != place) {
             *last = self.keys.key(place).map(|key| (place, Cipher::new(&key)));
@@ -333,7 +333,7 @@ pub struct FileRef {
 #[cfg(test)]
 mod tests {
     use routing::command::{COMMAND_SCHEMA, Command, Envelope, Principal};
-    use routing::report::{Figures, RowKey, Subject};
+    use routing::report::{Metrics, RowKey, Subject};
     use routing::state::State;
 
     use super::*;
@@ -351,13 +351,13 @@ mod tests {
     #[test]
     fn what_is_older_than_the_keys_is_forgotten_too() {
         let (tenant, conversation) = (TenantId(1), ConversationId(7));
-        let forget = Command::Forget {
+        let forget = Command::Erase {
             conversations: vec![conversation],
             customers: Vec::new(),
             by: Principal::Admin("root".to_owned()),
         };
         let (name, seed) = ("shop".to_owned(), [7; 16]);
-        let commands = [Command::PutTenant { name }, Command::BeginKeys { seed }, forget];
+        let commands = [Command::PutTenant { name }, Command::InitializeKeys { seed }, forget];
         let mut state = State::new();
         for (index, command) in (1..).zip(commands) {
             let envelope = Envelope {
@@ -385,9 +385,9 @@ mod tests {
                 quarter_ms: 900_000,
                 subject: Subject::Time { agent: AgentId(1) },
             },
-            Figures::default(),
+            Metrics::default(),
         );
-        assert_eq!(open_plain::<(RowKey, Figures)>(&plain(&row)).unwrap(), row);
+        assert_eq!(open_plain::<(RowKey, Metrics)>(&plain(&row)).unwrap(), row);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{Calendar, CalendarSettings, Policy, PolicyVersion, Replaced, RoutingSettings};
 use crate::state::draft::{Changes, Draft};
-use crate::state::rows::tenant::{Kept, Rules, Tenant};
+use crate::state::rows::tenant::{Rules, Tenant, TenantRows};
 use crate::state::validate;
 
 /// Every part is checked as it would be alone, but against the whole: what it names must be in the policy. Open hours and days
@@ -199,7 +199,7 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
 }
 
 /// What the changes take the place of; nothing when they are none of the policy.
-fn replaced(kept: &Kept, changes: &Changes) -> Replaced {
+fn replaced(kept: &TenantRows, changes: &Changes) -> Replaced {
     let mut replaced = Replaced::default();
     if let Some(after) = &changes.skills {
         let before = &*kept.skills;
@@ -269,7 +269,7 @@ impl Tenant {
 }
 
 /// As the rows have it.
-fn in_force(kept: &Kept) -> Policy {
+fn in_force(kept: &TenantRows) -> Policy {
     Policy {
         skills: BTreeMap::clone(&kept.skills),
         queues: kept
@@ -288,7 +288,7 @@ fn in_force(kept: &Kept) -> Policy {
     }
 }
 
-fn of_version(kept: &Kept, version: u64) -> Option<Policy> {
+fn of_version(kept: &TenantRows, version: u64) -> Option<Policy> {
     kept.policies.iter().find(|one| one.version == version)?;
     let mut policy = in_force(kept);
     for later in kept.policies.iter().rev().take_while(|one| one.version > version) {

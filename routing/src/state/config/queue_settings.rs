@@ -7,10 +7,10 @@ use crate::settings::{
     ClosingAction, EscalateAction, EscalateWhen, Order, QueueSettings, ReturnWhenFull, Ring, RingOpens, ShareRule,
     SkillChange, WhenClosed, WhenFull, WrapUp,
 };
-use crate::state::validate::{self, AllKnown, Known};
+use crate::state::validate::{self, AnyIds, KnownIds};
 
 /// Queues, skills and calendars that it names must be in the draft. Whether its name is taken is asked by the caller.
-pub(crate) fn check(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
+pub(crate) fn check(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
     validate::name("name", &s.name)?;
     durations(s)?;
     if s.offer_timeout_ms == 0 && !s.auto_accept {
@@ -57,7 +57,7 @@ impl QueueSettings {
     /// # Errors
     /// The first thing that is wrong: what it is called, and what would be right.
     pub fn check(&self, id: QueueId) -> Result<(), Rejection> {
-        check(&AllKnown, id, self)
+        check(&AnyIds, id, self)
     }
 }
 
@@ -154,7 +154,7 @@ fn texts(s: &QueueSettings) -> Result<(), Rejection> {
     Ok(())
 }
 
-fn relaxations(d: &impl Known, s: &QueueSettings) -> Result<(), Rejection> {
+fn relaxations(d: &impl KnownIds, s: &QueueSettings) -> Result<(), Rejection> {
     validate::at_most("number of relaxations", s.relaxations.len(), limits::RELAXATIONS_MAX)?;
     let mut earlier_ms = 0;
     for step in &s.relaxations {
@@ -193,14 +193,14 @@ fn cross_queue(s: &QueueSettings) -> Result<(), Rejection> {
     Ok(())
 }
 
-fn moves(d: &impl Known, id: QueueId, what: &str, to: QueueId) -> Result<(), Rejection> {
+fn moves(d: &impl KnownIds, id: QueueId, what: &str, to: QueueId) -> Result<(), Rejection> {
     if to == id {
         return Err(validate::invalid(what, "moves to the queue that it leaves"));
     }
     d.queue(to)
 }
 
-fn escalations(d: &impl Known, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
+fn escalations(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
     validate::at_most("number of escalations", s.escalations.len(), limits::ESCALATIONS_MAX)?;
     for step in &s.escalations {
         if let EscalateWhen::WaitedMs(ms) = step.when {

@@ -15,7 +15,7 @@ use crate::state::config::calendar;
 use crate::state::draft::Draft;
 
 /// What becomes of who comes.
-pub(crate) enum Place {
+pub(crate) enum Admission {
     /// Waits there.
     Queue(QueueId),
     /// Is told this, and kept for so long. It is served by this queue once that opens or has room, unless its
@@ -39,9 +39,9 @@ fn has_room(d: &Draft<'_>, queue: QueueId) -> bool {
 }
 
 /// For a newcomer with these queues to go to.
-pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Place, Rejection> {
+pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Rejection> {
     if let Some(queue) = queues.iter().find(|queue| admits(d, **queue)) {
-        return Ok(Place::Queue(*queue));
+        return Ok(Admission::Queue(*queue));
     }
     for queue in queues {
         if let Some(place) = at(d, *queue, limits::ADMISSION_QUEUES_MAX)? {
@@ -57,33 +57,35 @@ pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Place, Rejectio
 /// For who has been somewhere, and is to go there: the queue itself, or the one that stands in while it is closed.
 pub(crate) fn instead(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
-        Some(Place::Queue(queue)) => Ok(queue),
-        Some(Place::Offline { .. }) | None => Err(refusal(d, queue)),
+        Some(Admission::Queue(queue)) => Ok(queue),
+        Some(Admission::Offline { .. }) | None => Err(refusal(d, queue)),
     }
 }
 
 /// The same for a customer who comes back to it: they are taken offline like others.
-pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
+pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
-        Some(Place::Offline { queue: of, .. }) if d.queue(of)?.settings.close_when_offline => not_admitted(d, queue),
+        Some(Admission::Offline { queue: of, .. }) if d.queue(of)?.settings.close_when_offline => {
+            not_admitted(d, queue)
+        }
         Some(place) => Ok(place),
         None => not_admitted(d, queue),
     }
 }
 
 /// Refuses a live conversation. An asynchronous one waits in `queue` anyway.
-fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Place, Rejection> {
+fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match d.asynchronous {
-        true => Ok(Place::Queue(queue)),
+        true => Ok(Admission::Queue(queue)),
         false => Err(refusal(d, queue)),
     }
 }
 
 /// What one queue has to say; nothing when it refuses, or when queues send each other in circles.
-fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Place>, Rejection> {
+fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Admission>, Rejection> {
     let row = d.queue(queue)?;
     let offline = |text: &str| {
-        Some(Place::Offline {
+        Some(Admission::Offline {
             queue,
             text: text.to_owned(),
             kept_ms: row.settings.reopen_window_ms,
@@ -91,7 +93,7 @@ fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Place>, Rejec
     };
     let may_wait = row.open || row.settings.when_closed == WhenClosed::Wait;
     Ok(match (&row.settings.when_closed, &row.settings.when_full) {
-        _ if may_wait && has_room(d, queue) => Some(Place::Queue(queue)),
+        _ if may_wait && has_room(d, queue) => Some(Admission::Queue(queue)),
         (_, WhenFull::Offline { text }) if may_wait => offline(text),
         _ if may_wait => None,
         (WhenClosed::Offline { text }, _) => offline(text),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::admission::Place;
+use super::admission::Admission;
 use super::{admission, deferred_admission, message, offer, participants, reroute, start};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
@@ -427,8 +427,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     d.next_epoch(id)?;
     d.entry(id, EntryKind::Reopened)?;
     let queue = match place {
-        Place::Queue(queue) => queue,
-        Place::Offline { queue, text, .. } => {
+        Admission::Queue(queue) => queue,
+        Admission::Offline { queue, text, .. } => {
             d.enter(id, Stage::Waiting)?;
             message::system_says(d, id, text)?;
             deferred_admission::put_by(d, id, queue)?;

@@ -1,7 +1,7 @@
 //! Admits conversations that a queue could not take earlier.
 //!
 //! Two kinds of conversation wait for admission: those that were snoozed because the queue was closed or full, and those in another queue
-//! whose move failed because this one was full. As soon as the queue is open and has space, its [`crate::command::Timer::LetIn`] timer is
+//! whose move failed because this one was full. As soon as the queue is open and has space, its [`crate::command::Timer::AdmitDeferred`] timer is
 //! due. It admits all that fit, oldest first, and at most [`LET_IN_MAX`] at a time.
 
 use super::{snooze, start};
@@ -11,7 +11,7 @@ use crate::ids::{ConversationId, QueueId};
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, Stage};
-use crate::state::rows::index::Place;
+use crate::state::rows::index::Admission;
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
@@ -23,7 +23,7 @@ const LET_IN_MAX: usize = 1_000;
 
 impl Conversation {
     /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
-    pub(crate) fn wanting(&self) -> Option<(QueueId, Place)> {
+    pub(crate) fn wanting(&self) -> Option<(QueueId, Admission)> {
         let queue = self.queueing().pending_queue?;
         if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
             return None;
@@ -48,7 +48,7 @@ impl Tenant {
         rows.filter(|(id, row)| self.lets_in(*id, row))
             .map(|(queue, _)| Due {
                 at_ms: 0,
-                timer: Timer::LetIn { queue },
+                timer: Timer::AdmitDeferred { queue },
             })
             .collect()
     }

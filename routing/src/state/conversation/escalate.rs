@@ -18,7 +18,7 @@ use crate::rejection::Rejection;
 use crate::settings::{EscalateAction, EscalateWhen, QueueSettings, Requirement};
 use crate::state::config::business_hours;
 use crate::state::draft::Draft;
-use crate::state::rows::conversation::Needs;
+use crate::state::rows::conversation::RoutingRequirements;
 use crate::state::rows::conversation::{Alarm, Stage};
 
 /// Steps by length, of a conversation that joins the queue now: to which queue it goes on, if to another.
@@ -133,7 +133,11 @@ fn reclassify(
     preferred: &[Requirement],
 ) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
-    row.needs = Arc::new(Needs::asked(required, preferred, row.needs.selectors.clone()));
+    row.needs = Arc::new(RoutingRequirements::asked(
+        required,
+        preferred,
+        row.needs.selectors.clone(),
+    ));
     row.relaxed = 0;
     Ok(())
 }

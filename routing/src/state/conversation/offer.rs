@@ -24,7 +24,7 @@ use crate::state::rows::conversation::{Alarm, Conversation, OfferTerms, Stage};
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::OfferTurn;
 use crate::state::{presence, validate};
-use crate::view::{NoRoom, Presence};
+use crate::view::{NoCapacity, Presence};
 
 pub(crate) fn offer(
     d: &mut Draft<'_>,
@@ -231,19 +231,19 @@ pub(crate) fn must_have_room(who: &Agent, agent: AgentId, channel: &Channel) -> 
     no_capacity(who.supply(agent).no_room(channel))
 }
 
-fn no_capacity(why: Option<NoRoom>) -> Result<(), Rejection> {
+fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
     let why = match why {
         None => return Ok(()),
         // A known bug, for the tests of the tests.
         Some(_) if known_bugs::put_in("routing::capacity_unchecked") => return Ok(()),
-        Some(NoRoom::InterruptibleFull) => "capacity for interruptible work is used up",
-        Some(NoRoom::RateReached) => "has been offered as much as the rate allows",
-        Some(NoRoom::WarmingUp) => "has signed in a short while ago and is warming up",
-        Some(NoRoom::ChannelNotServed) => "does not serve the channel",
-        Some(NoRoom::ChannelFull) => "has as many of this channel as allowed",
-        Some(NoRoom::TotalFull) => "capacity is used up",
-        Some(NoRoom::ExclusiveNeedsAll) => "it is exclusive and the agent has other work",
-        Some(NoRoom::ExclusiveHeld) => "has exclusive work",
+        Some(NoCapacity::InterruptibleFull) => "capacity for interruptible work is used up",
+        Some(NoCapacity::RateReached) => "has been offered as much as the rate allows",
+        Some(NoCapacity::WarmingUp) => "has signed in a short while ago and is warming up",
+        Some(NoCapacity::ChannelNotServed) => "does not serve the channel",
+        Some(NoCapacity::ChannelFull) => "has as many of this channel as allowed",
+        Some(NoCapacity::TotalFull) => "capacity is used up",
+        Some(NoCapacity::ExclusiveNeedsAll) => "it is exclusive and the agent has other work",
+        Some(NoCapacity::ExclusiveHeld) => "has exclusive work",
     };
     Err(Rejection::NoCapacity { why: why.to_owned() })
 }

@@ -18,12 +18,12 @@ use crate::state::validate;
 
 /// The skills that one conversation asks for, while steps are taken on them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Asks {
+struct SkillRequest {
     required: Vec<Requirement>,
     preferred: Vec<Requirement>,
 }
 
-impl Asks {
+impl SkillRequest {
     /// One step. What an earlier step made preferred is still what was required, so a later one may drop it; what was only ever
     /// preferred (`asked_preferred`) is left alone.
     fn take(&mut self, step: &Relaxation, asked_preferred: &[Requirement]) {
@@ -54,8 +54,8 @@ impl Asks {
     }
 }
 
-fn asks(row: &Conversation) -> Asks {
-    Asks {
+fn asks(row: &Conversation) -> SkillRequest {
+    SkillRequest {
         required: row.needs.required.to_vec(),
         preferred: row.needs.preferred.to_vec(),
     }
@@ -234,9 +234,9 @@ mod tests {
         }
     }
 
-    fn after(required: &[(&str, u8)], preferred: &[(&str, u8)], steps: &[Relaxation]) -> Asks {
+    fn after(required: &[(&str, u8)], preferred: &[(&str, u8)], steps: &[Relaxation]) -> SkillRequest {
         let asked_preferred = list(preferred);
-        let mut left = Asks {
+        let mut left = SkillRequest {
             required: list(required),
             preferred: asked_preferred.clone(),
         };

@@ -9,13 +9,13 @@
 
 use std::sync::Arc;
 
-use super::admission::{self, Place};
+use super::admission::{self, Admission};
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, QueueId};
 use crate::rejection::Rejection;
 use crate::settings::{Classification, Selector};
 use crate::state::draft::Draft;
-use crate::state::rows::conversation::{Conversation, Needs};
+use crate::state::rows::conversation::{Conversation, RoutingRequirements};
 use crate::state::validate;
 
 /// Returns whether the conversation refers to a queue that no longer exists. Only a closed conversation can.
@@ -47,7 +47,7 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
     validate::classification(d, given)?;
     given.queues.iter().try_for_each(|queue| d.queue(*queue).map(drop))?;
     let queue = match admission::place(d, &given.queues) {
-        Ok(Place::Queue(queue) | Place::Offline { queue, .. }) => queue,
+        Ok(Admission::Queue(queue) | Admission::Offline { queue, .. }) => queue,
         // Reopening decides what a full or closed queue means for the conversation.
         Err(rejection) => *given.queues.first().ok_or(rejection)?,
     };
@@ -61,7 +61,11 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
     selectors.extend(Some(Selector::not_a_bot()).filter(|selector| row.needs.selectors.contains(selector)));
     selectors.sort_unstable();
     selectors.dedup();
-    row.needs = Arc::new(Needs::asked(&given.required, &given.preferred, selectors.into()));
+    row.needs = Arc::new(RoutingRequirements::asked(
+        &given.required,
+        &given.preferred,
+        selectors.into(),
+    ));
     row.relaxed = 0;
     row.rule = rule;
     row.priority = given.priority;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use thin_vec::ThinVec;
 
-use super::admission::{self, Place};
+use super::admission::{self, Admission};
 use super::{close, deferred_admission, escalate, message, offer, participants, relax, resume, snooze};
-use crate::channels::Reach;
+use crate::channels::ChannelAddress;
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
@@ -19,13 +19,13 @@ use crate::state::config::business_hours;
 use crate::state::draft::Draft;
 use crate::state::platform::features;
 use crate::state::rows::agent::Agent;
-use crate::state::rows::conversation::{Alarm, Conversation, Needs, Stage};
-use crate::state::rows::sparse_box::Seldom;
+use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, Stage};
+use crate::state::rows::sparse_box::SparseBox;
 use crate::state::validate;
 use crate::view::Presence;
 
 /// Who comes.
-pub(crate) struct Newcomer<'a> {
+pub(crate) struct NewConversation<'a> {
     pub id: ConversationId,
     pub channel: &'a Channel,
     pub customer: &'a CustomerId,
@@ -35,10 +35,10 @@ pub(crate) struct Newcomer<'a> {
     pub schedule: Option<&'a Schedule>,
     pub callback: Option<&'a str>,
     /// The customer's address, if staff write first through a channel account.
-    pub recipient: Option<&'a Reach>,
+    pub recipient: Option<&'a ChannelAddress>,
 }
 
-pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
     if d.conversation(who.id).is_ok() {
         return Err(Rejection::AlreadyExists {
             what: format!("conversation {}", who.id),
@@ -53,7 +53,7 @@ pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Re
     validate::classification(d, who.classification)
 }
 
-pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
+pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     valid_newcomer(d, &who)?;
     message.map(validate::body).transpose()?;
     if let Some(open) = goes_on_with(d, &who) {
@@ -72,7 +72,7 @@ pub(crate) fn start(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
 }
 
 /// A conversation of its own, whatever else the customer has. Newcomer and message are valid.
-pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
+pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     // `receive` adds an asynchronous message to an open conversation of a customer who is at the limit.
     if !d.asynchronous {
         own_measure(d, &who)?;
@@ -111,7 +111,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
     let (customer, channel) = (who.customer.clone(), who.channel.clone());
     let (called, said);
     match place {
-        Place::Queue(queue) => {
+        Admission::Queue(queue) => {
             d.tell(Event::Started {
                 conversation: id,
                 customer,
@@ -132,7 +132,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
             join(d, id, queue)?;
             wait(d, id)?;
         }
-        Place::Offline { queue, text, kept_ms } => {
+        Admission::Offline { queue, text, kept_ms } => {
             let served_later = !d.queue(queue)?.settings.close_when_offline;
             d.tell(Event::Started {
                 conversation: id,
@@ -165,7 +165,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, message: Option<&Body>
 
 /// A customer who has a conversation open on the channel goes on with that, unless the tenant lets them have more; two tabs that
 /// start at once get the same. What staff begins for a customer, and what is put off, is a conversation of its own.
-fn goes_on_with(d: &Draft<'_>, who: &Newcomer<'_>) -> Option<ConversationId> {
+fn goes_on_with(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<ConversationId> {
     if !by_themselves(d, who) || who.schedule.is_some() {
         return None;
     }
@@ -179,12 +179,12 @@ fn goes_on_with(d: &Draft<'_>, who: &Newcomer<'_>) -> Option<ConversationId> {
 }
 
 /// Returns whether the customer started it.
-fn by_themselves(d: &Draft<'_>, who: &Newcomer<'_>) -> bool {
+fn by_themselves(d: &Draft<'_>, who: &NewConversation<'_>) -> bool {
     matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
 }
 
 /// What belongs to all is not for one customer to fill: queues, reports by channel, the memory of every node.
-pub(crate) fn own_measure(d: &Draft<'_>, who: &Newcomer<'_>) -> Result<(), Rejection> {
+pub(crate) fn own_measure(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
     if !by_themselves(d, who) {
         return Ok(());
     }
@@ -218,7 +218,7 @@ fn may_choose(d: &Draft<'_>, channel: &Channel) -> bool {
 /// It belongs to the first of its queues from now on, and joins it when its time comes.
 fn start_later(
     d: &mut Draft<'_>,
-    who: &Newcomer<'_>,
+    who: &NewConversation<'_>,
     schedule: &Schedule,
     message: Option<&Body>,
 ) -> Result<Receipt, Rejection> {
@@ -265,14 +265,14 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
     d.entry(id, EntryKind::Message { author, body }).map(Some)
 }
 
-pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversation {
+pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Conversation {
     let index = &d.base().index;
     let now = d.at_ms;
     let asked = who.classification;
     let mut selectors = asked.selectors.clone();
     selectors.sort_unstable();
     selectors.dedup();
-    let needs = Needs::asked(&asked.required, &asked.preferred, selectors.into());
+    let needs = RoutingRequirements::asked(&asked.required, &asked.preferred, selectors.into());
     Conversation {
         id: who.id,
         customer: Arc::new(who.customer.clone()),
@@ -295,13 +295,13 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversatio
         needs: Arc::new(needs),
         relaxed: 0,
         rings: 0,
-        offers: Seldom::USUAL,
+        offers: SparseBox::USUAL,
         alarms: ThinVec::new(),
         last_seq: 0,
         last_seq_for_customer: 0,
         entries_digest: 0,
         attributes: d.base().index.attributes(Arc::new(who.attributes.clone())),
-        notes: Seldom::USUAL,
+        notes: SparseBox::USUAL,
         rule: who
             .classification
             .rule
@@ -310,7 +310,7 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &Newcomer<'_>) -> Conversatio
         resolved: false,
         customer_spoke: false,
         entered: None,
-        service: Seldom::USUAL,
+        service: SparseBox::USUAL,
         rare: None,
         returns: false,
         leg: None,

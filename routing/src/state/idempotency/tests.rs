@@ -18,17 +18,17 @@ fn a_number_is_answered_forgotten_or_new() {
     let mut window = Window::default();
     let count = limits::IDEMPOTENCY_WINDOW as u64;
     for number in 0..count + 3 {
-        assert_eq!(window.answer(number, || Planned(1)), Ok(None), "new");
-        window.remember(number, &receipt(number), Planned(1));
+        assert_eq!(window.answer(number, || CommandFingerprint(1)), Ok(None), "new");
+        window.remember(number, &receipt(number), CommandFingerprint(1));
     }
     assert_eq!(
-        window.answer(2, || Planned(1)),
+        window.answer(2, || CommandFingerprint(1)),
         Err(Rejection::TooOld { number: 2 }),
         "the three first are forgotten"
     );
     for number in 3..count + 3 {
         assert_eq!(
-            window.answer(number, || Planned(1)),
+            window.answer(number, || CommandFingerprint(1)),
             Ok(Some(Receipt {
                 repeated: true,
                 ..receipt(number)
@@ -42,11 +42,14 @@ fn a_number_is_answered_forgotten_or_new() {
 fn numbers_may_come_out_of_order_within_the_window() {
     let mut window = Window::default();
     for number in [5, 3, 4] {
-        window.remember(number, &receipt(number), Planned(1));
+        window.remember(number, &receipt(number), CommandFingerprint(1));
     }
-    assert_eq!(window.answer(4, || Planned(1)).unwrap().unwrap().seq, Some(4));
     assert_eq!(
-        window.answer(1, || Planned(1)),
+        window.answer(4, || CommandFingerprint(1)).unwrap().unwrap().seq,
+        Some(4)
+    );
+    assert_eq!(
+        window.answer(1, || CommandFingerprint(1)),
         Ok(None),
         "nothing was forgotten, so it cannot have been applied"
     );
@@ -64,14 +67,17 @@ fn answers_take_little_room_and_come_back_as_they_were() {
         repeated: false,
     };
     for number in 1..=20 {
-        window.remember(number, &given(number), Planned(u32::MAX));
+        window.remember(number, &given(number), CommandFingerprint(u32::MAX));
     }
     assert!(window.packed.capacity() <= 20 * 20, "{}", window.packed.capacity());
     for number in [60, 40, 41, 21, 90, 61, 62] {
-        window.remember(number, &given(number), Planned(u32::MAX));
+        window.remember(number, &given(number), CommandFingerprint(u32::MAX));
     }
     let all: Vec<u64> = (1..=21).chain([40, 41, 60, 61, 62, 90]).collect();
-    let expected: Vec<_> = all.iter().map(|n| (*n, given(*n), Planned(u32::MAX))).collect();
+    let expected: Vec<_> = all
+        .iter()
+        .map(|n| (*n, given(*n), CommandFingerprint(u32::MAX)))
+        .collect();
     for window in [&window, &Window::pack(&window.unpack())] {
         assert_eq!(window.unpack().answers, expected);
     }
@@ -80,7 +86,7 @@ fn answers_take_little_room_and_come_back_as_they_were() {
 #[test]
 fn a_window_is_kept_for_a_day() {
     let mut window = Window::default();
-    window.remember(1, &receipt(1_000), Planned(1));
+    window.remember(1, &receipt(1_000), CommandFingerprint(1));
     assert!(!window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS - 1));
     assert!(window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS));
 }
@@ -200,10 +206,15 @@ fn a_number_is_for_one_deed() {
     ];
     for (number, (first, other)) in (1..).zip(others) {
         let mut window = Window::default();
-        window.remember(number, &receipt(number), Planned::of(&first));
-        assert!(window.answer(number, || Planned::of(&first)).unwrap().is_some());
+        window.remember(number, &receipt(number), CommandFingerprint::of(&first));
+        assert!(
+            window
+                .answer(number, || CommandFingerprint::of(&first))
+                .unwrap()
+                .is_some()
+        );
         assert_eq!(
-            window.answer(number, || Planned::of(&other)),
+            window.answer(number, || CommandFingerprint::of(&other)),
             Err(Rejection::KeyReused { number }),
             "{first:?} and {other:?}"
         );
@@ -226,14 +237,18 @@ fn a_retry_through_another_node_is_the_same_deed() {
         (calendar("Asia/Tokyo", 1), calendar("Asia/Tokyo", 2)),
     ];
     for (first, again) in retries {
-        assert_eq!(Planned::of(&first), Planned::of(&again), "{first:?} and {again:?}");
+        assert_eq!(
+            CommandFingerprint::of(&first),
+            CommandFingerprint::of(&again),
+            "{first:?} and {again:?}"
+        );
     }
 }
 
 #[test]
 fn the_longest_answer_has_room() {
     let mut window = Window::default();
-    window.remember(1, &receipt(1), Planned(1));
+    window.remember(1, &receipt(1), CommandFingerprint(1));
     let longest = Receipt {
         at_ms: 0,
         conversation: Some(ConversationId(u128::MAX)),
@@ -241,6 +256,9 @@ fn the_longest_answer_has_room() {
         epoch: Some(Epoch(u64::MAX)),
         repeated: true,
     };
-    window.remember(u64::MAX, &longest, Planned(u32::MAX));
-    assert_eq!(window.answer(u64::MAX, || Planned(u32::MAX)), Ok(Some(longest)));
+    window.remember(u64::MAX, &longest, CommandFingerprint(u32::MAX));
+    assert_eq!(
+        window.answer(u64::MAX, || CommandFingerprint(u32::MAX)),
+        Ok(Some(longest))
+    );
 }

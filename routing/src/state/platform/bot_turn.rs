@@ -9,7 +9,7 @@ use crate::rejection::Rejection;
 use crate::state::conversation::{admission, close, message, offer, start};
 use crate::state::draft::Draft;
 use crate::state::validate;
-use crate::turn::{MESSAGES_MAX, Moves, Then, Turn};
+use crate::turn::{BotActions, BotOutcome, MESSAGES_MAX, Turn};
 
 pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection> {
     let id = turn.conversation;
@@ -21,7 +21,7 @@ pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection>
     features::update(d, id, |state| {
         state.tags.extend(turn.tags.iter().cloned());
         if let Some((_, _, moves)) = &turn.owner {
-            state.bot = moves.state.clone().filter(|_| moves.then == Then::Wait);
+            state.bot = moves.state.clone().filter(|_| moves.then == BotOutcome::Wait);
         }
     })?;
     if let Some(priority) = turn.priority {
@@ -42,7 +42,7 @@ fn make(
     d: &mut Draft<'_>,
     id: ConversationId,
     (agent, epoch): (AgentId, Epoch),
-    moves: &Moves,
+    moves: &BotActions,
 ) -> Result<(), Rejection> {
     validate::owner(d, id, agent, epoch)?;
     validate::at_most("number of messages", moves.messages.len(), MESSAGES_MAX)?;
@@ -57,9 +57,9 @@ fn make(
         close::rate(d, id, rating, None)?;
     }
     match moves.then {
-        Then::Wait => Ok(()),
-        Then::HandOver { queue, agent: to } => hand_over(d, id, agent, (queue, to)),
-        Then::Close { resolved } => close::close(d, id, &author, None, Some(resolved)).map(drop),
+        BotOutcome::Wait => Ok(()),
+        BotOutcome::Handoff { queue, agent: to } => hand_over(d, id, agent, (queue, to)),
+        BotOutcome::Close { resolved } => close::close(d, id, &author, None, Some(resolved)).map(drop),
     }
 }
 

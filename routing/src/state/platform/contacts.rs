@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::Principal;
-use crate::customers::{CustomerFact, Known, Verdict};
+use crate::customers::{ContactUpdate, ContactUpdateRecord, FeedbackKind};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::CustomerId;
 use crate::limits;
@@ -11,26 +11,30 @@ use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::validate;
 
-pub(crate) fn learn(d: &mut Draft<'_>, news: &[(CustomerId, Known)], by: &Principal) -> Result<Receipt, Rejection> {
+pub(crate) fn learn(
+    d: &mut Draft<'_>,
+    news: &[(CustomerId, ContactUpdate)],
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
     validate::at_most("number of customers", news.len(), limits::CUSTOMERS_AT_ONCE_MAX)?;
     for (customer, known) in news {
         validate::customer(customer)?;
         match known {
-            Known::Fields(fields) => {
+            ContactUpdate::Fields(fields) => {
                 validate::at_most("number of fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
                 for (name, value) in fields {
                     validate::attribute(name, value.as_ref())?;
                 }
             }
-            Known::Address { channel, address, .. } => {
+            ContactUpdate::Address { channel, address, .. } => {
                 validate::channel(channel)?;
                 if address.is_empty() {
                     return Err(validate::invalid("address", "empty"));
                 }
                 validate::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
             }
-            Known::Other { other, .. } => others(customer, other)?,
-            Known::Feedback(feedback) => valid_verdict(&feedback.verdict)?,
+            ContactUpdate::Merge { other, .. } => others(customer, other)?,
+            ContactUpdate::Feedback(feedback) => valid_verdict(&feedback.verdict)?,
         }
         tell(d, customer, by, known.clone());
     }
@@ -50,13 +54,13 @@ pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &Custo
     }
     let other = visitor.clone();
     let by = Principal::Customer(customer.clone());
-    tell(d, customer, &by, Known::Other { other, merged: true });
+    tell(d, customer, &by, ContactUpdate::Merge { other, merged: true });
     Ok(d.receipt())
 }
 
-fn valid_verdict(verdict: &Verdict) -> Result<(), Rejection> {
+fn valid_verdict(verdict: &FeedbackKind) -> Result<(), Rejection> {
     match verdict {
-        Verdict::Opinion { survey, words, .. } => {
+        FeedbackKind::Survey { survey, words, .. } => {
             validate::name("survey", survey.as_deref().unwrap_or_default())?;
             validate::at_most("number of answers", words.len(), limits::SURVEY_WORDS_MAX)?;
             words.iter().try_for_each(|(question, answer)| {
@@ -64,7 +68,9 @@ fn valid_verdict(verdict: &Verdict) -> Result<(), Rejection> {
                 validate::at_most("length of an answer", answer.len(), limits::SURVEY_WORDS_MAX_BYTES)
             })
         }
-        Verdict::Order { id, currency, .. } => validate::name("order", id).and(validate::name("currency", currency)),
+        FeedbackKind::Order { id, currency, .. } => {
+            validate::name("order", id).and(validate::name("currency", currency))
+        }
     }
 }
 
@@ -76,8 +82,8 @@ fn others(customer: &CustomerId, other: &CustomerId) -> Result<(), Rejection> {
     }
 }
 
-fn tell(d: &mut Draft<'_>, customer: &CustomerId, by: &Principal, known: Known) {
-    let fact = CustomerFact {
+fn tell(d: &mut Draft<'_>, customer: &CustomerId, by: &Principal, known: ContactUpdate) {
+    let fact = ContactUpdateRecord {
         customer: customer.clone(),
         at_ms: d.at_ms,
         by: by.clone(),

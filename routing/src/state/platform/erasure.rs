@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::state::conversation::close;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
-use crate::state::rows::tenant::Kept;
+use crate::state::rows::tenant::TenantRows;
 use crate::state::validate;
 
 /// What becomes of the keys once a command is certain.
@@ -57,7 +57,7 @@ pub(crate) fn these(
             close::leave(d, id)?;
         }
         change(d, KeyChange::Conversation(id));
-        d.tell(Event::Forgotten { conversation: id });
+        d.tell(Event::Erased { conversation: id });
     }
     let mut windows = Vec::new();
     for principal in customers.iter().cloned().map(Principal::Customer) {
@@ -100,7 +100,7 @@ fn change(d: &mut Draft<'_>, change: KeyChange) {
     d.changes.keys.push(change);
 }
 
-impl Kept {
+impl TenantRows {
     pub(crate) fn change_keys(&mut self, change: KeyChange) {
         let keys = Arc::make_mut(&mut self.keys);
         match change {

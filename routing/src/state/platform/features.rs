@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::channels::Reach;
+use crate::channels::ChannelAddress;
 use crate::event::{EntryKind, Receipt};
 use crate::features::{BotState, ExternalParticipant, FeatureState, Features, PushSubscription};
 use crate::ids::{ConversationId, CustomerId};
@@ -57,7 +57,7 @@ pub(crate) fn set_external_participant(
     d: &mut Draft<'_>,
     id: ConversationId,
     name: &str,
-    contact: Option<&(Reach, CustomerId)>,
+    contact: Option<&(ChannelAddress, CustomerId)>,
 ) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     validate::editable(row)?;

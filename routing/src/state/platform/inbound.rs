@@ -4,14 +4,14 @@
 //! and a provider's redelivery changes nothing.
 
 use super::outbox;
-use crate::channels::{AUTOMATIC, CAMPAIGN, EMAIL, Fate, ProviderId, Reach, SUBJECT, Sent};
+use crate::channels::{AUTOMATIC, CAMPAIGN, ChannelAddress, DeliveryStatus, EMAIL, ProviderId, SUBJECT, SentMessage};
 use crate::command::{Author, Body, Reader, Value};
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::state::conversation::start::{self, Newcomer};
+use crate::state::conversation::start::{self, NewConversation};
 use crate::state::conversation::{close, message};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
@@ -19,7 +19,7 @@ use crate::state::validate;
 
 /// What came.
 pub(crate) struct Received<'a> {
-    pub from: &'a Reach,
+    pub from: &'a ChannelAddress,
     pub provider: ProviderId,
     /// The conversation that it answers, as far as the message says so.
     pub thread: Option<ConversationId>,
@@ -30,7 +30,7 @@ pub(crate) struct Received<'a> {
     pub body: &'a Body,
 }
 
-pub(crate) fn receive(d: &mut Draft<'_>, who: Newcomer<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
+pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
     d.asynchronous = true;
     validate::name("account", &came.from.account)?;
     validate::body(came.body)?;
@@ -154,7 +154,7 @@ fn told_last(
     d: &Draft<'_>,
     beside: &[ConversationId],
     theirs: &[ConversationId],
-    from: &Reach,
+    from: &ChannelAddress,
 ) -> Option<ConversationId> {
     let own = |id: &&ConversationId| {
         d.conversation(**id)
@@ -169,7 +169,7 @@ fn told_last(
 }
 
 /// As whom somebody writes who takes part in this conversation, and is not its customer.
-fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &Reach) -> Option<Author> {
+fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> Option<Author> {
     let row = d.conversation(id).ok()?;
     let participants = &row.features().external_participants;
     let name = participants.iter().find(|one| one.reach == *from)?.name.clone();
@@ -186,13 +186,13 @@ fn is_theirs(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> 
 }
 
 /// What became of a message that went out.
-pub(crate) fn fate(d: &mut Draft<'_>, sent: &Sent, fate: &Fate) -> Result<Receipt, Rejection> {
-    if let Fate::Failed(why) | Fate::Missed(why) = fate {
+pub(crate) fn fate(d: &mut Draft<'_>, sent: &SentMessage, fate: &DeliveryStatus) -> Result<Receipt, Rejection> {
+    if let DeliveryStatus::Failed(why) | DeliveryStatus::Missed(why) = fate {
         validate::at_most("reason", why.len(), limits::REMARK_MAX_BYTES)?;
     }
     match (find(d, sent), sent) {
         (Some((id, seq)), _) => came_to(d, id, seq, fate),
-        (None, Sent::Known { customer, id }) => {
+        (None, SentMessage::ByProviderId { customer, id }) => {
             let theirs = d.base().conversations_of_customer(customer);
             let reached = theirs.filter(|one| d.conversation(*one).is_ok_and(|row| row.delivery().reach.is_some()));
             let last = reached.last().ok_or(Rejection::NothingOutstanding)?;
@@ -201,12 +201,12 @@ pub(crate) fn fate(d: &mut Draft<'_>, sent: &Sent, fate: &Fate) -> Result<Receip
                 .update_delivery(|delivery| keep_last(&mut delivery.early, early));
             Ok(d.receipt_for(last))
         }
-        (None, Sent::Entry { .. }) => Err(Rejection::NothingOutstanding),
+        (None, SentMessage::Entry { .. }) => Err(Rejection::NothingOutstanding),
     }
 }
 
-fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Result<Receipt, Rejection> {
-    let is_theirs = !matches!(fate, Fate::Missed(_));
+fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &DeliveryStatus) -> Result<Receipt, Rejection> {
+    let is_theirs = !matches!(fate, DeliveryStatus::Missed(_));
     if is_theirs && d.conversation(id)?.delivery().failed.contains(&seq) {
         // What comes after a failure is about another part of it, or wrong.
         return Ok(d.receipt_for(id));
@@ -219,8 +219,8 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
         ..d.receipt_for(id)
     };
     match fate {
-        Fate::Taken(None) => message::read(d, id, Reader::Provider, seq),
-        Fate::Taken(Some(known)) => {
+        DeliveryStatus::Accepted(None) => message::read(d, id, Reader::Provider, seq),
+        DeliveryStatus::Accepted(Some(known)) => {
             d.conversation_mut(id)?
                 .update_delivery(|delivery| keep_last(&mut delivery.sent, (*known, seq)));
             let customer = d.conversation(id)?.customer.clone();
@@ -240,14 +240,14 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &Fate) -> Resu
             }
             Ok(receipt)
         }
-        Fate::Delivered => message::read(d, id, Reader::Device, seq),
-        Fate::Read => {
+        DeliveryStatus::Delivered => message::read(d, id, Reader::Device, seq),
+        DeliveryStatus::Read => {
             message::read(d, id, Reader::Device, seq)?;
             message::read(d, id, Reader::Customer, seq)
         }
-        Fate::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
-        Fate::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
-        Fate::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
+        DeliveryStatus::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
+        DeliveryStatus::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
+        DeliveryStatus::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
     }
 }
 
@@ -256,17 +256,17 @@ pub(crate) fn keep_last<T>(all: &mut Vec<T>, next: T) {
     all.drain(..all.len().saturating_sub(limits::RECEIVED_KNOWN));
 }
 
-fn find(d: &Draft<'_>, sent: &Sent) -> Option<(ConversationId, Seq)> {
+fn find(d: &Draft<'_>, sent: &SentMessage) -> Option<(ConversationId, Seq)> {
     let known = |row: &Conversation, id: ProviderId| {
         let found = row.delivery().sent.iter().find(|(known, _)| *known == id);
         found.map(|(_, seq)| *seq)
     };
     match sent {
-        Sent::Entry { conversation, seq } => {
+        SentMessage::Entry { conversation, seq } => {
             let row = d.conversation(*conversation).ok()?;
             (*seq <= row.last_seq).then_some((*conversation, *seq))
         }
-        Sent::Known { customer, id } => {
+        SentMessage::ByProviderId { customer, id } => {
             let mut theirs = d.base().conversations_of_customer(customer);
             theirs.find_map(|one| Some((one, known(d.conversation(one).ok()?, *id)?)))
         }
@@ -275,13 +275,13 @@ fn find(d: &Draft<'_>, sent: &Sent) -> Option<(ConversationId, Seq)> {
 
 impl crate::state::Tenant {
     /// Those in which somebody takes part by a channel, and is not its customer.
-    pub(crate) fn conversations_of_external(&self, reach: &Reach) -> impl Iterator<Item = ConversationId> {
+    pub(crate) fn conversations_of_external(&self, reach: &ChannelAddress) -> impl Iterator<Item = ConversationId> {
         let range = (reach.clone(), ConversationId(0))..=(reach.clone(), ConversationId(u128::MAX));
         self.index.external_participants.range(range).map(|(_, id)| *id)
     }
 
     /// Where the customer of a conversation was last heard from; `None`: they are connected, or it has left the state.
-    pub fn reach(&self, conversation: ConversationId) -> Option<&Reach> {
+    pub fn reach(&self, conversation: ConversationId) -> Option<&ChannelAddress> {
         self.kept.conversations.get(&conversation)?.delivery().reach.as_ref()
     }
 

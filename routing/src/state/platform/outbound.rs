@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use super::outbox;
-use crate::channels::{OutboundStart, Reach};
+use crate::channels::{ChannelAddress, OutboundStart};
 use crate::command::Body;
 use crate::event::{Event, Receipt};
 use crate::ids::{Millis, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
-use crate::state::conversation::start::{self, Newcomer};
+use crate::state::conversation::start::{self, NewConversation};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
 
 /// What is said, and how fast.
 pub(crate) struct Outbound<'a> {
-    pub to: &'a Reach,
+    pub to: &'a ChannelAddress,
     /// Whose agents have the answers.
     pub queue: QueueId,
     pub body: &'a Body,
@@ -30,7 +30,7 @@ pub(crate) struct Outbound<'a> {
 /// When the next may leave for which this queue answers.
 pub(crate) type Pace = (QueueId, Millis);
 
-pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
+pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
     start::valid_newcomer(d, &who)?;
     validate::name("account", &said.to.account)?;
     validate::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
@@ -69,7 +69,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: Newcomer<'_>, said: &Outbound<'_>) -
 
 /// Starts a queued conversation whose messages are sent through a channel account.
 pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt, Rejection> {
-    let who = Newcomer {
+    let who = NewConversation {
         id: start.conversation,
         channel: &start.channel,
         customer: &start.customer,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::inbound::keep_last;
 use super::mentions;
-use crate::channels::{ACCOUNT_KIND, AUTOMATIC, Reach, Route};
+use crate::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState};
 use crate::command::{Author, Principal, Value};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
@@ -33,7 +33,7 @@ pub(crate) struct Outbox {
 pub(crate) struct Unsent {
     pub seq: Seq,
     /// Fixed when the message is written. If it followed the customer to another account, that account's sender might have passed it already.
-    to: Reach,
+    to: ChannelAddress,
     deadline_ms: Millis,
 }
 
@@ -192,35 +192,35 @@ fn is_bot(d: &Draft<'_>, agent: AgentId) -> bool {
     d.agent(agent).is_ok_and(|row| row.settings.is_bot())
 }
 
-fn account_exists(d: &Draft<'_>, reach: &Reach) -> bool {
+fn account_exists(d: &Draft<'_>, reach: &ChannelAddress) -> bool {
     d.resource(&account_of(reach)).is_some()
 }
 
-pub(crate) fn account_of(reach: &Reach) -> ResourceId {
+pub(crate) fn account_of(reach: &ChannelAddress) -> ResourceId {
     ResourceId {
         kind: ACCOUNT_KIND.to_owned(),
         name: reach.account.to_string(),
     }
 }
 
-fn no_such_account(reach: &Reach) -> String {
+fn no_such_account(reach: &ChannelAddress) -> String {
     format!("the channel account `{}` no longer exists", reach.account)
 }
 
 impl Tenant {
     /// Returns whether, and where, entry `seq` of a conversation must still be sent to the customer.
-    pub fn route(&self, conversation: ConversationId, seq: Seq) -> Route<'_> {
+    pub fn route(&self, conversation: ConversationId, seq: Seq) -> DeliveryState<'_> {
         let Some(row) = self.kept.conversations.get(&conversation) else {
-            return Route::Settled;
+            return DeliveryState::Settled;
         };
         let delivery = row.delivery();
         // A return to the web chat resets `tracked_from`, but a message that is shown as failed must still never be sent.
         let is_settled =
             delivery.outbox.tracked_from.is_some_and(|first| first <= seq) || delivery.failed.contains(&seq);
         match unsent(row).iter().find(|message| message.seq == seq) {
-            Some(message) => Route::Unsent(&message.to),
-            None if is_settled => Route::Settled,
-            None => Route::Untracked,
+            Some(message) => DeliveryState::Unsent(&message.to),
+            None if is_settled => DeliveryState::Settled,
+            None => DeliveryState::Untracked,
         }
     }
 }

@@ -1,11 +1,11 @@
 //! What is learned: speeds of agents, rates of queues, work of the day.
 
-use super::{Fold, Leg};
+use super::{Leg, ReportFold};
 use crate::ids::{AgentId, Channel, Millis, QueueId};
 use crate::report::{QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
 use crate::state::rows::conversation::Conversation;
-use crate::view::{QueueRates, SPEED_LEVELS, Speeds};
+use crate::view::{HandleTimes, QueueRates, SPEED_LEVELS};
 use std::sync::Arc;
 
 /// The mean moves by 1/`weight` of the way; rounded to the nearest.
@@ -21,7 +21,7 @@ pub(super) fn day_of(routing: &RoutingSettings, at_ms: Millis) -> Millis {
 }
 
 /// One more observation.
-fn observe(speeds: &mut Speeds, at_once: u64, took_ms: u64) {
+fn observe(speeds: &mut HandleTimes, at_once: u64, took_ms: u64) {
     let level = usize::try_from(at_once.max(1) - 1).map_or(SPEED_LEVELS - 1, |level| level.min(SPEED_LEVELS - 1));
     speeds.handle_ms[level] = match speeds.seen[level] {
         0 => took_ms,
@@ -30,7 +30,7 @@ fn observe(speeds: &mut Speeds, at_once: u64, took_ms: u64) {
     speeds.seen[level] = speeds.seen[level].saturating_add(1);
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     /// A leg was handled to its end.
     pub(super) fn learn_from(&mut self, agent: AgentId, leg: &Leg) {
         let working_ms = leg.talk_ms + leg.wrap_ms;
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn speeds_are_kept_by_concurrency() {
-        let mut speeds = Speeds::default();
+        let mut speeds = HandleTimes::default();
         observe(&mut speeds, 0, 1);
         observe(&mut speeds, 2, 80);
         observe(&mut speeds, 2, 160);

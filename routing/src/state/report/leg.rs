@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Fold;
+use super::ReportFold;
 use crate::event::{Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::state::rows::conversation::{Conversation, Stage};
@@ -26,13 +26,13 @@ pub(crate) struct Leg {
 
 /// How a leg ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+enum LegEnd {
     Handled,
     TransferredCold,
     TransferredWarm,
     Requeued,
     Reassigned,
-    PutOff,
+    Snoozed,
 }
 
 fn owner(row: Option<&Conversation>) -> Option<(AgentId, Millis)> {
@@ -73,7 +73,7 @@ impl Leg {
     }
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     /// Goes on with a leg, ends it, begins one.
     pub(super) fn leg(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
         let (was, is) = (owner(before), owner(after.as_deref()));
@@ -97,36 +97,36 @@ impl Fold<'_> {
         after.leg = leg.map(Box::new);
     }
 
-    fn end_of(&self, row: &Conversation, next: Option<AgentId>) -> End {
+    fn end_of(&self, row: &Conversation, next: Option<AgentId>) -> LegEnd {
         let about = |id: &ConversationId| *id == row.id;
         for event in self.events.iter().rev() {
             match event {
-                Event::Handled { conversation, .. } if about(conversation) => return End::Handled,
+                Event::Handled { conversation, .. } if about(conversation) => return LegEnd::Handled,
                 Event::Unassigned {
                     conversation, reason, ..
                 } if about(conversation) => {
                     return match reason {
-                        UnassignReason::Closed => End::Handled,
+                        UnassignReason::Closed => LegEnd::Handled,
                         UnassignReason::Transferred if next.is_some_and(|next| takes_part(row, next)) => {
-                            End::TransferredWarm
+                            LegEnd::TransferredWarm
                         }
-                        UnassignReason::Transferred => End::TransferredCold,
-                        UnassignReason::Reassigned => End::Reassigned,
-                        UnassignReason::Scheduled => End::PutOff,
+                        UnassignReason::Transferred => LegEnd::TransferredCold,
+                        UnassignReason::Reassigned => LegEnd::Reassigned,
+                        UnassignReason::Scheduled => LegEnd::Snoozed,
                         UnassignReason::NoReply
                         | UnassignReason::LeaseLost
                         | UnassignReason::SignedOut
-                        | UnassignReason::OwnerFull => End::Requeued,
+                        | UnassignReason::OwnerFull => LegEnd::Requeued,
                     };
                 }
                 _ => {}
             }
         }
-        End::Handled
+        LegEnd::Handled
     }
 
-    fn end_leg(&mut self, row: &Conversation, agent: AgentId, leg: &Leg, end: End) {
-        let done = matches!(end, End::Handled | End::TransferredCold | End::TransferredWarm);
+    fn end_leg(&mut self, row: &Conversation, agent: AgentId, leg: &Leg, end: LegEnd) {
+        let done = matches!(end, LegEnd::Handled | LegEnd::TransferredCold | LegEnd::TransferredWarm);
         self.book_work(row, Some(agent), |figures| {
             let work = &mut figures.work;
             work.talk_ms += leg.talk_ms;
@@ -134,10 +134,10 @@ impl Fold<'_> {
             work.wrap_ms += leg.wrap_ms;
             work.attention += leg.attention;
             work.handled += u64::from(done);
-            work.transferred_cold += u64::from(end == End::TransferredCold);
-            work.transferred_warm += u64::from(end == End::TransferredWarm);
-            work.requeued += u64::from(end == End::Requeued);
-            work.reassigned += u64::from(end == End::Reassigned);
+            work.transferred_cold += u64::from(end == LegEnd::TransferredCold);
+            work.transferred_warm += u64::from(end == LegEnd::TransferredWarm);
+            work.requeued += u64::from(end == LegEnd::Requeued);
+            work.reassigned += u64::from(end == LegEnd::Reassigned);
             if done {
                 figures.handle_times.record(leg.all_ms());
             }

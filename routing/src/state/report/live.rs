@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Report;
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
-use crate::report::{AgentTime, Figures, RowKey, Subject};
+use crate::report::{AgentTime, Metrics, RowKey, Subject};
 use crate::state::rows::tenant::Tenant;
 use crate::view::QueueRates;
 
@@ -20,7 +20,7 @@ pub struct WaitingClass {
 impl Tenant {
     /// The KPIs that the state still has, by quarter hour: the current one, the last [`crate::limits::REPORT_QUARTERS_KEPT`],
     /// and late news of older ones. Agents' time is counted up to their last change, or the quarter hour's beginning.
-    pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Figures)> {
+    pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {
         self.kept.report.rows.iter().map(|(key, row)| (key, &**row))
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fold, working};
+use super::{ReportFold, working};
 use crate::ids::{AgentId, Millis};
 use crate::limits;
 use crate::report::{ATTENTION_ONE, AgentTime, QUARTER_HOUR_MS, Subject, quarter_hour_of};
@@ -70,7 +70,7 @@ fn usable(capacity: &Capacity) -> u32 {
     all.fold(0, u32::saturating_add).min(capacity.total)
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     pub(super) fn meet_changed_agents(&mut self) {
         let changed: Vec<AgentId> = self.changes.agents.keys().copied().collect();
         changed.into_iter().for_each(|agent| self.meet(agent));

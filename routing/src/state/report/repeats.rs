@@ -5,11 +5,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{Fold, Report};
+use super::{Report, ReportFold};
 use crate::ids::{AgentId, Channel, CustomerId, Millis, QueueId};
 use crate::limits;
 use crate::report::{Subject, quarter_hour_of};
-use crate::state::rows::chunked_map::Rows;
+use crate::state::rows::chunked_map::ChunkedMap;
 use crate::state::rows::conversation::Conversation;
 
 /// A customer's name, as a number: the state keeps no name for longer than its conversations.
@@ -31,19 +31,19 @@ pub(crate) struct Resolution {
 /// Last resolutions, by customer and by age.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Resolutions {
-    by_customer: Rows<CustomerKey, Resolution>,
-    by_age: Rows<(Millis, CustomerKey), ()>,
+    by_customer: ChunkedMap<CustomerKey, Resolution>,
+    by_age: ChunkedMap<(Millis, CustomerKey), ()>,
 }
 
 impl Resolutions {
     /// All of them: what a snapshot holds.
-    pub(crate) fn rows(&self) -> &Rows<CustomerKey, Resolution> {
+    pub(crate) fn rows(&self) -> &ChunkedMap<CustomerKey, Resolution> {
         &self.by_customer
     }
 
     /// From what a snapshot held.
-    pub(crate) fn of(by_customer: Rows<CustomerKey, Resolution>) -> Self {
-        let mut by_age = Rows::default();
+    pub(crate) fn of(by_customer: ChunkedMap<CustomerKey, Resolution>) -> Self {
+        let mut by_age = ChunkedMap::default();
         for (customer, last) in by_customer.iter() {
             by_age.put((last.at_ms, *customer), Arc::new(()));
         }
@@ -96,7 +96,7 @@ impl Report {
     }
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     fn window_ms(&self) -> u64 {
         match self.routing.fcr_window_ms {
             0 => limits::FCR_WINDOW_MS,

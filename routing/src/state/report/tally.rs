@@ -1,6 +1,6 @@
 //! What single events add.
 
-use super::Fold;
+use super::ReportFold;
 use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
 use crate::ids::{AgentId, ConversationId};
 use crate::limits::RATING_MAX;
@@ -22,7 +22,7 @@ pub(super) fn counts(event: &Event) -> bool {
     }
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     pub(super) fn tally<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
         match event {
             // Who is written to first has not come back.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::Fold;
+use super::ReportFold;
 use crate::event::CloseOutcome;
 use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     pub(super) fn visit(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
         let Some(after) = after else { return };
         if self.outcome(after) == Some(CloseOutcome::Offline) {

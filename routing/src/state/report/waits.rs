@@ -11,15 +11,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Fold;
+use super::ReportFold;
 use crate::event::{CloseOutcome, Event};
 use crate::ids::{Millis, QueueId};
-use crate::report::{Figures, Subject, quarter_hour_of};
+use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
 /// A moment in a conversation's life, and how long it had rested by then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Mark {
+pub(crate) struct WaitMark {
     at_ms: Millis,
     rested_ms: u64,
 }
@@ -28,9 +28,9 @@ pub(crate) struct Mark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wait {
     /// Came: what the first reply is counted from, also if it was put off since.
-    came: Mark,
+    came: WaitMark,
     /// Began to wait; not while it is put off.
-    began: Option<Mark>,
+    began: Option<WaitMark>,
 }
 
 /// Waits that have not ended, kept with the conversation.
@@ -45,13 +45,13 @@ pub(crate) struct Waits {
 /// [`Waits`] in a row, and encoded as they are. Most are in their first queue, and one mark tells all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Waits", into = "Waits")]
-pub(crate) enum KeptWaits {
+pub(crate) enum PackedWaits {
     None,
-    Since(Mark),
+    Since(WaitMark),
     Other(Box<Waits>),
 }
 
-impl KeptWaits {
+impl PackedWaits {
     fn get(&self) -> Waits {
         match self {
             Self::None => Waits::default(),
@@ -71,7 +71,7 @@ impl KeptWaits {
     }
 }
 
-impl From<Waits> for KeptWaits {
+impl From<Waits> for PackedWaits {
     fn from(waits: Waits) -> Self {
         let short = waits.queue.map_or(Self::None, |wait| Self::Since(wait.came));
         match short.get() == waits {
@@ -81,8 +81,8 @@ impl From<Waits> for KeptWaits {
     }
 }
 
-impl From<KeptWaits> for Waits {
-    fn from(kept: KeptWaits) -> Self {
+impl From<PackedWaits> for Waits {
+    fn from(kept: PackedWaits) -> Self {
         kept.get()
     }
 }
@@ -93,7 +93,7 @@ fn told(estimate_ms: u64) -> u64 {
 }
 
 impl Wait {
-    fn begin(before: Option<Self>, now: Mark) -> Option<Self> {
+    fn begin(before: Option<Self>, now: WaitMark) -> Option<Self> {
         Some(Self {
             came: before.map_or(now, |before| before.came),
             began: Some(now),
@@ -101,7 +101,7 @@ impl Wait {
     }
 }
 
-impl Mark {
+impl WaitMark {
     /// From then until `until_ms`, without the time that it has rested.
     fn until(self, row: &Conversation, until_ms: Millis) -> u64 {
         let rested_ms = row.queueing().excluded_ms.saturating_sub(self.rested_ms);
@@ -126,7 +126,7 @@ impl Conversation {
         self.began_to_wait().is_some()
     }
 
-    fn began_to_wait(&self) -> Option<Mark> {
+    fn began_to_wait(&self) -> Option<WaitMark> {
         self.waits().get().queue.and_then(|wait| wait.began)
     }
 
@@ -137,7 +137,7 @@ impl Conversation {
     }
 
     /// Until they gave up: when they left, unless they need not stay, or now. Nobody waits for a queue to open.
-    fn in_vain_ms(&self, began: Mark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
+    fn in_vain_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let gave_up_ms = self.left_at_ms.filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);
         began.until(self, gave_up_ms.min(closed_ms))
@@ -146,7 +146,7 @@ impl Conversation {
     /// How long the customer has waited for the first reply.
     pub(crate) fn unanswered_ms(&self, at_ms: Millis) -> u64 {
         let came = self.waits().get().customer.map(|wait| wait.came);
-        let came = came.unwrap_or(Mark {
+        let came = came.unwrap_or(WaitMark {
             at_ms: self.started_at_ms,
             rested_ms: 0,
         });
@@ -167,12 +167,12 @@ impl Conversation {
 
 /// Whose rows: of a queue, or of all customers.
 #[derive(Clone, Copy)]
-enum Of {
+enum RowScope {
     Queue(Option<QueueId>),
     Customers,
 }
 
-impl Fold<'_> {
+impl ReportFold<'_> {
     pub(super) fn waits(&mut self, before: Option<&Conversation>, row: &mut Conversation) {
         let mut waits = row.waits().get();
         let spoken = std::mem::take(&mut waits.spoken);
@@ -182,8 +182,8 @@ impl Fold<'_> {
             (waits.customer, waits.queue) = (None, None);
         } else if row.stage == Stage::Scheduled {
             for (of, wait) in [
-                (Of::Queue(row.queue), &mut waits.queue),
-                (Of::Customers, &mut waits.customer),
+                (RowScope::Queue(row.queue), &mut waits.queue),
+                (RowScope::Customers, &mut waits.customer),
             ] {
                 if let Some(began) = wait.as_mut().and_then(|wait| wait.began.take()) {
                     self.book_wait(of, row, began.at_ms, |row| row.visits.put_off += 1);
@@ -200,18 +200,24 @@ impl Fold<'_> {
 
     /// It has come to a queue: from outside, or from another one.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
-        let now = Mark {
+        let now = WaitMark {
             at_ms: self.at_ms,
             rested_ms: row.queueing().excluded_ms,
         };
         let was = before.filter(|before| before.in_care());
         let moved_on = was.filter(|was| was.queue != row.queue);
         if let (Some(was), Some(began)) = (moved_on, waits.queue.and_then(|wait| wait.began)) {
-            self.book_wait(Of::Queue(was.queue), row, began.at_ms, |row| row.visits.moved_out += 1);
-            self.book_wait(Of::Queue(row.queue), row, now.at_ms, |row| row.visits.moved_in += 1);
+            self.book_wait(RowScope::Queue(was.queue), row, began.at_ms, |row| {
+                row.visits.moved_out += 1
+            });
+            self.book_wait(RowScope::Queue(row.queue), row, now.at_ms, |row| {
+                row.visits.moved_in += 1
+            });
             waits.queue = Wait::begin(None, now);
         } else if row.in_care() && (was.is_none() || moved_on.is_some()) {
-            self.book_wait(Of::Queue(row.queue), row, now.at_ms, |row| row.visits.arrived += 1);
+            self.book_wait(RowScope::Queue(row.queue), row, now.at_ms, |row| {
+                row.visits.arrived += 1
+            });
             let here_before = waits
                 .queue
                 .filter(|_| before.is_some_and(|before| before.queue == row.queue));
@@ -219,7 +225,7 @@ impl Fold<'_> {
         }
         let had_a_word = before.is_some_and(|before| before.open() && before.had_a_word());
         if row.in_care() && was.is_none() && !had_a_word {
-            self.book_wait(Of::Customers, row, now.at_ms, |row| row.visits.arrived += 1);
+            self.book_wait(RowScope::Customers, row, now.at_ms, |row| row.visits.arrived += 1);
             waits.customer = Wait::begin(waits.customer, now);
         }
     }
@@ -230,19 +236,22 @@ impl Fold<'_> {
             row.stage.assigned_at_ms().unwrap_or(self.at_ms),
             self.target_ms(row.queue),
         );
-        for (of, wait) in [(Of::Queue(row.queue), waits.queue), (Of::Customers, waits.customer)] {
+        for (of, wait) in [
+            (RowScope::Queue(row.queue), waits.queue),
+            (RowScope::Customers, waits.customer),
+        ] {
             let Some((came, began)) = wait.and_then(|wait| Some((wait.came, wait.began?))) else {
                 continue;
             };
             let (waited_ms, reply_ms) = (began.until(row, met_ms), came.until(row, self.at_ms));
-            let answered = |figures: &mut Figures| {
+            let answered = |figures: &mut Metrics| {
                 figures.visits.answered += 1;
                 figures.visits.answered_within += u64::from(waited_ms <= target_ms);
                 figures.visits.answered_wait_ms += waited_ms;
                 figures.wait_max_ms = figures.wait_max_ms.max(waited_ms);
                 figures.waits.record(waited_ms);
             };
-            let replied = |figures: &mut Figures| {
+            let replied = |figures: &mut Metrics| {
                 figures.work.replied += 1;
                 figures.work.first_reply_ms += reply_ms;
                 figures.first_replies.record(reply_ms);
@@ -251,7 +260,7 @@ impl Fold<'_> {
             if spoken {
                 self.book_wait(of, row, self.at_ms, replied);
             }
-            let Of::Queue(queue) = of else { continue };
+            let RowScope::Queue(queue) = of else { continue };
             if let Some(agent) = row.owner() {
                 if let Some(queue) = queue {
                     self.told.push(Event::Answered {
@@ -294,7 +303,10 @@ impl Fold<'_> {
         let short = outcome == Some(CloseOutcome::ShortAbandoned);
         let gave_up = short || outcome == Some(CloseOutcome::Abandoned);
         let (target_ms, closed_since_ms) = (self.target_ms(row.queue), self.closed_since_ms(row.queue));
-        for (of, wait) in [(Of::Queue(row.queue), waits.queue), (Of::Customers, waits.customer)] {
+        for (of, wait) in [
+            (RowScope::Queue(row.queue), waits.queue),
+            (RowScope::Customers, waits.customer),
+        ] {
             let Some(began) = wait.and_then(|wait| wait.began) else {
                 continue;
             };
@@ -310,17 +322,17 @@ impl Fold<'_> {
                 figures.visits.abandoned_wait_ms += waited_ms;
                 figures.wait_max_ms = figures.wait_max_ms.max(waited_ms);
             });
-            if let Of::Queue(queue) = of {
+            if let RowScope::Queue(queue) = of {
                 self.learn_wait(queue, waited_ms, true);
             }
         }
     }
 
-    fn book_wait(&mut self, of: Of, row: &Conversation, at_ms: Millis, add: impl FnOnce(&mut Figures)) {
+    fn book_wait(&mut self, of: RowScope, row: &Conversation, at_ms: Millis, add: impl FnOnce(&mut Metrics)) {
         let channel = row.channel.clone();
         let subject = match of {
-            Of::Queue(queue) => Subject::Visits { queue, channel },
-            Of::Customers => Subject::Customers { channel },
+            RowScope::Queue(queue) => Subject::Visits { queue, channel },
+            RowScope::Customers => Subject::Customers { channel },
         };
         self.book(quarter_hour_of(at_ms), subject, add);
     }

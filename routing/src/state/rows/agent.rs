@@ -10,7 +10,7 @@ use crate::event::AgentItem;
 use crate::ids::{AgentId, Channel, CustomerId, Millis};
 use crate::limits;
 use crate::settings::AgentSettings;
-use crate::view::{Presence, Speeds, Supply};
+use crate::view::{HandleTimes, Presence, Supply};
 
 /// What an agent looks like to others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub(crate) struct Agent {
     pub handled_today: u32,
     pub today_since_ms: Millis,
     /// How fast they are, by how many they have at once.
-    pub speeds: Arc<Speeds>,
+    pub speeds: Arc<HandleTimes>,
 }
 
 impl Agent {

@@ -13,13 +13,13 @@ type Chunk<K, V> = Vec<(K, Arc<V>)>;
 
 /// Rows by key. The cut into chunks depends on history; what can be read of it does not.
 #[derive(Debug)]
-pub(crate) struct Rows<K, V> {
+pub(crate) struct ChunkedMap<K, V> {
     /// By a lower bound of the chunk's keys.
     chunks: BTreeMap<K, Arc<Chunk<K, V>>>,
     len: usize,
 }
 
-impl<K: Clone, V> Clone for Rows<K, V> {
+impl<K: Clone, V> Clone for ChunkedMap<K, V> {
     fn clone(&self) -> Self {
         Self {
             chunks: self.chunks.clone(),
@@ -28,7 +28,7 @@ impl<K: Clone, V> Clone for Rows<K, V> {
     }
 }
 
-impl<K, V> Default for Rows<K, V> {
+impl<K, V> Default for ChunkedMap<K, V> {
     fn default() -> Self {
         Self {
             chunks: BTreeMap::new(),
@@ -37,7 +37,7 @@ impl<K, V> Default for Rows<K, V> {
     }
 }
 
-impl<K: Ord + Clone, V> Rows<K, V> {
+impl<K: Ord + Clone, V> ChunkedMap<K, V> {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -179,7 +179,7 @@ mod tests {
         /// Against the plain map that it stands for, with captures that later writes must not change.
         #[test]
         fn rows_are_a_sorted_map(steps in proptest::collection::vec((any::<bool>(), 0u32..400, any::<u8>()), 1..800)) {
-            let (mut rows, mut model) = (Rows::<u32, u8>::default(), BTreeMap::<u32, u8>::new());
+            let (mut rows, mut model) = (ChunkedMap::<u32, u8>::default(), BTreeMap::<u32, u8>::new());
             let mut captures = Vec::new();
             for (n, (put, key, value)) in steps.into_iter().enumerate() {
                 if put {
@@ -206,7 +206,7 @@ mod tests {
 
         #[test]
         fn rows_in_order_of_time_fill_their_chunks(count in 1usize..2000) {
-            let mut rows = Rows::<usize, ()>::default();
+            let mut rows = ChunkedMap::<usize, ()>::default();
             for key in 0..count {
                 rows.put(key, Arc::new(()));
             }

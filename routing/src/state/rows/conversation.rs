@@ -9,11 +9,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
-pub(crate) use self::parts::{Needs, OfferTerms};
-use self::parts::{Notes, Offers, Service};
+use self::parts::{Annotations, Offers, Service};
+pub(crate) use self::parts::{OfferTerms, RoutingRequirements};
 use self::tracking::Tracking;
 use super::index::Interned;
-use super::sparse_box::Seldom;
+use super::sparse_box::SparseBox;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::event::{ConversationView, Entry, EntryKind, Phase};
 use crate::features::Features;
@@ -74,7 +74,7 @@ pub(crate) enum Alarm {
 
 /// What few conversations have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Rare {
+pub(crate) struct ConversationExtras {
     /// Who takes part, in order of joining in their present role.
     pub participants: Vec<(AgentId, Role)>,
     /// With the deadline; sorted by agent.
@@ -175,7 +175,7 @@ impl Stage {
     }
 }
 
-/// Those who wait are the many: what only others have is [`Seldom`]. Parts are encoded in their places, as if they were fields of the row.
+/// Those who wait are the many: what only others have is [`SparseBox`]. Parts are encoded in their places, as if they were fields of the row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Conversation {
     pub id: ConversationId,
@@ -206,12 +206,12 @@ pub(crate) struct Conversation {
     /// Joined its queue.
     pub queue_since_ms: Millis,
     /// Shared by all that need the same.
-    pub needs: Arc<Needs>,
+    pub needs: Arc<RoutingRequirements>,
     /// Steps taken during this stay in the queue, as bits.
     pub relaxed: u8,
     /// Rings that have opened during this stay in the queue, as bits.
     pub rings: u8,
-    pub offers: Seldom<Offers>,
+    pub offers: SparseBox<Offers>,
     /// Sorted; at most one of each.
     pub alarms: ThinVec<(Alarm, Millis)>,
     pub last_seq: Seq,
@@ -219,7 +219,7 @@ pub(crate) struct Conversation {
     /// Chained over every entry, so that the state's hash covers the transcript.
     pub entries_digest: u64,
     pub attributes: Arc<BTreeMap<String, Value>>,
-    pub notes: Seldom<Notes>,
+    pub notes: SparseBox<Annotations>,
     pub rule: Option<Arc<String>>,
     /// Whether the customer was helped, once it is closed.
     pub resolved: bool,
@@ -227,8 +227,8 @@ pub(crate) struct Conversation {
     pub customer_spoke: bool,
     /// First queue that admitted it.
     pub entered: Option<QueueId>,
-    pub service: Seldom<Service>,
-    pub rare: Option<Box<Rare>>,
+    pub service: SparseBox<Service>,
+    pub rare: Option<Box<ConversationExtras>>,
     /// Paused, and goes on by itself once its owner has room.
     pub returns: bool,
     /// What has been measured of its current agent's having it; while it has one.
@@ -495,19 +495,19 @@ impl Conversation {
     }
 
     /// What few have, to be changed; [`Self::tidy`] takes it away again when it says nothing.
-    pub(crate) fn rare_mut(&mut self) -> &mut Rare {
+    pub(crate) fn rare_mut(&mut self) -> &mut ConversationExtras {
         self.rare.get_or_insert_default()
     }
 
-    /// An empty [`Rare`] and none are the same: only none is kept, so that equal histories give equal bytes.
+    /// An empty [`ConversationExtras`] and none are the same: only none is kept, so that equal histories give equal bytes.
     pub(crate) fn tidy(&mut self) {
-        if self.rare.as_deref() == Some(&Rare::default()) {
+        if self.rare.as_deref() == Some(&ConversationExtras::default()) {
             self.rare = None;
         }
     }
 
     /// Gives back the memory that it does not need; what it says stays the same.
-    pub(crate) fn shrink(&mut self, shared: &Interned<Needs>) {
+    pub(crate) fn shrink(&mut self, shared: &Interned<RoutingRequirements>) {
         if Arc::strong_count(&self.needs) == 1 {
             self.needs = shared.share(self.needs.clone());
         }

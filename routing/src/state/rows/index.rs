@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::agent::Agent;
-use super::conversation::{Conversation, Needs};
+use super::conversation::{Conversation, RoutingRequirements};
 use super::queue::Queue;
-use crate::channels::Reach;
+use crate::channels::ChannelAddress;
 use crate::command::Value;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
@@ -89,25 +89,25 @@ impl<T: ?Sized + Ord> Interned<T> {
 pub(crate) struct InQueue {
     pub counts: PhaseCounts,
     /// Waiting and offered, by priority, oldest first. Without empty ones.
-    pub classes: BTreeMap<u8, BTreeSet<Place>>,
+    pub classes: BTreeMap<u8, BTreeSet<WaitingKey>>,
 }
 
 /// By the queue that they want into.
-pub(crate) type Wanting = BTreeMap<QueueId, BTreeSet<Place>>;
+pub(crate) type DeferredByQueue = BTreeMap<QueueId, BTreeSet<WaitingKey>>;
 
 /// Since when, tie, who.
-pub(crate) type Place = (Millis, u64, ConversationId);
+pub(crate) type WaitingKey = (Millis, u64, ConversationId);
 
 impl InQueue {
     /// Of all priorities.
-    pub(crate) fn oldest(&self) -> Option<Place> {
+    pub(crate) fn oldest(&self) -> Option<WaitingKey> {
         self.classes.values().filter_map(|class| class.first()).min().copied()
     }
 
     /// So many of the oldest of all priorities, oldest first.
-    pub(crate) fn oldest_of_all(&self, most: usize) -> Vec<Place> {
+    pub(crate) fn oldest_of_all(&self, most: usize) -> Vec<WaitingKey> {
         let of_each = self.classes.values().flat_map(|class| class.iter().take(most));
-        let mut oldest: Vec<Place> = of_each.copied().collect();
+        let mut oldest: Vec<WaitingKey> = of_each.copied().collect();
         oldest.sort_unstable();
         oldest.truncate(most);
         oldest
@@ -132,7 +132,7 @@ impl InQueue {
 pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
     /// The conversations of each external participant, by address.
-    pub external_participants: BTreeSet<(Reach, ConversationId)>,
+    pub external_participants: BTreeSet<(ChannelAddress, ConversationId)>,
     /// Whoever has to do with it: offered, owner, participant, invited, waited for until they return.
     pub owners: BTreeSet<(AgentId, ConversationId)>,
     /// Paused, and go on by themselves once their owner has room; of each owner the oldest first.
@@ -140,7 +140,7 @@ pub(crate) struct Index {
     pub queues: BTreeMap<QueueId, InQueue>,
     /// Who is waited for alone, and by whom.
     pub awaited: BTreeSet<(AgentId, ConversationId)>,
-    pub wanting: Wanting,
+    pub wanting: DeferredByQueue,
     /// Conversations that exclude an agent because of a transfer.
     pub transferred: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
@@ -151,7 +151,7 @@ pub(crate) struct Index {
     /// The number of agents that also take channels they do not list.
     pub serving_other_channels: u32,
     pub channels: Interned<Channel>,
-    pub needs: Interned<Needs>,
+    pub needs: Interned<RoutingRequirements>,
     pub rules: Interned<String>,
     no_attributes: Arc<BTreeMap<String, Value>>,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::agent::Agent;
-use super::conversation::{Alarm, Conversation, Rare, Stage};
+use super::conversation::{Alarm, Conversation, ConversationExtras, Stage};
 use super::index::Index;
 use super::tenant::Tenant;
 use crate::command::Reader;
@@ -89,7 +89,9 @@ impl Tenant {
     fn check_participants(&self, row: &Conversation) -> Result<(), Violation> {
         let Some(rare) = &row.rare else { return Ok(()) };
         let id = row.id;
-        holds('H', **rare != Rare::default(), || format!("{id} keeps nothing"))?;
+        holds('H', **rare != ConversationExtras::default(), || {
+            format!("{id} keeps nothing")
+        })?;
         let owned = matches!(row.stage, Stage::Assigned { .. } | Stage::Paused { .. });
         let mut seen: Vec<AgentId> = row.owner().into_iter().collect();
         for (agent, role) in &rare.participants {

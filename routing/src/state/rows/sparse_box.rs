@@ -5,17 +5,17 @@ use std::ops::{Deref, DerefMut};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// What most rows have.
-pub(crate) trait Usual: Clone + PartialEq + 'static {
+pub(crate) trait SharedDefault: Clone + PartialEq + 'static {
     fn usual() -> &'static Self;
 }
 
 /// Most rows have the default of these.
 macro_rules! usually_default {
     ($($part:ty),+) => {$(
-        impl $crate::state::rows::sparse_box::Usual for $part {
+        impl $crate::state::rows::sparse_box::SharedDefault for $part {
             fn usual() -> &'static Self {
-                static USUAL: std::sync::LazyLock<$part> = std::sync::LazyLock::new(<$part>::default);
-                &USUAL
+                static DEFAULT: std::sync::LazyLock<$part> = std::sync::LazyLock::new(<$part>::default);
+                &DEFAULT
             }
         }
     )+};
@@ -23,10 +23,10 @@ macro_rules! usually_default {
 pub(crate) use usually_default;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Seldom<T>(Option<Box<T>>);
+pub(crate) struct SparseBox<T>(Option<Box<T>>);
 
-impl<T: Usual> Seldom<T> {
-    pub(crate) const USUAL: Self = Self(None);
+impl<T: SharedDefault> SparseBox<T> {
+    pub(crate) const DEFAULT: Self = Self(None);
 
     /// Gives its memory back, if it is as usual again.
     pub(crate) fn tidy(&mut self) {
@@ -34,7 +34,7 @@ impl<T: Usual> Seldom<T> {
     }
 }
 
-impl<T: Usual> Deref for Seldom<T> {
+impl<T: SharedDefault> Deref for SparseBox<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -42,27 +42,27 @@ impl<T: Usual> Deref for Seldom<T> {
     }
 }
 
-impl<T: Usual> DerefMut for Seldom<T> {
+impl<T: SharedDefault> DerefMut for SparseBox<T> {
     fn deref_mut(&mut self) -> &mut T {
         self.0.get_or_insert_with(|| Box::new(T::usual().clone()))
     }
 }
 
-impl<T: Usual> PartialEq for Seldom<T> {
+impl<T: SharedDefault> PartialEq for SparseBox<T> {
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }
 }
 
-impl<T: Usual + Eq> Eq for Seldom<T> {}
+impl<T: SharedDefault + Eq> Eq for SparseBox<T> {}
 
-impl<T: Usual + Serialize> Serialize for Seldom<T> {
+impl<T: SharedDefault + Serialize> Serialize for SparseBox<T> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         (**self).serialize(to)
     }
 }
 
-impl<'de, T: Usual + Deserialize<'de>> Deserialize<'de> for Seldom<T> {
+impl<'de, T: SharedDefault + Deserialize<'de>> Deserialize<'de> for SparseBox<T> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         T::deserialize(from).map(|read| Self((read != *T::usual()).then(|| Box::new(read))))
     }

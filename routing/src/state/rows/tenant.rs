@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
-use super::chunked_map::Rows;
+use super::chunked_map::ChunkedMap;
 use super::conversation::Conversation;
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
@@ -21,7 +21,7 @@ use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, 
 use crate::state::idempotency::{Window, WindowKey};
 use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
-use crate::view::{Mention, Presence, QueueRates, QueueView, Turns, Views, stride};
+use crate::view::{Mention, Presence, QueueRates, QueueView, RotationState, Views, stride};
 
 /// Rules and fallback, replaced together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -45,12 +45,12 @@ pub(crate) struct CalendarRow {
 
 /// The rows: all that a snapshot holds. Cloning shares them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Kept {
+pub(crate) struct TenantRows {
     pub name: Arc<str>,
-    pub conversations: Rows<ConversationId, Conversation>,
-    pub agents: Rows<AgentId, Agent>,
-    pub streams: Rows<AgentId, AgentStream>,
-    pub windows: Rows<WindowKey, Window>,
+    pub conversations: ChunkedMap<ConversationId, Conversation>,
+    pub agents: ChunkedMap<AgentId, Agent>,
+    pub streams: ChunkedMap<AgentId, AgentStream>,
+    pub windows: ChunkedMap<WindowKey, Window>,
     pub queues: BTreeMap<QueueId, Arc<Queue>>,
     pub skills: Arc<BTreeMap<SkillName, String>>,
     pub rules: Arc<Rules>,
@@ -64,12 +64,12 @@ pub(crate) struct Kept {
     pub arrivals: u64,
     /// When unused idempotency windows are looked through next.
     pub forget_at_ms: Option<Millis>,
-    pub resources: Rows<ResourceId, Resource>,
+    pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of resource changes so far.
     pub resources_version: u64,
     pub keys: Arc<Keys>,
     /// The state of round robin and weighted scheduling, so that a new leader continues where the last one stopped.
-    pub turns: Arc<Turns>,
+    pub turns: Arc<RotationState>,
     pub feed: Arc<FeedCount>,
     pub audit: Arc<AuditChain>,
     /// Incomplete uploads.
@@ -94,7 +94,7 @@ pub(crate) struct OfferTurn {
     pub expedited: bool,
 }
 
-impl Kept {
+impl TenantRows {
     /// Advances round robin and weighted scheduling past an offer.
     pub(crate) fn record_turn(&mut self, turn: OfferTurn) {
         let turns = Arc::make_mut(&mut self.turns);
@@ -141,10 +141,10 @@ impl Kept {
         let mut kept = self.clone();
         // Known bugs, for the tests of the tests.
         if known_bugs::put_in("routing::windows_lost_in_snapshot") {
-            kept.windows = Rows::default();
+            kept.windows = ChunkedMap::default();
         }
         if known_bugs::put_in("routing::snapshot_without_side_tables") {
-            (kept.calendars, kept.streams) = (BTreeMap::new(), Rows::default());
+            (kept.calendars, kept.streams) = (BTreeMap::new(), ChunkedMap::default());
         }
         if known_bugs::put_in("routing::timers_only_in_memory") {
             for (id, row) in self.conversations.iter() {
@@ -165,7 +165,7 @@ impl Kept {
 /// A tenant, with queues, agents and conversations of its own.
 #[derive(Debug, Default)]
 pub struct Tenant {
-    pub(crate) kept: Kept,
+    pub(crate) kept: TenantRows,
     pub(crate) index: Index,
 }
 
@@ -198,7 +198,7 @@ impl Tenant {
                 .filter(QueueRates::observed)
                 .collect(),
             policy_version: self.policy_version(),
-            turns: Turns::clone(&kept.turns),
+            turns: RotationState::clone(&kept.turns),
         }
     }
 

@@ -50,7 +50,7 @@ impl OnConversation<'_> {
             | Frame::AnswerInvitation { .. }
             | Frame::Join { .. }
             | Frame::Leave { .. } => self.taking_part(frame),
-            Frame::WantPerson { .. } => Ok(Command::WantPerson {
+            Frame::WantPerson { .. } => Ok(Command::RequestHuman {
                 conversation: self.conversation,
             }),
             Frame::Schedule { .. } | Frame::CancelSchedule { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {

@@ -19,7 +19,7 @@ const ATTEMPTS: usize = 3;
 pub(super) fn may_reopen(command: &Command) -> bool {
     match command {
         Command::PostMessage { author, .. } => *author == Author::Customer,
-        Command::Reopen { .. } | Command::Receive { .. } | Command::FinishFile { .. } => true,
+        Command::Reopen { .. } | Command::ReceiveMessage { .. } | Command::FinishFile { .. } => true,
         _ => false,
     }
 }

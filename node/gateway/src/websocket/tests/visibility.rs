@@ -198,7 +198,7 @@ async fn who_had_it_before_does_not_see_how_it_ended_though_the_word_of_the_hand
     owner.does(json!({"type": "sign_in"})).await;
     let id = conversation.as_str().unwrap().parse().unwrap();
     let by = Principal::Agent(SUPERVISOR);
-    let given = Command::AssignByHand {
+    let given = Command::AssignManually {
         conversation: id,
         agent: AgentId(2),
         by: by.clone(),
@@ -224,7 +224,7 @@ async fn a_view_that_comes_late_makes_nobody_deaf_to_their_own_conversation() {
     let before = world.view(&conversation);
     let mut owner = Person::come(node, "agent:2").await;
     owner.does(json!({"type": "sign_in"})).await;
-    world.set(Command::AssignByHand {
+    world.set(Command::AssignManually {
         conversation: before.conversation,
         agent: AgentId(2),
         by: Principal::Agent(SUPERVISOR),

@@ -19,7 +19,7 @@ use rand::Rng;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
 use routing::event::{ConversationView, Entry, Event, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
-use routing::queue_manager::{QueueManager, Settled};
+use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification, QueueSettings, WrapUp};
 use routing::state::State;
 use runtime::clock::now_ms;
@@ -214,8 +214,8 @@ impl World {
             }
             for decision in decisions {
                 let settled = match inner.apply(None, decision.command, faults) {
-                    Ok(_) => Settled::Applied,
-                    Err(why) => Settled::Rejected(why),
+                    Ok(_) => DecisionOutcome::Applied,
+                    Err(why) => DecisionOutcome::Rejected(why),
                 };
                 inner.manager.settle(decision.id, settled);
             }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use crate::channels::Reach;
+use crate::channels::ChannelAddress;
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, TransferTarget};
 use crate::event::{Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
@@ -110,7 +110,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
         author,
         body: body(if bits == 0 { "" } else { "text/plain" }),
     };
-    let reach = |address: &str| Reach {
+    let reach = |address: &str| ChannelAddress {
         account: "mail".into(),
         address: address.into(),
     };
@@ -146,7 +146,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             name: "courier".to_owned(),
             contact: (bits < 64).then(|| (reach("taro"), CustomerId("taro".into()))),
         },
-        8 => Command::Receive {
+        8 => Command::ReceiveMessage {
             from: reach("hana"),
             provider: bits.into(),
             thread: Some(conversation),
@@ -164,7 +164,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             agent: any,
             epoch: Epoch(epoch.0 ^ u64::from(bits >> 7)),
         }),
-        11..16 => Command::AssignByHand {
+        11..16 => Command::AssignManually {
             conversation,
             agent,
             by: crate::command::Principal::Admin("key".into()),

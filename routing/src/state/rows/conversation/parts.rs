@@ -13,7 +13,7 @@ use crate::state::rows::sparse_box::usually_default;
 
 /// What it needs of an agent; each list is sorted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Needs {
+pub(crate) struct RoutingRequirements {
     /// As asked for; `required` and `preferred` are what relaxation has left of it in this queue.
     pub asked_required: Arc<[Requirement]>,
     pub asked_preferred: Arc<[Requirement]>,
@@ -23,7 +23,7 @@ pub(crate) struct Needs {
     pub selectors: Arc<[Selector]>,
 }
 
-impl Needs {
+impl RoutingRequirements {
     /// Not relaxed yet. Skills may come in any order.
     pub(crate) fn asked(required: &[Requirement], preferred: &[Requirement], selectors: Arc<[Selector]>) -> Self {
         let [required, preferred] = [required, preferred].map(|given| {
@@ -69,7 +69,7 @@ pub(crate) struct OfferTerms {
 
 /// How far each has read, why it went to its agent, and what they made of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Notes {
+pub(crate) struct Annotations {
     /// Sorted by reader.
     pub read: ThinVec<(Reader, Seq)>,
     pub explanation: Option<Arc<Explanation>>,
@@ -87,4 +87,4 @@ pub(crate) struct Service {
     pub served_ms: u64,
 }
 
-usually_default!(Offers, Notes, Service);
+usually_default!(Offers, Annotations, Service);

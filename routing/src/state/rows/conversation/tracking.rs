@@ -6,18 +6,18 @@
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
-use crate::channels::{Fate, ProviderId, Reach};
+use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId};
 use crate::command::Author;
 use crate::ids::{AgentId, Millis, QueueId, Seq};
 use crate::state::platform::outbox::Outbox;
-use crate::state::report::KeptWaits;
-use crate::state::rows::sparse_box::{Seldom, usually_default};
+use crate::state::report::PackedWaits;
+use crate::state::rows::sparse_box::{SparseBox, usually_default};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tracking {
-    queueing: Seldom<Queueing>,
-    waits: KeptWaits,
-    delivery: Seldom<Delivery>,
+    queueing: SparseBox<Queueing>,
+    waits: PackedWaits,
+    delivery: SparseBox<Delivery>,
 }
 
 /// Deviations from simply waiting in a queue until an agent is free.
@@ -43,13 +43,13 @@ pub(crate) struct Queueing {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Delivery {
     /// The address that the customer last wrote from, unless they are connected.
-    pub reach: Option<Reach>,
+    pub reach: Option<ChannelAddress>,
     /// The provider's ids of the latest inbound messages.
     pub received: Vec<ProviderId>,
     /// The provider's ids of the latest outbound messages.
     pub sent: Vec<(ProviderId, Seq)>,
     /// Delivery receipts that arrived before the provider's response with the message id.
-    pub early: Vec<(ProviderId, Fate)>,
+    pub early: Vec<(ProviderId, DeliveryStatus)>,
     /// Messages that did not reach the customer.
     pub failed: Vec<Seq>,
     /// When the last message was written, if a participant is reached through a channel.
@@ -62,9 +62,9 @@ pub(crate) struct Delivery {
 usually_default!(Queueing, Delivery);
 
 static EMPTY: Tracking = Tracking {
-    queueing: Seldom::USUAL,
-    waits: KeptWaits::None,
-    delivery: Seldom::USUAL,
+    queueing: SparseBox::USUAL,
+    waits: PackedWaits::None,
+    delivery: SparseBox::USUAL,
 };
 
 impl Conversation {
@@ -72,7 +72,7 @@ impl Conversation {
         &self.tracked().queueing
     }
 
-    pub(crate) fn waits(&self) -> &KeptWaits {
+    pub(crate) fn waits(&self) -> &PackedWaits {
         &self.tracked().waits
     }
 
@@ -84,7 +84,7 @@ impl Conversation {
         self.update_tracking(|tracking| change(&mut tracking.queueing));
     }
 
-    pub(crate) fn update_waits(&mut self, change: impl FnOnce(&mut KeptWaits)) {
+    pub(crate) fn update_waits(&mut self, change: impl FnOnce(&mut PackedWaits)) {
         self.update_tracking(|tracking| change(&mut tracking.waits));
     }
 

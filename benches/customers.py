@@ -24,7 +24,7 @@ SENDERS = 4
 
 def customer(number):
     address = {"channel": "email", "address": f"c{number}@example.org"}
-    return {"customer": f"customer-{number:08}", "known": {"fields": {"plan": f"plan {number % 7}"}, "add_addresses": [address]}}
+    return {"customer": f"customer-{number:08}", "update": {"fields": {"plan": f"plan {number % 7}"}, "add_addresses": [address]}}
 
 
 def send(node, path, numbers):

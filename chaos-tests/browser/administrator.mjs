@@ -36,7 +36,7 @@ await play("administrator", async (scene) => {
     await ada.sees("data-widget");
   });
   await ada.sees("You are closed now").then(() => presses("Open all of today")).then(() => ada.sees("Nobody has signed in"));
-  const mia = await scene.open(await linkTo("desk"));
+  const mia = await scene.open(await linkTo("workspace"));
   await mia.sees("mia", "#title");
   await mia.hits("#sign-in");
   const ann = await scene.open(await linkTo("try"), IN_WIDGET);
@@ -191,10 +191,10 @@ await play("administrator", async (scene) => {
     [, kens] = (await ada.reads("dialog pre")).split("#token=");
     await ada.press("Escape");
   });
-  await rest(`${cluster.api}/v1/reports/board`, kens);
+  await rest(`${cluster.api}/v1/reports/wallboard`, kens);
   await ada.look(shot("agent"));
   await does("lock him out", () => presses("Lock out").then(confirms));
-  await assert.rejects(rest(`${cluster.api}/v1/reports/board`, kens), /forbidden/);
+  await assert.rejects(rest(`${cluster.api}/v1/reports/wallboard`, kens), /forbidden/);
   await does("find who did that", async () => {
     await goes("Audit log");
     assert.match(await ada.reads("tbody tr"), /admin owner\s+disable_agent.*ken/);

@@ -183,7 +183,7 @@ async function asleep({ desk }) {
   await desk.front();
   say("the laptop is shut for 30 seconds");
   const sleeping = chrome.sleep(30000);
-  await expect("the agent counts as gone", 20000, async () => (await cluster.presence()) === "suspect");
+  await expect("the agent counts as gone", 20000, async () => (await cluster.presence()) === "disconnected");
   await sleeping;
   say("it is opened again");
   await expect("the agent is there again", BACK_MS, async () => (await cluster.presence()) === "available");
@@ -194,7 +194,7 @@ async function frozen({ desk, chat }) {
   await chat.front();
   say("the browser freezes the desk's tab");
   await desk.attached((ask) => ask("Page.setWebLifecycleState", { state: "frozen" }));
-  await expect("the agent counts as gone", GONE_MS, async () => (await cluster.presence()) === "suspect");
+  await expect("the agent counts as gone", GONE_MS, async () => (await cluster.presence()) === "disconnected");
   await expect("the conversation is back in the queue", SIGNED_OUT_MS, async () => (await cluster.conversation()).phase === "waiting");
   await desk.attached((ask) => ask("Page.setWebLifecycleState", { state: "active" }));
   await desk.front();

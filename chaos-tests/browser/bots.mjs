@@ -122,7 +122,7 @@ await play("bots", async (scene) => {
   await ann.writes("ａｎｎ＠ｅｘａｍｐｌｅ．ｊｐです");
   await ann.sees("担当者に引き継ぎます");
 
-  const mia = await scene.open(`${(await nodes()).find(({ id }) => id !== dead.id).api}/desk#token=${scene.token("agent", "mia")}`);
+  const mia = await scene.open(`${(await nodes()).find(({ id }) => id !== dead.id).api}/workspace#token=${scene.token("agent", "mia")}`);
   await mia.hits("#sign-in");
   await mia.hits("#offers .primary");
   for (const text of ["Asks when a refund comes.", "ann@example.jp", "is angry, by stand-in", "返金の時期"]) await mia.sees(text, "#person");

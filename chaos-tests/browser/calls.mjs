@@ -44,7 +44,7 @@ async function moves(tab, video) {
 
 await play("calls", async (scene) => {
   scene.after(() => lines.close());
-  const desk = await scene.open(`${given.nodes[0]}/desk#token=${given.agent}`);
+  const desk = await scene.open(`${given.nodes[0]}/workspace#token=${given.agent}`);
   await desk.sees("aiko", "#title");
   await desk.hits("#sign-in");
   await outside("dial");

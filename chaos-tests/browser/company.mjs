@@ -84,7 +84,7 @@ try {
   bot = works([...api], token("agent", "robo"));
 
   chrome = await Chrome.start(options.browser);
-  const person = async (role, name, node, page = "desk") => {
+  const person = async (role, name, node, page = "workspace") => {
     const tab = await chrome.open(`${node}/${page}#token=${token(role, name)}`);
     const button = (text, among) => `[...document.querySelectorAll(${JSON.stringify(`${among} button`)})].find((one) => one.textContent.trim() === ${JSON.stringify(text)} && one.checkVisibility())`;
     const option = (text) => `[...document.querySelectorAll("#choices li")].find((one) => one.firstChild.textContent.startsWith(${JSON.stringify(text)}))`;

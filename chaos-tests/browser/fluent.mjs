@@ -38,7 +38,7 @@ try {
     }
   };
   chrome = await Chrome.start(options.browser);
-  const desk = await chrome.open(`${api}/desk#token=${cluster.agent}`);
+  const desk = await chrome.open(`${api}/workspace#token=${cluster.agent}`);
   await desk.click(`document.querySelector("#sign-in")`);
   const all = [];
   for (let number = 0; number < chats; number += 1) {

@@ -24,7 +24,7 @@ try {
   await cluster.start(options.kaiwa, folder);
   chrome = await Chrome.start(options.browser, ["--accept-lang=ja,en"]);
   const node = (await cluster.state()).seen.nodes[0].api;
-  const desk = await chrome.open(`${node}/desk#token=${cluster.agent}`);
+  const desk = await chrome.open(`${node}/workspace#token=${cluster.agent}`);
   const button = (text, among = "main") =>
     `[...document.querySelectorAll(${JSON.stringify(`${among} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
   await desk.click(button("サインイン"));

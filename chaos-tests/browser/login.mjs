@@ -33,7 +33,7 @@ try {
   const issuer = `http://127.0.0.1:${(await freePorts()) + 50}`;
   const account = (id) => ({ accountId: id, claims: () => ({ sub: id, name: id, groups: ["support"] }) });
   const provider = new Provider(issuer, {
-    clients: [{ client_id: "kaiwa", client_secret: "a secret: 100 %", redirect_uris: [`${api}/v1/login/back`], grant_types: ["authorization_code", "refresh_token"] }],
+    clients: [{ client_id: "kaiwa", client_secret: "a secret: 100 %", redirect_uris: [`${api}/v1/login/callback`], grant_types: ["authorization_code", "refresh_token"] }],
     issueRefreshToken: () => true, // as most do for a whole working day
     claims: { openid: ["sub"], profile: ["name", "groups"] },
     scopes: ["openid", "profile", "email"],
@@ -51,9 +51,9 @@ try {
   await mia.run(`document.querySelector("input[name=login]").value = ${JSON.stringify(agent)};
     document.querySelector("input[name=password]").value = "any";
     document.querySelector("form").submit()`);
-  await found("the provider asks whether it may tell", `document.body.innerText.includes("Authorize") || location.pathname === "/desk"`);
+  await found("the provider asks whether it may tell", `document.body.innerText.includes("Authorize") || location.pathname === "/workspace"`);
   await mia.run(`document.querySelector("form:not(#login)")?.submit()`);
-  await found(`the desk is that of ${agent}`, `location.pathname === "/desk" && !document.querySelector("#page").hidden
+  await found(`the desk is that of ${agent}`, `location.pathname === "/workspace" && !document.querySelector("#page").hidden
     && document.body.innerText.includes(${JSON.stringify(agent)})`);
   if ((await mia.run("location.href")).includes("token")) throw new Error("the token is left in the address");
   await mia.look(options.shots && join(options.shots, "login-desk"));
@@ -61,7 +61,7 @@ try {
   // The desk gets the next token before this one ends; each is the last for the one after it.
   const tokens = await mia.run(`(async () => {
     const next = () => fetch("/v1/login/renew", { method: "POST" }).then((answer) => answer.json());
-    return [sessionStorage.getItem("kaiwa:/desk:token"), await next(), await next()].map((one) => one.token ?? JSON.parse(one).token);
+    return [sessionStorage.getItem("kaiwa:/workspace:token"), await next(), await next()].map((one) => one.token ?? JSON.parse(one).token);
   })()`);
   const lives = tokens.map((token) => JSON.parse(atob(token.split(".")[1]))).map(({ exp, nbf, sub }) => `${sub} ${exp - nbf}`);
   if (lives.some((life) => life !== `${agent} 900`)) throw new Error(`these tokens are not for a quarter of an hour: ${lives}`);
@@ -82,7 +82,7 @@ try {
   // They are back; and whoever ends the login ends what came by it.
   await active(true);
   await mia.run(`document.querySelector("#login-company a").click()`);
-  await found("the desk is there again, without a password", `location.pathname === "/desk" && !document.querySelector("#page").hidden`);
+  await found("the desk is there again, without a password", `location.pathname === "/workspace" && !document.querySelector("#page").hidden`);
   await ask(`/v1/admin/tenants/${tenant}/login`, "DELETE");
   await found("the desk is signed out again", signedOut);
   const stranger = await chrome.open(`${api}/v1/login?tenant=${tenant}`);

@@ -65,7 +65,7 @@ try {
     return received(message);
   };
   await chrome.ask("Browser.grantPermissions", { origin, permissions: ["notifications"] });
-  const desk = await chrome.open(`${api}/desk#token=${cluster.agent}`);
+  const desk = await chrome.open(`${api}/workspace#token=${cluster.agent}`);
   const button = (text, what = "body") =>
     `[...document.querySelectorAll(${JSON.stringify(`${what} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
   await desk.click(button("Sign in"));

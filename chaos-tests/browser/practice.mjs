@@ -35,7 +35,7 @@ try {
   const words = ["practice", "Mia", "--api", api, "--admin", cluster.admin.url, "--customers", customers, "--concurrency", "1"];
   practice = spawn(options.kaiwa, words, { env, stdio: ["ignore", "pipe", "inherit"] });
   practice.stdout.on("data", (data) => (said += data));
-  const { found: [link] } = await until("the link to the desk", 30000, () => /http\S+\/desk\S+/.exec(said));
+  const { found: [link] } = await until("the link to the desk", 30000, () => /http\S+\/workspace\S+/.exec(said));
 
   chrome = await Chrome.start(options.browser);
   const desk = await chrome.open(link);

@@ -88,7 +88,7 @@ function people(scene) {
     async ends(name, who, rating, recommend) {
       await agent(name, who, "close");
       await about(who, "/rating", rating);
-      if (recommend) await rest(`${cluster.api}/v1/surveys/${(await about(who, "/survey")).survey.ticket}`, "", { answers: { recommend } });
+      if (recommend) await rest(`${cluster.api}/v1/surveys/${(await about(who, "/survey")).survey.token}`, "", { answers: { recommend } });
     },
   };
 }
@@ -139,7 +139,7 @@ await play("supervisor", async (scene) => {
 
   // Today. Agents have their desks open, or they would be taken for gone.
   await they.at(null);
-  for (const name of ["mia", "ken"]) await scene.open(`${cluster.api}/desk#token=${scene.token("agent", name)}`).then((desk) => desk.hits("#sign-in"));
+  for (const name of ["mia", "ken"]) await scene.open(`${cluster.api}/workspace#token=${scene.token("agent", name)}`).then((desk) => desk.hits("#sign-in"));
   await soon("dora is asked", () => texts.length);
   await they.at(null, "mia", "ken");
   const dora = await scene.open(/http\S+/.exec(texts[0].text)[0]);
@@ -151,7 +151,7 @@ await play("supervisor", async (scene) => {
   await they.comes("finn", "delivery").then(() => they.answers("mia", "finn"));
   await they.comes("gus", "refund").then(() => they.comes("hal", "refund"));
 
-  const sue = await scene.open(`${cluster.api}/office#token=${scene.token("supervisor", "sue")}`);
+  const sue = await scene.open(`${cluster.api}/console#token=${scene.token("supervisor", "sue")}`);
   const asks = (what, does) => scene.task("supervisor", sue, what, does);
   const settled = () => sue.has("the page", `!${sue.$("main")}.inert`);
   const goes = (page) => sue.hits("nav a", page).then(() => sue.sees(page, "main h1"));

@@ -41,7 +41,7 @@ await play("surveys", async (scene) => {
   scene.load(mugs(site, ""));
   const { id: leader, others: [node] } = await scene.leader();
   const mia = scene.token("supervisor", "mia");
-  const desk = await scene.open(`${node}/desk#token=${mia}`);
+  const desk = await scene.open(`${node}/workspace#token=${mia}`);
   await desk.hits("#sign-in");
   const comes = async (name, at) => {
     const they = (path, body) => rest(`${node}/v1/conversations${path}`, scene.token("customer", name), body);
@@ -65,7 +65,7 @@ await play("surveys", async (scene) => {
   const customer = await scene.open(link);
   await customer.fills("textarea", `My key is ${"k".repeat(40)}`);
   await customer.hits("button").then(() => customer.sees("Thank you", "main"));
-  const { words } = await rest(`${node}/v1/reports/feedback?from_ms=${Date.now() - 3600000}&until_ms=${Date.now()}`, mia);
-  assert.deepEqual(words.map((one) => one.words), [{ why: "My key is ***" }]);
+  const { comments } = await rest(`${node}/v1/reports/feedback?from_ms=${Date.now() - 3600000}&until_ms=${Date.now()}`, mia);
+  assert.deepEqual(comments.map((one) => one.comments), [{ why: "My key is ***" }]);
   console.log("each customer was asked once, though the leader was killed");
 });

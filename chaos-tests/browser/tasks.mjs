@@ -32,8 +32,8 @@ try {
   await cluster.start(options.kaiwa, folder);
   chrome = await Chrome.start(options.browser);
   const node = (await cluster.state()).seen.nodes[0].api;
-  const desk = await chrome.open(`${node}/desk#token=${cluster.agent}`);
-  const colleague = await chrome.open(`${node}/desk#token=${cluster.supervisor}`);
+  const desk = await chrome.open(`${node}/workspace#token=${cluster.agent}`);
+  const colleague = await chrome.open(`${node}/workspace#token=${cluster.supervisor}`);
   const says = (text) => desk.run(`document.querySelector("#talk").innerText.includes(${JSON.stringify(text)})`);
   await task("agent", desk, "begin to work", () => desk.click(button("Sign in")), async () => (await cluster.presence()) === "available");
 

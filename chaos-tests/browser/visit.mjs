@@ -129,7 +129,7 @@ await play("visit", async (scene) => {
   // It opens. The rules have seen a number and a language.
   scene.load(mugs("mon-sun", origin));
   const agent = scene.token("agent", "mia");
-  const mia = await scene.open(`${home.api}/desk#token=${agent}`);
+  const mia = await scene.open(`${home.api}/workspace#token=${agent}`);
   await mia.sees("mia", "#title");
   await mia.run(`window.tones = 0; OscillatorNode.prototype.start = () => (tones += 1); true`);
   await mia.hits("#sign-in");

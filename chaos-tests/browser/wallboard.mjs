@@ -54,7 +54,7 @@ await play("wallboard", async (scene) => {
   const traffic = setInterval(() => comes().then(goes).catch((error) => console.error(error.message)), 1000 / RATE);
   scene.after(() => clearInterval(traffic));
 
-  const link = (at, query = "?wall=1") => `${node}/office${query}#token=${scene.token("supervisor", `agent ${at}`)}`;
+  const link = (at, query = "?wall=1") => `${node}/console${query}#token=${scene.token("supervisor", `agent ${at}`)}`;
   const close = (tab) => chrome.ask("Target.closeTarget", { targetId: tab.target });
   // Tabs behind others ask for nothing.
   const open = async (url) => {

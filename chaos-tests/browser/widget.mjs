@@ -30,7 +30,7 @@ try {
   await cluster.start(options.kaiwa, folder);
   chrome = await Chrome.start(options.browser);
   const { seen } = await cluster.state();
-  const desk = await chrome.open(`${seen.nodes.at(-1).api}/desk#token=${cluster.agent}`);
+  const desk = await chrome.open(`${seen.nodes.at(-1).api}/workspace#token=${cluster.agent}`);
   const click = (text, what = "body") =>
     soon(`${text} can be pressed`, () => desk.run(`(() => {
       const found = [...document.querySelectorAll(${JSON.stringify(`${what} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility());

@@ -28,7 +28,7 @@ RULES = [
     "on whose behalf?",
     "has passed; it is",
     "time until the schedule is",
-    "policy_refused",
+    "policy_rejected",
     "bad_rule",
     "a key for EdDSA is",
     "a secret for HS256 has at least",

@@ -195,7 +195,7 @@ def by_webhook(cluster, bots, say):
     assert "did not answer within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
     say("the agent asks it back; it dies for good, and people have the conversation after its deadline")
 
-    Chat(cluster, "puppet", json.dumps({"hand_over": {"queue": "closed", "agent": "aiko"}})).comes_to("closed")
+    Chat(cluster, "puppet", json.dumps({"handoff": {"queue": "closed", "agent": "aiko"}})).comes_to("closed")
     Chat(cluster, "puppet", json.dumps({"end": True})).ends()
     wrong = [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "at most 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]
     for answer, why in [*wrong, ([], "cannot be read"), ({"say": [""]}, "empty text"), ({"choices": ["a"]}, "without `say`")]:

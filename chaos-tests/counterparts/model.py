@@ -157,7 +157,7 @@ def story(cluster, llama, say):
     llama.stop()
     begun = begin("refund pls")
     suggested = ask(f"/v1/conversations/{begun['conversation']}/suggestion")
-    assert begun["attributes"]["staff.labelled"].startswith("no: ") and "five working days" in suggested["text"] and suggested["trouble"]
+    assert begun["attributes"]["staff.labelled"].startswith("no: ") and "five working days" in suggested["text"] and suggested["error"]
     say("the model is killed: conversations are routed, and articles suggested")
 
 

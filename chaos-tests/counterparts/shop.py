@@ -54,11 +54,11 @@ class Shop:
 def story(cluster, shop, say):
     with cluster.visitor("Where is my mug?", email=CUSTOMER):
         conversation = cluster.accept()
-        path = f"/v1/conversations/{conversation}/system"
+        path = f"/v1/conversations/{conversation}/integration"
         (order,) = cluster.ask("GET", f"{path}?name=shop")["cards"]
         assert order["title"] == shop.told["order"]["code"] and order["text"].startswith("PaymentSettled, "), order
         say(f"the agent sees the customer's order beside the chat: {order['title']}, {order['text']}")
-        cluster.ask("POST", f"{path}/notes", {"system": "shop", "text": "wants it on Monday"})
+        cluster.ask("POST", f"{path}/notes", {"integration": "shop", "text": "wants it on Monday"})
         until("the note is in the shop", lambda: shop.notes() == ["aiko: wants it on Monday"])
         say("a note of the agent is in the shop")
         dead = cluster.kill_the_leader()

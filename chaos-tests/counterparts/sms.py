@@ -223,7 +223,7 @@ def campaign(cluster, gateway, say):
     """Three are on the list, and two want it."""
     cluster.load(gateway.resources(cluster) + CAMPAIGN)
     numbers = [f"+81900000010{number}" for number in range(3)]
-    known = [{"customer": f"sms:{number}", "known": {"fields": {"offers": at < 2}, "add_addresses": [{"channel": "sms", "address": number}]}}
+    known = [{"customer": f"sms:{number}", "update": {"fields": {"offers": at < 2}, "add_addresses": [{"channel": "sms", "address": number}]}}
              for at, number in enumerate(numbers)]
     cluster.up[0].ask("POST", f"/v1/admin/tenants/{cluster.tenant}/customers", {"customers": known})
     people = cluster.folder / "people.csv"

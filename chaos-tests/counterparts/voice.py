@@ -381,7 +381,7 @@ class Story:
         mia.becomes("idle")
         carrier.socket.close()
         hana = self.hana = Softphone(edge, "hana", HANA, port=edge.carrier)
-        self.cluster.ask("POST", f"/v1/conversations/{call}/schedule/cancel", {})
+        self.cluster.ask("POST", f"/v1/conversations/{call}/unsnooze", {})
         mia.picks_up()
         hana.picks_up()
         self.talk(hana, mia)

@@ -167,7 +167,7 @@ impl ClientLog {
             | ServerFrame::Assigned {
                 conversation, epoch, ..
             } => drop(open.remove(&(*conversation, *epoch))),
-            ServerFrame::Desk { conversations, .. } => {
+            ServerFrame::Snapshot { conversations, .. } => {
                 *open = conversations
                     .iter()
                     .filter(|c| c.phase == Phase::Offered)
@@ -245,7 +245,7 @@ impl ClientLog {
                 wrapping_up.remove(conversation);
                 self.wrap_ups += 1;
             }
-            ServerFrame::Desk { conversations, .. } => {
+            ServerFrame::Snapshot { conversations, .. } => {
                 *wrapping_up = conversations
                     .iter()
                     .filter(|c| c.phase == Phase::WrapUp && c.agent.is_some_and(|owner| owner.to_string() == subject))

@@ -37,9 +37,9 @@ async fn an_export_that_was_tampered_with_is_found_out() {
     let exported = audit(&[&["export", "ours"], &to[..]].concat());
     assert!(exported.status.success(), "{exported:?}");
     let text = String::from_utf8(exported.stdout).unwrap();
-    let looked = format!("\"did\":\"look\",\"conversation\":\"{id}\"");
+    let looked = format!("\"action\":\"view\",\"conversation\":\"{id}\"");
     assert!(
-        text.contains(&looked) && text.contains("\"did\":\"activate_policy\""),
+        text.contains(&looked) && text.contains("\"action\":\"activate_policy\""),
         "{text}"
     );
     assert!(!text.contains("secret") && !text.contains("\"ann\""), "{text}");
@@ -58,7 +58,7 @@ async fn an_export_that_was_tampered_with_is_found_out() {
     assert!(code == Some(0) && said.contains("begins with record 2"), "{said}");
 
     let number = 1 + text.lines().position(|line| line.contains(&looked)).unwrap();
-    let (code, said) = verified(&text.replace(&looked, &looked.replace("look", "like")));
+    let (code, said) = verified(&text.replace(&looked, &looked.replace("view", "like")));
     let fault = format!("record {number} is not as it was written");
     assert!(code == Some(1) && said.contains(&fault), "{said}");
     let without: String = text

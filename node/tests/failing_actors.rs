@@ -252,7 +252,7 @@ async fn next_frame<T>(events: &mut ClientEvents, what: &str, pick: impl Fn(Serv
 async fn sign_in(world: &mut World, name: &str) -> (Client, ClientEvents) {
     let (agent, mut events) = world.client(Role::Agent, name);
     next_frame(&mut events, "the desk", |frame| {
-        matches!(frame, ServerFrame::Desk { .. }).then_some(())
+        matches!(frame, ServerFrame::Snapshot { .. }).then_some(())
     })
     .await;
     agent.sign_in().await.unwrap();

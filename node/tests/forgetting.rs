@@ -122,7 +122,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
     let conversation = begun["receipt"]["conversation"].as_str().unwrap().to_owned();
     let news = json!({ "customers": [{
         "customer": hana,
-        "known": { "add_addresses": [{ "channel": "email", "address": format!("{WORD}@example.org") }] },
+        "update": { "add_addresses": [{ "channel": "email", "address": format!("{WORD}@example.org") }] },
     }]});
     nodes.admin(Method::POST, "customers", Some(news)).await;
     let other = token("ours", Role::Customer, "mia");

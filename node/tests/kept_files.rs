@@ -269,7 +269,10 @@ async fn files_are_in_the_store_once_whoever_dies() {
     let (path, content) = &files[0];
     let (status, told) = ann.gets(&urls[1], path).await;
     let told: Value = serde_json::from_slice(&told).unwrap();
-    assert_eq!((status.as_u16(), &told["code"]), (503, &json!("file_store_away")));
+    assert_eq!(
+        (status.as_u16(), &told["code"]),
+        (503, &json!("file_store_unavailable"))
+    );
     let (status, sent) = ann.sends(&urls[2], b"meanwhile".to_vec()).await;
     assert_eq!(status, 201, "{sent}");
     let meanwhile = format!("/v1/files/{}", sent["file"].as_str().unwrap());
@@ -327,7 +330,7 @@ async fn what_clamd_finds_comes_to_nobody() {
 
     drop(scanner);
     let (status, told) = ann.sends(&node, b"good".to_vec()).await;
-    assert_eq!((status.as_u16(), &told["code"]), (503, &json!("scanner_away")));
+    assert_eq!((status.as_u16(), &told["code"]), (503, &json!("scanner_unavailable")));
     let _again = {
         fs::remove_dir_all(folder.path().join("signatures")).unwrap();
         clamd(folder.path()).await

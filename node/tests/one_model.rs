@@ -274,9 +274,9 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.accepted("bert").await;
     let in_an_hour = 1_000 * (unix_now_s() + 3_600);
     let later = json!({"schedule": {"at_ms": in_an_hour, "agent": id("bert"), "keep_age": true}});
-    chat.does("bert", "schedule", later).await;
+    chat.does("bert", "snooze", later).await;
     chat.compare("put off").await;
-    chat.does("sue", "schedule/cancel", json!({})).await;
+    chat.does("sue", "unsnooze", json!({})).await;
     chat.does("sue", "assign", json!({"agent": id("aiko")})).await;
     chat.does("aiko", "close", json!({"disposition": "solved"})).await;
     chat.compare("in wrap-up").await;

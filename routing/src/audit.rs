@@ -3,7 +3,7 @@
 //! Each record is one line of JSON, and leaves as that:
 //!
 //! ```text
-//! {"number":7,"at_ms":1766280665000,"by":"admin root","did":"put_queue","queue":"que_…","name":"support","before":"<hash of record 6>","hash":"<hash>"}
+//! {"number":7,"at_ms":1766280665000,"by":"admin root","action":"put_queue","queue":"que_…","name":"support","prev_hash":"<hash of record 6>","hash":"<hash>"}
 //! ```
 //!
 //! `hash` is the SHA-256 of the line up to `,"hash"`. The hash before it is in there: whoever changes a record changes all that follow. The
@@ -93,19 +93,19 @@ pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction
             .on("change", changed(change)),
         Command::AssignManually {
             conversation, agent, ..
-        } => AuditAction::new("assign_by_hand")
+        } => AuditAction::new("manual_assign")
             .to("conversation", conversation)
             .to("agent", agent),
         Command::JoinAs { conversation, role, .. } => AuditAction::new("join_as")
             .to("conversation", conversation)
             .on("role", role.word()),
-        Command::RecordView { conversation, .. } => AuditAction::new("look").to("conversation", conversation),
+        Command::RecordView { conversation, .. } => AuditAction::new("view").to("conversation", conversation),
         Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
         // One record each: a thousand would have no room in a row.
         Command::ChangeResources { .. } => return told.iter().filter_map(resource).collect(),
         Command::Erase { customers, .. } => {
             // Who they were is forgotten, too.
-            let count = (!customers.is_empty()).then(|| AuditAction::new("forget").on("customers", customers.len()));
+            let count = (!customers.is_empty()).then(|| AuditAction::new("erase").on("customers", customers.len()));
             return count.into_iter().chain(told.iter().filter_map(forgotten)).collect();
         }
         _ => return Vec::new(),
@@ -131,7 +131,7 @@ fn resource(event: &Event) -> Option<AuditAction<'static>> {
 
 fn forgotten(event: &Event) -> Option<AuditAction<'static>> {
     match event {
-        Event::Erased { conversation } => Some(AuditAction::new("forget").to("conversation", conversation)),
+        Event::Erased { conversation } => Some(AuditAction::new("erase").to("conversation", conversation)),
         _ => None,
     }
 }
@@ -174,11 +174,11 @@ impl AuditChain {
         let note = |deed: AuditAction<'_>| {
             self.count.grow_and_keep(1, at_ms, kept);
             let (number, did) = (self.count.last, Value::from(deed.did));
-            let mut line = format!("{{\"number\":{number},\"at_ms\":{at_ms},\"by\":{by},\"did\":{did}");
+            let mut line = format!("{{\"number\":{number},\"at_ms\":{at_ms},\"by\":{by},\"action\":{did}");
             for (name, value) in deed.to {
                 let _ = write!(line, ",\"{name}\":{value}");
             }
-            let _ = write!(line, ",\"before\":\"{}\"", hex(&self.hash));
+            let _ = write!(line, ",\"prev_hash\":\"{}\"", hex(&self.hash));
             self.hash = Sha256::digest(&line).into();
             let _ = write!(line, "{BEFORE_HASH}{}\"}}", hex(&self.hash));
             Event::Audit(Arc::new(AuditRecord { number, line }))
@@ -220,7 +220,7 @@ pub struct AuditVerifier {
 #[derive(Deserialize)]
 struct ChainFields {
     number: u64,
-    before: String,
+    prev_hash: String,
     hash: String,
 }
 
@@ -232,7 +232,11 @@ impl AuditVerifier {
     pub fn read(&mut self, line: &str) -> Result<(), AuditError> {
         self.lines += 1;
         let no_record = || AuditError::NoRecord { line: self.lines };
-        let ChainFields { number, before, hash } = serde_json::from_str(line).map_err(|_| no_record())?;
+        let ChainFields {
+            number,
+            prev_hash,
+            hash,
+        } = serde_json::from_str(line).map_err(|_| no_record())?;
         let (text, _) = line.rsplit_once(BEFORE_HASH).ok_or_else(no_record)?;
         if hex(&Sha256::digest(text)) != hash || !line.ends_with(&format!("{BEFORE_HASH}{hash}\"}}")) {
             return Err(AuditError::Changed { number });
@@ -240,12 +244,12 @@ impl AuditVerifier {
         if self.lines == 1 {
             // Older records may be kept no longer; before the first there were none.
             self.first = number;
-            self.hash = if number == 1 { hex(&[0; 32]) } else { before.clone() };
+            self.hash = if number == 1 { hex(&[0; 32]) } else { prev_hash.clone() };
         } else if number != self.last + 1 {
             let missing = self.last + 1;
             return Err(AuditError::Missing { missing, found: number });
         }
-        if before != self.hash {
+        if prev_hash != self.hash {
             return Err(AuditError::Torn { number });
         }
         (self.last, self.hash) = (number, hash);
@@ -304,7 +308,8 @@ mod tests {
     #[test]
     fn a_record_is_written_as_ever() {
         let before = "0".repeat(64);
-        let text = format!(r#"{{"number":1,"at_ms":5,"by":null,"did":"put_tenant","name":"acme","before":"{before}""#);
+        let text =
+            format!(r#"{{"number":1,"at_ms":5,"by":null,"action":"put_tenant","name":"acme","prev_hash":"{before}""#);
         let hash = hex(&Sha256::digest(&text));
         assert_eq!(log(&["acme"]), [format!(r#"{text},"hash":"{hash}"}}"#)]);
     }

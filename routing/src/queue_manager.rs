@@ -211,7 +211,7 @@ pub struct AgentMetrics {
     pub available: u32,
     pub away: u32,
     pub draining: u32,
-    pub suspect: u32,
+    pub disconnected: u32,
     pub offline: u32,
 }
 

@@ -135,7 +135,7 @@ pub enum Presence {
     /// Finishing, then away.
     Draining,
     /// Connections gone; held until `until_ms`, then offline. `was` comes back with the connections.
-    Suspect {
+    Disconnected {
         /// End of the hold.
         until_ms: Millis,
         /// Before.

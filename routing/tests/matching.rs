@@ -379,7 +379,7 @@ impl World {
                     0 => Presence::Offline,
                     1 => Presence::Away("lunch".into()),
                     2 => Presence::Draining,
-                    3 => Presence::Suspect {
+                    3 => Presence::Disconnected {
                         until_ms: 9,
                         was: Box::new(Presence::Available),
                     },

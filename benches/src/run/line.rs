@@ -215,7 +215,7 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
             conversation, epoch, ..
         } => What::WrapUp { conversation, epoch },
         ServerFrame::WrapUpEnded { conversation, .. } => What::WrapUpEnded { conversation },
-        ServerFrame::Desk {
+        ServerFrame::Snapshot {
             conversations, at_ms, ..
         } => {
             let has = conversations.into_iter().filter_map(|frame| {

@@ -181,9 +181,9 @@ fn read_record(me: &Value) -> Option<Output> {
             "draining" => Presence::Draining,
             _ => return None,
         },
-        Value::Object(fields) => match (fields.get("away"), fields.get("suspect")) {
+        Value::Object(fields) => match (fields.get("away"), fields.get("disconnected")) {
             (Some(reason), _) => Presence::Away(reason.as_str()?.into()),
-            (None, Some(_)) => Presence::Suspect,
+            (None, Some(_)) => Presence::Disconnected,
             (None, None) => return None,
         },
         _ => return None,

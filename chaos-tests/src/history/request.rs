@@ -169,7 +169,7 @@ pub enum Presence {
     Available,
     Away(Name),
     Draining,
-    Suspect,
+    Disconnected,
 }
 
 impl Input {

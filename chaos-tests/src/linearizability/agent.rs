@@ -63,7 +63,7 @@ enum Stage {
 /// What is known of an agent at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
-    /// `None`: nothing has been said or read yet. Never suspect: what comes back with the connections.
+    /// `None`: nothing has been said or read yet. Never disconnected: what comes back with the connections.
     presence: Option<Presence>,
     agent_seq: u64,
     /// By conversation: the latest epoch, and how far it came at least.
@@ -146,7 +146,7 @@ impl Agent {
 
     fn is_shown(&self, state: &mut State, presence: &Presence) -> Result<(), String> {
         let Some(before) = &state.presence else {
-            if *presence != Presence::Suspect {
+            if *presence != Presence::Disconnected {
                 state.presence = Some(presence.clone());
             }
             return Ok(());
@@ -158,7 +158,7 @@ impl Agent {
         };
         let may_be = match presence {
             _ if before == presence || sent_away => true,
-            Presence::Suspect => *before != Presence::Offline,
+            Presence::Disconnected => *before != Presence::Offline,
             Presence::Offline => self.rules.leases_end,
             _ => false,
         };
@@ -166,7 +166,7 @@ impl Agent {
             let (is, was) = (words::presence(presence), words::presence(before));
             return Err(format!("it gives {is}, and the agent was {was} before"));
         }
-        if *presence != Presence::Suspect {
+        if *presence != Presence::Disconnected {
             state.presence = Some(presence.clone());
         }
         Ok(())

@@ -56,7 +56,7 @@ pub struct Customer {
     /// The id that stands for them.
     pub customer: String,
     /// Other ids that have stood for the same person.
-    pub others: Vec<String>,
+    pub merged_ids: Vec<String>,
     /// By name.
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub fields: Attributes,
@@ -143,7 +143,7 @@ impl From<Profile> for Customer {
         };
         Self {
             customer: known.customer.0,
-            others: known.others.into_iter().map(|other| other.0).collect(),
+            merged_ids: known.others.into_iter().map(|other| other.0).collect(),
             fields: known
                 .fields
                 .into_iter()

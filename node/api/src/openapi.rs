@@ -31,7 +31,7 @@ command with an `Idempotency-Key` may be repeated on any node: the repeat gets t
 /// What is no single command to a tenant's log, though it looks like one: it changes the directory, or nothing, and repeats do no harm; or it
 /// brings a file, which has ways of its own to go on; or it forgets, and what is forgotten stays so. A path, or one method of it.
 const WITHOUT_KEY: &[&str] = &[
-    "/v1/surveys/{ticket}",
+    "/v1/surveys/{token}",
     "/v1/me/orders",
     "/v1/admin/tenants/{tenant}/customers/{customer}/orders",
     "/v1/reports/replay",
@@ -51,18 +51,18 @@ const WITHOUT_KEY: &[&str] = &[
     "/v1/admin/tenants/{tenant}/flows/try",
     "/v1/admin/tenants/{tenant}/translations",
     "/v1/conversations/{conversation}/softphone",
-    "/v1/telephones/{tenant}/{telephone}/calls",
-    "/v1/telephones/{tenant}/{telephone}/files",
+    "/v1/voice-lines/{tenant}/{line}/calls",
+    "/v1/voice-lines/{tenant}/{line}/files",
     "/v1/admin/tenants/{tenant}",
     "/v1/admin/tenants/{tenant}/keys/{kid}",
     "/v1/admin/tenants/{tenant}/login",
     "/v1/admin/tenants/{tenant}/agents/{agent}/access",
     "/v1/admin/tenants/{tenant}/policy/lint",
-    "/v1/admin/tenants/{tenant}/policy/stranded",
+    "/v1/admin/tenants/{tenant}/policy/unroutable",
     "POST /v1/login/renew",
     "/v1/channels/{tenant}/{channel}",
-    "/v1/conversations/{conversation}/system/notes",
-    "/v1/text-messages/parts",
+    "/v1/conversations/{conversation}/integration/notes",
+    "/v1/sms/segments",
 ];
 
 /// The OpenAPI document of a set of features. It is built on first use, to keep startup fast.

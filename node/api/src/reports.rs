@@ -59,15 +59,15 @@ pub struct Wanted {
     /// Quarter hours that begin before this moment.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// By what lines are told apart: any of `quarter`, `queue`, `agent`, `channel`, with commas between them. None: one line.
+    /// By what lines are told apart: any of `interval`, `queue`, `agent`, `channel`, with commas between them. None: one line.
     #[param(
-        example = "queue,quarter",
+        example = "queue,interval",
         pattern = "^((quarter|queue|agent|channel|tenant)(,|$))*$"
     )]
     pub by: Option<String>,
     /// With `by=quarter`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
-    pub quarters: Option<NonZeroU16>,
+    pub intervals: Option<NonZeroU16>,
     /// Of this queue only.
     pub queue: Option<QueueId>,
     /// Of this agent only. Agents and queues are two views of the same work and cannot be asked for together.
@@ -84,14 +84,14 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
     let mut grouping = Grouping::default();
     for word in by.split(',').map(str::trim).filter(|word| !word.is_empty()) {
         match word {
-            "quarter" => grouping.quarter = true,
+            "interval" => grouping.quarter = true,
             "queue" => grouping.queue = true,
             "agent" => grouping.agent = true,
             "channel" => grouping.channel = true,
             // Lines are the tenant's anyway.
             "tenant" => {}
             other => {
-                let detail = format!("by: `{other}` is none of quarter, queue, agent, channel, tenant");
+                let detail = format!("by: `{other}` is none of interval, queue, agent, channel, tenant");
                 return Err(Problem::bad_request("bad_parameter", detail));
             }
         }
@@ -164,8 +164,8 @@ pub(crate) async fn answer(
     let (question, csv) = (wanted.question()?, wanted.wants_csv(headers)?);
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
     let lines = state.query(tenant, query::Report(question)).await?;
-    let quarters = wanted.quarters.map_or(1, NonZeroU16::get);
-    let lines = in_steps(lines, from_ms, u64::from(quarters) * QUARTER_HOUR_MS);
+    let intervals = wanted.intervals.map_or(1, NonZeroU16::get);
+    let lines = in_steps(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
     if !csv {
         let report = Report {
@@ -248,7 +248,7 @@ pub async fn live(State(state): State<AppState>, Supervisor(identity): Superviso
 
 /// What a wallboard shows: queues, agents, offers and the longest waits, at most a second old. Cheap to ask for every second.
 #[utoipa::path(
-    get, path = "/v1/reports/board", tag = "reports",
+    get, path = "/v1/reports/wallboard", tag = "reports",
     responses((status = 200, body = BoardBody))
 )]
 pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Result<Response, Problem> {
@@ -326,7 +326,7 @@ mod tests {
         assert_eq!((back[1].arrived, back[1].service_level), (100, Some(0.7778)));
         let nothing = String::from_utf8(csv_of(&[]).expect("to memory")).expect("text");
         assert_eq!(nothing.lines().count(), 1);
-        assert!(nothing.starts_with("quarter_ms,queue,agent,name,channel,service_level,"));
+        assert!(nothing.starts_with("interval_ms,queue,agent,name,channel,service_level,"));
     }
 
     #[test]
@@ -364,7 +364,7 @@ mod tests {
 
     #[test]
     fn lines_are_told_apart_by_known_words_only() {
-        let both = grouping("queue, quarter").expect("known words");
+        let both = grouping("queue, interval").expect("known words");
         assert!(both.queue && both.quarter && !both.agent);
         assert!(grouping("queue,day").is_err());
     }

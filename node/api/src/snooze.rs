@@ -15,10 +15,10 @@ use crate::handling::Nothing;
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(schedule))
-        .routes(routes!(cancel))
+        .routes(routes!(snooze))
+        .routes(routes!(unsnooze))
         .routes(routes!(call_back))
-        .routes(routes!(want_person))
+        .routes(routes!(request_human))
         .routes(routes!(rate))
 }
 
@@ -55,12 +55,12 @@ pub struct RatingBody {
 
 /// Puts an open conversation off until a time, or until an agent is available again.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/schedule", tag = "later", request_body = PutOffBody,
+    post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = PutOffBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn schedule(ActionRequest(on, body): ActionRequest<PutOffBody>) -> Reply<ReceiptBody> {
-    let frame = ClientFrame::Schedule {
+pub async fn snooze(ActionRequest(on, body): ActionRequest<PutOffBody>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Snooze {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
@@ -71,12 +71,12 @@ pub async fn schedule(ActionRequest(on, body): ActionRequest<PutOffBody>) -> Rep
 
 /// What was put off waits now. For its customer, the agent who had it last or is waited for, and supervisors.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/schedule/cancel", tag = "later", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = Nothing,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn cancel(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
-    let frame = ClientFrame::CancelSchedule {
+pub async fn unsnooze(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Unsnooze {
         number: on.number(),
         conversation: on.conversation,
     };
@@ -85,7 +85,7 @@ pub async fn cancel(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Re
 
 /// A waiting customer wants to be called back: keeps the place, and need not stay. For customers and supervisors.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/callback", tag = "later", request_body = CallbackBody,
+    post, path = "/v1/conversations/{conversation}/callback", tag = "scheduling", request_body = CallbackBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -100,12 +100,12 @@ pub async fn call_back(ActionRequest(on, CallbackBody { contact }): ActionReques
 
 /// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/person", tag = "later", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = Nothing,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn want_person(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
-    let frame = ClientFrame::WantPerson {
+pub async fn request_human(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::RequestHuman {
         number: on.number(),
         conversation: on.conversation,
     };
@@ -114,7 +114,7 @@ pub async fn want_person(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) 
 
 /// The customer says how it was: once, after an agent has answered.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/rating", tag = "later", request_body = RatingBody,
+    post, path = "/v1/conversations/{conversation}/rating", tag = "feedback", request_body = RatingBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]

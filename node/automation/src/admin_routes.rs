@@ -71,7 +71,7 @@ pub struct FlowTried {
     pub say: Vec<String>,
     /// Answers to the last one.
     pub choices: Vec<String>,
-    /// `wait`, `hand_over` or `end`.
+    /// `wait`, `handoff` or `end`.
     pub then: &'static str,
     /// Why it gave up.
     pub note: Option<String>,
@@ -83,7 +83,7 @@ pub struct FlowTried {
 
 /// Runs one turn of a flow without a conversation. Its look-ups are really made.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "help", request_body = FlowTrial,
+    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTrial,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTried))
 )]
 pub async fn try_flow(
@@ -143,7 +143,7 @@ pub async fn try_flow(
         choices: choices.pop().unwrap_or_default(),
         then: match talk.moves.then {
             BotOutcome::Wait => "wait",
-            BotOutcome::Handoff { .. } => "hand_over",
+            BotOutcome::Handoff { .. } => "handoff",
             BotOutcome::Close { .. } => "end",
         },
         note: talk.moves.note.map(|note| note.text),
@@ -154,7 +154,7 @@ pub async fn try_flow(
 
 /// What staff would find, in the articles as they are at this moment.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "help", request_body = ArticleQuestion,
+    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "automation", request_body = ArticleQuestion,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FoundArticles))
 )]
 pub async fn find(
@@ -178,7 +178,7 @@ pub struct VotesAsked {
 
 /// How often an article has helped, and how often not.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "help",
+    get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`"), VotesAsked), responses((status = 200, body = ArticleVotes))
 )]
 pub async fn votes(
@@ -214,7 +214,7 @@ pub struct UnansweredQuestions {
 
 /// Questions that no article has answered.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "help",
+    get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = UnansweredQuestions))
 )]
 pub async fn unanswered(
@@ -258,7 +258,7 @@ pub async fn unanswered(
 
 /// Has the tenant's model translate a text, of an article say.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "help", request_body = TranslationAsked,
+    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationAsked,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation))
 )]
 pub async fn translate(

@@ -90,7 +90,7 @@ pub(crate) struct Said {
 fn away(why: impl std::fmt::Display) -> Problem {
     Problem::new(
         StatusCode::BAD_GATEWAY,
-        "model_away",
+        "llm_unavailable",
         format!("the model does not answer as it should: {why}"),
     )
 }
@@ -184,7 +184,7 @@ impl<'a> Helper<'a> {
         }
         metrics::model_call("over_budget");
         let detail = format!("this customer has caused {CALLS_OF_CUSTOMER_MAX} calls of the model today");
-        Err(Problem::unprocessable("budget_used", detail))
+        Err(Problem::unprocessable("budget_exhausted", detail))
     }
 
     /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
@@ -205,7 +205,7 @@ impl<'a> Helper<'a> {
             "today's {most} calls of the model are used up: `requests_per_day` of {} allows more",
             self.id
         );
-        Err(Problem::unprocessable("budget_used", detail))
+        Err(Problem::unprocessable("budget_exhausted", detail))
     }
 
     pub(crate) async fn ask(

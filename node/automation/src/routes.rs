@@ -59,7 +59,7 @@ impl ArticleQuestion {
 }
 
 /// Articles that answer a question. Customers find none that is internal.
-#[utoipa::path(post, path = "/v1/articles/search", tag = "help", request_body = ArticleQuestion, responses((status = 200, body = FoundArticles)))]
+#[utoipa::path(post, path = "/v1/articles/search", tag = "automation", request_body = ArticleQuestion, responses((status = 200, body = FoundArticles)))]
 pub async fn find(
     State(state): State<AppState>,
     Caller(identity): Caller,
@@ -82,7 +82,7 @@ pub struct ArticleVote {
 }
 
 /// Counts for or against an article, each time that it is called.
-#[utoipa::path(post, path = "/v1/articles/votes", tag = "help", request_body = ArticleVote, responses((status = 200, body = Empty)))]
+#[utoipa::path(post, path = "/v1/articles/votes", tag = "automation", request_body = ArticleVote, responses((status = 200, body = Empty)))]
 pub async fn vote(
     State(state): State<AppState>,
     Caller(identity): Caller,
@@ -118,12 +118,12 @@ pub struct Suggestion {
     /// The model that worded it; absent: it is the text of the first source.
     pub model: Option<String>,
     /// Why the model did not, though it should.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 /// Suggests a reply out of the articles. Nothing is sent.
 #[utoipa::path(
-    get, path = "/v1/conversations/{conversation}/suggestion", tag = "help",
+    get, path = "/v1/conversations/{conversation}/suggestion", tag = "automation",
     params(("conversation" = String, Path, description = "`conv_…`"), SuggestionAsked),
     responses((status = 200, body = Suggestion))
 )]
@@ -185,7 +185,7 @@ pub async fn suggest(
         text,
         sources,
         model,
-        trouble,
+        error: trouble,
     }))
 }
 
@@ -229,8 +229,8 @@ impl TranslationAsked {
     }
 }
 
-/// Has the tenant's model translate a text. 502 `model_away` when it does not answer, 422 `budget_used` when it may not be asked any more today.
-#[utoipa::path(post, path = "/v1/translations", tag = "help", request_body = TranslationAsked, responses((status = 200, body = Translation)))]
+/// Has the tenant's model translate a text. 502 `llm_unavailable` when it does not answer, 422 `budget_exhausted` when it may not be asked any more today.
+#[utoipa::path(post, path = "/v1/translations", tag = "automation", request_body = TranslationAsked, responses((status = 200, body = Translation)))]
 pub async fn translate(
     State(state): State<AppState>,
     Staff(identity): Staff,

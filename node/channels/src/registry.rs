@@ -86,9 +86,9 @@ pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelCo
 /// Returns the configuration of a stored account.
 ///
 /// # Errors
-/// Returns `channel_unusable` (422) if the account was saved by a build with other drivers.
+/// Returns `channel_misconfigured` (422) if the account was saved by a build with other drivers.
 pub fn config(account: &ChannelAccount) -> Result<Box<dyn ChannelConfig>, Problem> {
-    config_at(account, "").map_err(|problem| Problem::unprocessable("channel_unusable", problem.detail))
+    config_at(account, "").map_err(|problem| Problem::unprocessable("channel_misconfigured", problem.detail))
 }
 
 /// Returns the capabilities of a stored account, or the defaults if [`config`] fails.

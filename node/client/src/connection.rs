@@ -292,7 +292,7 @@ impl Connection {
 
     fn keep_epochs(&mut self, frame: &ServerFrame) {
         match frame {
-            ServerFrame::Desk { conversations, .. } => {
+            ServerFrame::Snapshot { conversations, .. } => {
                 let held = conversations
                     .iter()
                     .filter(|view| matches!(view.phase, Phase::Assigned | Phase::Paused))
@@ -369,11 +369,11 @@ impl Connection {
                 self.followed.remove(&conversation);
                 self.deliver(socket, ServerFrame::FollowingEnded { conversation }).await
             }
-            ServerFrame::DeskPart { conversations } => {
+            ServerFrame::SnapshotPart { conversations } => {
                 self.desk_parts.extend(conversations);
                 Ok(())
             }
-            ServerFrame::Desk {
+            ServerFrame::Snapshot {
                 agent_seq,
                 at_ms,
                 presence,
@@ -381,7 +381,7 @@ impl Connection {
             } => {
                 let mut whole = std::mem::take(&mut self.desk_parts);
                 whole.extend(conversations);
-                let frame = ServerFrame::Desk {
+                let frame = ServerFrame::Snapshot {
                     agent_seq,
                     at_ms,
                     presence,
@@ -417,7 +417,7 @@ impl Connection {
             self.cursors.insert(conversation, entry.seq);
         }
         if let Some(agent_seq) = frame.agent_seq() {
-            let is_desk = matches!(frame, ServerFrame::Desk { .. });
+            let is_desk = matches!(frame, ServerFrame::Snapshot { .. });
             if !is_desk && self.agent_seq.is_some_and(|have| agent_seq <= have) {
                 return Ok(());
             }

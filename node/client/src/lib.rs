@@ -464,7 +464,7 @@ impl Client {
 
     /// Puts a conversation off.
     pub fn schedule(&self, conversation: ConversationId, schedule: ScheduledFor) -> PendingAck {
-        self.command(ClientFrame::Schedule {
+        self.command(ClientFrame::Snooze {
             number: 0,
             conversation,
             epoch: None,
@@ -474,7 +474,7 @@ impl Client {
 
     /// What was put off waits now.
     pub fn cancel_schedule(&self, conversation: ConversationId) -> PendingAck {
-        self.command(ClientFrame::CancelSchedule {
+        self.command(ClientFrame::Unsnooze {
             number: 0,
             conversation,
         })

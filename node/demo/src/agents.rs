@@ -120,7 +120,7 @@ impl Desk<'_> {
 
     fn heard(&mut self, frame: ServerFrame) {
         match frame {
-            ServerFrame::Desk {
+            ServerFrame::Snapshot {
                 presence,
                 conversations,
                 ..
@@ -266,7 +266,7 @@ impl Desk<'_> {
                 Presence::Away(reason) => self.tell(Kind::Agent, format!("{name} is away: {reason}")),
                 Presence::Draining => self.tell(Kind::Agent, format!("{name} finishes, then takes a break")),
                 Presence::Offline => self.tell(Kind::Agent, format!("{name} is offline")),
-                Presence::Suspect { .. } => self.tell(Kind::Agent, format!("{name} has no connection")),
+                Presence::Disconnected { .. } => self.tell(Kind::Agent, format!("{name} has no connection")),
             }
         }
         let back = match &presence {

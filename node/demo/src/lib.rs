@@ -263,7 +263,7 @@ impl RunningDemo {
         let cluster = self.nodes.lock().await;
         let urls = &self.fixture.urls;
         let chat = page::link(urls, urls.first().map(String::as_str), "chat", customer);
-        let desk = page::link(urls, urls.last().map(String::as_str), "desk", agent);
+        let desk = page::link(urls, urls.last().map(String::as_str), "workspace", agent);
         let mut text = format!(
             "\nkaiwa demo is up: {} nodes, everything on disk in {}\n\n  Open  http://127.0.0.1:{}/\n\n",
             options.nodes,

@@ -50,7 +50,7 @@ pub(super) fn router(page: Page) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/state", get(state))
-        .route("/office", get(office))
+        .route("/console", get(office))
         .route("/admin", get(administration))
         .route("/shop", get(shop))
         .route("/shop/cart", get(shop))
@@ -125,7 +125,7 @@ async fn office(State(page): State<Page>) -> Response {
         .issuer
         .token(Role::Supervisor, &page.fixture.personas.supervisor);
     let node = page.nodes.lock().await.api_url(a_node_that_answers(&page));
-    signed_in(node.ok(), "office", &token.unwrap_or_default())
+    signed_in(node.ok(), "console", &token.unwrap_or_default())
 }
 
 async fn administration(State(page): State<Page>) -> Response {
@@ -198,7 +198,7 @@ async fn state(State(page): State<Page>, Query(After { after }): Query<After>) -
         "lines": page.fixture.ticker.after(after, LINES_MAX),
         "links": {
             "chat": link(&page.fixture.urls, up.first().copied(), "chat", customer),
-            "desk": link(&page.fixture.urls, up.last().copied(), "desk", agent),
+            "desk": link(&page.fixture.urls, up.last().copied(), "workspace", agent),
         },
     });
     ([(header::CACHE_CONTROL, "no-store")], axum::Json(body))

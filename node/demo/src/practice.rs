@@ -173,7 +173,7 @@ impl Practice {
     pub fn desk(&self) -> Result<String> {
         let url = self.urls.first().context("no node is known")?;
         let token = self.issuer.token(Role::Agent, &self.wanted.agent)?;
-        Ok(format!("{}/desk#token={token}", url.trim_end_matches('/')))
+        Ok(format!("{}/workspace#token={token}", url.trim_end_matches('/')))
     }
 
     /// Lets customers come as soon as the agent is available, until all have gone. `tell` hears how it went for each.

@@ -447,6 +447,6 @@ mod tests {
     fn presences_are_told_in_words() {
         assert_eq!(presence(&json!("available")), "available");
         assert_eq!(presence(&json!({"away": "tea"})), "away: tea");
-        assert_eq!(presence(&json!({"suspect": {"until_ms": 5}})), "suspect");
+        assert_eq!(presence(&json!({"disconnected": {"until_ms": 5}})), "disconnected");
     }
 }

@@ -86,7 +86,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Syst
     let said = said.ok_or_else(|| {
         let kind = policy::resources::Integration::KIND;
         Problem::not_found(
-            "unknown_system",
+            "unknown_integration",
             format!("there is no resource `{name}` of the kind `{kind}`"),
         )
     })?;
@@ -96,7 +96,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Syst
         .iter()
         .map(|(name, resource)| (name.clone(), json!(secrets.get(resource).map(|secret| &secret.value))));
     let system = System::new(name, &said, Value::Object(secrets.collect()));
-    let mut system = system.map_err(|why| Problem::unprocessable("system_unusable", why))?;
+    let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
     if let Some(permits) = state.extension::<Systems>().permits.get(&key).await {
         system.turns = permits;
@@ -191,7 +191,7 @@ impl System {
 
     fn away(&self, why: &str) -> Problem {
         let detail = format!("`{}` does not answer as it should: {why}", self.name);
-        Problem::new(StatusCode::BAD_GATEWAY, "system_away", detail)
+        Problem::new(StatusCode::BAD_GATEWAY, "integration_unavailable", detail)
     }
 
     async fn call(&self, request: &Request, over: &[(&str, &Value)]) -> Result<HttpResponse, Problem> {
@@ -247,7 +247,7 @@ impl System {
     ) -> Result<(), Problem> {
         let Some((notes, taken)) = &self.notes else {
             let detail = format!("`{}` takes no notes: its resource has no `notes`", self.name);
-            return Err(Problem::unprocessable("no_notes", detail));
+            return Err(Problem::unprocessable("notes_not_supported", detail));
         };
         // Systems have ids of their own, which only they know.
         let answer = self.ask(customer).await?.unwrap_or_default();

@@ -30,7 +30,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(accounts))
         .routes(routes!(set_external_participant))
-        .routes(routes!(system))
+        .routes(routes!(integration_lookup))
         .routes(routes!(note))
         .routes(routes!(parts))
 }
@@ -43,9 +43,9 @@ pub struct ChannelName {
     /// What rules, capacities and reports call its channel.
     pub channel: String,
     /// It is a mailbox.
-    pub mail: bool,
+    pub email: bool,
     /// It carries text messages.
-    pub text_messages: bool,
+    pub sms: bool,
     /// How what is answered goes out.
     pub state: WebhookState,
     /// What its service or mail server said last, where something is wrong.
@@ -70,8 +70,8 @@ pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> 
         let capabilities = registry::capabilities(&said);
         (!capabilities.is_notification_only()).then(|| ChannelName {
             name: resource.resource.name,
-            mail: capabilities.address_kind == AddressKind::Email,
-            text_messages: capabilities.sms,
+            email: capabilities.address_kind == AddressKind::Email,
+            sms: capabilities.sms,
             channel: said.channel,
             state: goes.state,
             answer: goes.answer.clone(),
@@ -176,19 +176,19 @@ pub struct SystemShown {
 pub struct SystemNote {
     /// A resource of the kind `integration`.
     #[schema(min_length = 1, max_length = 64, example = "shop")]
-    pub system: String,
+    pub integration: String,
     /// What it says.
     #[schema(min_length = 1, max_length = 4000)]
     pub text: String,
 }
 
-/// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `system_away` when it does not answer: nothing else waits for it.
+/// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `integration_unavailable` when it does not answer: nothing else waits for it.
 #[utoipa::path(
-    get, path = "/v1/conversations/{conversation}/system", tag = "customers",
+    get, path = "/v1/conversations/{conversation}/integration", tag = "customers",
     params(("conversation" = String, Path, description = "`conv_…`"), SystemAsked),
     responses((status = 200, body = SystemShown))
 )]
-pub async fn system(
+pub async fn integration_lookup(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(conversation): PathParams<ConversationId>,
@@ -206,7 +206,7 @@ pub async fn system(
 
 /// Writes a note on a conversation's customer into another system.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/system/notes", tag = "customers", request_body = SystemNote,
+    post, path = "/v1/conversations/{conversation}/integration/notes", tag = "customers", request_body = SystemNote,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = Empty))
 )]
@@ -214,10 +214,10 @@ pub async fn note(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(conversation): PathParams<ConversationId>,
-    JsonBody(SystemNote { system, text }): JsonBody<SystemNote>,
+    JsonBody(SystemNote { integration, text }): JsonBody<SystemNote>,
 ) -> Reply<Empty> {
     let view = state.authorize(&identity, Action::PostNote, conversation).await?;
-    let system = integrations::find(&state, identity.tenant, &system).await?;
+    let system = integrations::find(&state, identity.tenant, &integration).await?;
     let (customer, _) = integrations::customer(&state, identity.tenant, &view).await?;
     let agent = identity.agent();
     let agent = agent.and_then(|agent| state.backend.agent_name(identity.tenant, agent));
@@ -240,16 +240,16 @@ pub struct TextBody {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Parts {
     /// Text messages that the network counts.
-    pub parts: usize,
+    pub segments: usize,
     /// Characters that the last one still has room for.
-    pub room: usize,
+    pub remaining: usize,
 }
 
 /// In how many text messages a text goes, before it is sent.
 #[utoipa::path(
-    post, path = "/v1/text-messages/parts", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
+    post, path = "/v1/sms/segments", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
 )]
 pub async fn parts(_: Caller, JsonBody(TextBody { text }): JsonBody<TextBody>) -> Reply<Parts> {
-    let (parts, room) = sms::measure(&text);
-    Ok(axum::Json(Parts { parts, room }))
+    let (segments, remaining) = sms::measure(&text);
+    Ok(axum::Json(Parts { segments, remaining }))
 }

@@ -37,8 +37,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// A survey about one conversation.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SurveyAsked {
-    /// Whoever has it may answer, at `/v1/surveys/{ticket}`, or on the page `/survey#TICKET`.
-    pub ticket: String,
+    /// Whoever has it may answer, at `/v1/surveys/{token}`, or on the page `/survey#TOKEN`.
+    pub token: String,
     /// In order.
     pub questions: Vec<SurveyQuestion>,
     /// There are answers already; new ones replace them.
@@ -101,8 +101,8 @@ pub async fn after(
 
 /// The questions that a ticket is for. It holds for 30 days from the end of its conversation.
 #[utoipa::path(
-    get, path = "/v1/surveys/{ticket}", tag = "feedback", security(()),
-    params(("ticket" = String, Path, description = "What the link has behind `#`")),
+    get, path = "/v1/surveys/{token}", tag = "feedback", security(()),
+    params(("token" = String, Path, description = "What the link has behind `#`")),
     responses((status = 200, body = SurveyAsked))
 )]
 pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyAsked> {
@@ -112,8 +112,8 @@ pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<S
 
 /// Answers a survey. Who answers again replaces what they said.
 #[utoipa::path(
-    post, path = "/v1/surveys/{ticket}", tag = "feedback", security(()), request_body = SurveyAnswers,
-    params(("ticket" = String, Path, description = "What the link has behind `#`")),
+    post, path = "/v1/surveys/{token}", tag = "feedback", security(()), request_body = SurveyAnswers,
+    params(("token" = String, Path, description = "What the link has behind `#`")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn answer(
@@ -150,7 +150,7 @@ async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, Conve
 async fn asked(state: &AppState, ticket: &Ticket, survey: Survey) -> Result<SurveyAsked, Problem> {
     let verdicts = feedback::of(state, ticket.tenant, ticket.conversation).await?;
     Ok(SurveyAsked {
-        ticket: ticket.signed(state).await?,
+        token: ticket.signed(state).await?,
         questions: survey.questions,
         answered: verdicts.iter().any(|verdict| verdict.answers(&ticket.survey)),
     })

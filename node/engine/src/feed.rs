@@ -82,7 +82,7 @@ impl Feed {
                 json!({ "conversation": conversation, "customer": unless_erased(&customer), "channel": channel }),
             ),
             FeedItem::Erased { conversation } => (
-                "conversation.forgotten".to_owned(),
+                "conversation.erased".to_owned(),
                 conversation.to_string(),
                 json!({ "conversation": conversation }),
             ),

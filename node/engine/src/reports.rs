@@ -264,7 +264,7 @@ pub struct LiveReport {
     pub all: Metrics,
     /// Jain's index of the agents' occupancy, in thousandths.
     pub occupancy_jain_per_mille: Option<u64>,
-    /// Agents by presence: available, away, draining, suspect, offline.
+    /// Agents by presence: available, away, draining, disconnected, offline.
     pub agents: [u32; 5],
     /// By id.
     pub queues: Vec<LiveQueue>,
@@ -356,7 +356,7 @@ fn place(presence: &Presence) -> usize {
         Presence::Available => 0,
         Presence::Away(_) => 1,
         Presence::Draining => 2,
-        Presence::Suspect { .. } => 3,
+        Presence::Disconnected { .. } => 3,
         Presence::Offline => 4,
     }
 }

@@ -49,7 +49,7 @@ const NEXT_BYTES: Duration = Duration::from_secs(30);
 /// How long a link can be used.
 const LINK_FOR_S: u64 = 3_600;
 /// Code of the refusal of a file that could not be scanned.
-const SCANNER_AWAY: &str = "scanner_away";
+const SCANNER_UNAVAILABLE: &str = "scanner_unavailable";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -211,7 +211,7 @@ pub async fn begin(
         return Err(Problem::bad_request("body_unreadable", "the body ended early"));
     }
     let sent = finish(&state, &identity, file).await;
-    let is_undone = |problem: &Problem| [SCANNER_AWAY, "overloaded"].contains(&problem.code);
+    let is_undone = |problem: &Problem| [SCANNER_UNAVAILABLE, "overloaded"].contains(&problem.code);
     if sent.as_ref().is_err_and(is_undone) {
         give_up(&state, &identity, file).await;
     }
@@ -345,7 +345,7 @@ async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[B
             let taken = scanner.clamd_fail_open;
             tracing::warn!(%tenant, %file, why, taken, "a file was not scanned");
             let detail = "files cannot be scanned at the moment: try again";
-            let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_AWAY, detail);
+            let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_UNAVAILABLE, detail);
             if taken { Ok(()) } else { Err(refusal) }
         }
     }
@@ -631,7 +631,7 @@ fn stream(
 fn store_away(why: &str) -> Problem {
     tracing::warn!(why, "the store of files does not serve");
     let detail = "the store that has this file does not answer at the moment: try again";
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_away", detail)
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_unavailable", detail)
 }
 
 fn no_store() -> Problem {

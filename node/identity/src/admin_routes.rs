@@ -49,7 +49,7 @@ pub async fn get(
     }))
 }
 
-/// Has a tenant's staff sign in by an OpenID provider, at `/v1/login?tenant=…`. The provider sends them back to `/v1/login/back` of the
+/// Has a tenant's staff sign in by an OpenID provider, at `/v1/login?tenant=…`. The provider sends them back to `/v1/login/callback` of the
 /// public address: register that with it.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,

@@ -1,7 +1,7 @@
 //! Staff signs in with their company's account: OpenID Connect, by an authorization code with PKCE (RFC 7636).
 //!
 //! ```text
-//!   /v1/login?tenant=…  ──►  provider  ──►  /v1/login/back?code=…  ──►  /desk#token=…
+//!   /v1/login?tenant=…  ──►  provider  ──►  /v1/login/callback?code=…  ──►  /workspace#token=…
 //!          └── cookie: what this browser has begun ──┘  code → ID token → agent and role → token of ours
 //! ```
 //!

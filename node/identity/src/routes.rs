@@ -54,7 +54,7 @@ pub async fn begin(
         let (login, key) = login_of(&state, tenant)?;
         let origin = state.extension::<Logins>().origin(&headers);
         let origin = origin.ok_or_else(|| LoginError::Refused("the request names no host".to_owned()))?;
-        let back = format!("{origin}/v1/login/back");
+        let back = format!("{origin}/v1/login/callback");
         let (to, attempt) = state.extension::<Logins>().begin(tenant, &login, back).await?;
         let attempt = attempt.sign(tenant, &key);
         Ok::<_, LoginError>((to, attempt.map_err(|error| LoginError::Refused(error.to_string()))?))
@@ -84,7 +84,7 @@ pub struct Back {
 
 /// Where the login of the tenant's company sends the browser back to.
 #[utoipa::path(
-    get, path = "/v1/login/back", tag = "me", params(Back), security(()),
+    get, path = "/v1/login/callback", tag = "me", params(Back), security(()),
     responses((status = 303, description = "to the desk, signed in or told why not"))
 )]
 pub async fn back(State(state): State<AppState>, QueryParams(back): QueryParams<Back>, headers: HeaderMap) -> Response {
@@ -110,7 +110,7 @@ pub async fn back(State(state): State<AppState>, QueryParams(back): QueryParams<
     match finished.await {
         Ok((token, session)) => {
             let cookies = [cookie(&state, ATTEMPT, "", 0), session];
-            sent(&format!("/desk#token={token}"), cookies)
+            sent(&format!("/workspace#token={token}"), cookies)
         }
         Err(why) => refused(&state, &why),
     }
@@ -144,7 +144,7 @@ pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<
     let (token, session) = renewed.await.map_err(|why| match why {
         // It may answer in a moment.
         LoginError::Provider(why) => Problem::new(StatusCode::BAD_GATEWAY, "login_unavailable", why),
-        why => Problem::new(StatusCode::UNAUTHORIZED, "sign_in_over", why.to_string()),
+        why => Problem::new(StatusCode::UNAUTHORIZED, "session_expired", why.to_string()),
     })?;
     let headers = [
         (header::SET_COOKIE, session),
@@ -198,6 +198,6 @@ fn sent<const N: usize>(to: &str, cookies: [String; N]) -> Response {
 fn refused(state: &AppState, why: &LoginError) -> Response {
     metrics::auth_failure("login");
     tracing::info!(%why, "somebody was not signed in by the login of their company");
-    let to = format!("/desk#problem={}", as_in_a_form(&why.to_string()));
+    let to = format!("/workspace#problem={}", as_in_a_form(&why.to_string()));
     sent(&to, [cookie(state, ATTEMPT, "", 0)])
 }

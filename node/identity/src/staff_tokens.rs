@@ -30,7 +30,7 @@ pub struct PassWanted {
 /// A token for an agent.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Pass {
-    /// A supervisor's, if they are one. `/desk#token=…` signs in with it.
+    /// A supervisor's, if they are one. `/workspace#token=…` signs in with it.
     pub token: String,
     /// When it ends.
     pub expires_at_ms: u64,

@@ -251,8 +251,8 @@ fn input(at_ms: Millis, command: Command) -> Input {
 fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
     let wanted = match presence {
         Presence::Offline => return vec![Command::SignOut { agent }],
-        Presence::Suspect { .. } if *was == Presence::Offline => return Vec::new(),
-        Presence::Suspect { .. } => return vec![Command::ConnectionsLost { agent }],
+        Presence::Disconnected { .. } if *was == Presence::Offline => return Vec::new(),
+        Presence::Disconnected { .. } => return vec![Command::ConnectionsLost { agent }],
         Presence::Available => PresenceChange::Available,
         Presence::Away(reason) => PresenceChange::Away(reason.clone()),
         Presence::Draining => PresenceChange::Draining,
@@ -262,7 +262,7 @@ fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
             agent,
             presence: wanted,
         }],
-        Presence::Suspect { .. } => vec![
+        Presence::Disconnected { .. } => vec![
             Command::ConnectionsBack { agent },
             Command::SetPresence {
                 agent,

@@ -72,7 +72,7 @@ impl EngineError {
             Self::Stopping => "stopping",
             Self::Internal(_) => "internal",
             Self::DiskFull => "disk_full",
-            Self::NotSwitchedOn { .. } => "version_not_on",
+            Self::NotSwitchedOn { .. } => "feature_not_enabled",
         }
     }
 

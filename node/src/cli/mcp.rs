@@ -60,7 +60,7 @@ const TOOLS: [(&str, &str, &[Argument]); 8] = [
         &[
             ("from_ms", "integer", true, "Its start, in Unix milliseconds"),
             ("until_ms", "integer", true, "Its end"),
-            ("by", "string", false, "quarter, queue, agent or channel"),
+            ("by", "string", false, "interval, queue, agent or channel"),
         ],
     ),
     (

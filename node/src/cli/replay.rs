@@ -103,8 +103,8 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     }
     let admin = Admin::new(&args.admin)?;
     let tenant = named(&admin, &args.tenant).await?;
-    let base = format!("/v1/admin/tenants/{}/trace", tenant.id);
-    let setting: Setting = read(asked(&admin, &format!("{base}/setting")).await?)?;
+    let base = format!("/v1/admin/tenants/{}/history", tenant.id);
+    let setting: Setting = read(asked(&admin, &format!("{base}/settings")).await?)?;
     let presences = presences(&admin, &base, until_ms).await?;
     let mut conversations = Vec::new();
     let mut cursor = String::new();

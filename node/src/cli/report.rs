@@ -140,7 +140,7 @@ fn line(row: &ReportRow) -> Vec<String> {
         .or_else(|| row.queue.clone())
         .or_else(|| row.agent.clone());
     vec![
-        row.quarter_ms.map_or_else(|| "all".to_owned(), clock),
+        row.interval_ms.map_or_else(|| "all".to_owned(), clock),
         subject.unwrap_or_else(|| "all".to_owned()),
         row.channel.clone().unwrap_or_else(|| "all".to_owned()),
         row.offered.to_string(),
@@ -184,11 +184,11 @@ fn waiting(live: &LiveBody) -> String {
     }
     let agents = &live.agents;
     let mut text = format!(
-        "\nagents: {} available, {} away, {} draining, {} suspect, {} offline; fairness of occupancy {}",
+        "\nagents: {} available, {} away, {} draining, {} disconnected, {} offline; fairness of occupancy {}",
         agents.available,
         agents.away,
         agents.draining,
-        agents.suspect,
+        agents.disconnected,
         agents.offline,
         share(live.occupancy_jain)
     );
@@ -207,7 +207,7 @@ mod tests {
     fn the_table_tells_what_there_is_and_dashes_for_the_rest() {
         let row = ReportRow {
             name: Some("support".to_owned()),
-            quarter_ms: Some(900_000),
+            interval_ms: Some(900_000),
             offered: 100,
             answered: 90,
             service_level: Some(0.7778),

@@ -406,9 +406,9 @@ async fn strands_nobody(
     let agents = plan.agents.iter();
     let agents: BTreeMap<String, AgentBody> = agents.map(|(id, agent)| (id.to_string(), agent.into())).collect();
     let would_be = json!({ "policy": policy, "agents": agents });
-    let path = format!("{base}/stranded");
+    let path = format!("{base}/unroutable");
     let answer = admin.call_until_done(Method::POST, &path, Some(&would_be)).await?;
-    let mut stranded: Vec<String> = read(answer["stranded"].clone())?;
+    let mut stranded: Vec<String> = read(answer["unroutable"].clone())?;
     if stranded.is_empty() {
         return Ok(());
     }

@@ -70,8 +70,8 @@ impl FromRequestParts<AppState> for Line {
 
 /// For `kaiwa bridge`: tells how the lines of a call stand, and is told how they should. It may be repeated on any node.
 #[utoipa::path(
-    post, path = "/v1/telephones/{tenant}/{telephone}/calls", tag = "channels", request_body = CallReport,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource")),
+    post, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels", request_body = CallReport,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = CallPlan))
 )]
 pub async fn report(line: Line, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
@@ -80,8 +80,8 @@ pub async fn report(line: Line, JsonBody(report): JsonBody<CallReport>) -> Reply
 
 /// For `kaiwa bridge`, when it starts: the calls that are open.
 #[utoipa::path(
-    get, path = "/v1/telephones/{tenant}/{telephone}/calls", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource")),
+    get, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = OpenCalls))
 )]
 pub async fn open(line: Line) -> Reply<OpenCalls> {
@@ -121,8 +121,8 @@ pub struct PlanKnown {
 
 /// For `kaiwa bridge`: answers when the plan of a call has changed, and after a few seconds in any case.
 #[utoipa::path(
-    get, path = "/v1/telephones/{tenant}/{telephone}/changes", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource"), PlanKnown),
+    get, path = "/v1/voice-lines/{tenant}/{line}/changes", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), PlanKnown),
     responses((status = 204))
 )]
 pub async fn changes(line: Line, QueryParams(known): QueryParams<PlanKnown>) -> Result<StatusCode, Problem> {
@@ -153,10 +153,10 @@ pub struct RecordingPart {
     pub at_ms: u64,
 }
 
-/// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `model_away` it is sent again.
+/// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `llm_unavailable` it is sent again.
 #[utoipa::path(
-    post, path = "/v1/telephones/{tenant}/{telephone}/files", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its resource"), RecordingPart),
+    post, path = "/v1/voice-lines/{tenant}/{line}/files", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), RecordingPart),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204))
 )]

@@ -130,7 +130,7 @@ pub async fn setup(
 }
 
 /// Connects a browser to a telephone call, for an agent who is in it and has no other phone: takes its offer, gives the answer. It takes the place of
-/// their earlier connection. After 502 `bridge_away`, try again.
+/// their earlier connection. After 502 `bridge_unavailable`, try again.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/softphone", tag = "conversations", request_body = SessionDescription,
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -148,7 +148,7 @@ pub async fn softphone(
     })?;
     let away = |why: String| {
         let detail = format!("the bridge of the telephone `{line}` did not connect the desk: {why}");
-        Problem::new(StatusCode::BAD_GATEWAY, "bridge_away", detail)
+        Problem::new(StatusCode::BAD_GATEWAY, "bridge_unavailable", detail)
     };
     let said: Option<VoiceLine> = state.resource(identity.tenant, line).await?;
     let said = said.ok_or_else(|| away("its resource was removed".to_owned()))?;

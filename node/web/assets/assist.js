@@ -84,9 +84,9 @@ export class Assist {
 
   async suggest() {
     this.state.textContent = this.say.working;
-    const { text, model, trouble } = await this.look(`/v1/conversations/${this.conversation}/suggestion`);
+    const { text, model, error } = await this.look(`/v1/conversations/${this.conversation}/suggestion`);
     if (!text) return;
-    this.state.textContent = model ? this.say.worded(model) : `${this.say.taken} ${trouble ?? ""}`;
+    this.state.textContent = model ? this.say.worded(model) : `${this.say.taken} ${error ?? ""}`;
     this.composer.add(text);
   }
 

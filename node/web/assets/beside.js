@@ -10,7 +10,7 @@ export class Beside {
   /** `tell(text)` says what went wrong. */
   constructor(api, say, tell) {
     Object.assign(this, { api, say, tell });
-    this.accounts = []; // [{ name, channel, text_messages, state, answer }]
+    this.accounts = []; // [{ name, channel, sms, state, answer }]
     this.known = new Map(); // conversation and system → its pane
     this.dialog = make("dialog", { id: "bring-in" });
     document.body.append(this.dialog);
@@ -101,7 +101,7 @@ export class Beside {
     const notes = make("form", { hidden: true }, text);
     let asked = { at: 0 };
     const ask = async () => {
-      const answer = await api.ask(`/v1/conversations/${conversation}/system?${new URLSearchParams({ name })}`);
+      const answer = await api.ask(`/v1/conversations/${conversation}/integration?${new URLSearchParams({ name })}`);
       const shown = await answer?.json();
       if (!answer?.ok) {
         state.textContent = shown?.detail ?? say.no_connection;
@@ -124,7 +124,7 @@ export class Beside {
       if (text.readOnly) return; // a slow system gets it once
       text.readOnly = true;
       state.textContent = say.noting;
-      const wrong = await api.tell("POST", `/v1/conversations/${conversation}/system/notes`, { system: name, text: text.value });
+      const wrong = await api.tell("POST", `/v1/conversations/${conversation}/integration/notes`, { integration: name, text: text.value });
       text.readOnly = false;
       if (!wrong) text.value = "";
       state.textContent = wrong ?? say.noted;
@@ -145,12 +145,12 @@ export class Beside {
     let timer;
     const count = async () => {
       const text = field.value.trim();
-      const isCounted = text && this.accounts.some((account) => account.text_messages && account.channel === channel());
-      const answer = isCounted && (await this.api.ask("/v1/text-messages/parts", {
+      const isCounted = text && this.accounts.some((account) => account.sms && account.channel === channel());
+      const answer = isCounted && (await this.api.ask("/v1/sms/segments", {
         method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ text }),
       }));
       const counted = answer?.ok && field.value.trim() === text ? await answer.json() : null;
-      shown.textContent = counted ? this.say.text_messages(counted.parts, counted.room) : "";
+      shown.textContent = counted ? this.say.text_messages(counted.segments, counted.remaining) : "";
     };
     field.addEventListener("input", () => {
       clearTimeout(timer);

@@ -368,7 +368,7 @@ export class Connection {
         return undefined;
     }
     if (frame.agent_seq !== undefined) {
-      if (frame.type !== "desk" && this.agentSeq !== undefined && frame.agent_seq <= this.agentSeq) return undefined;
+      if (frame.type !== "snapshot" && this.agentSeq !== undefined && frame.agent_seq <= this.agentSeq) return undefined;
       this.agentSeq = frame.agent_seq;
       this.saveSoon();
     }

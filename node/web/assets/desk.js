@@ -141,10 +141,10 @@ function frame(frame) {
 }
 
 const HANDLERS = {
-  desk_part({ conversations }) {
+  snapshot_part({ conversations }) {
     deskParts.push(...conversations);
   },
-  desk({ conversations: last, presence: now, at_ms }) {
+  snapshot({ conversations: last, presence: now, at_ms }) {
     const conversations = [...deskParts, ...last];
     deskParts = [];
     changed(now, at_ms);
@@ -288,7 +288,7 @@ const titled = (known) => (known?.customer ? called(known.customer, say, known.a
 function changed(now, at_ms) {
   const before = word();
   presence = now;
-  if (before === "suspect" && word() === "offline") tell(at_ms, say.signed_out);
+  if (before === "disconnected" && word() === "offline") tell(at_ms, say.signed_out);
   else if (now?.away === "offer_timeouts" && before === "available") tell(at_ms, say.sent_away);
 }
 
@@ -660,7 +660,7 @@ function actions(known) {
       ({ text: name, hint: say.waiting(waiting, waiting && Math.max(1, Math.ceil((connection.now() - oldest_since_ms) / 60000))), does: () => about("transfer", { to: { kind: "queue", queue } }) }));
   const transfers = () => [...inQueues(), ...colleagues((agent) => about("transfer", { to: { kind: "agent", agent } }))()];
   const puts = (text, minutes, until = {}) =>
-    ({ text, does: () => about("schedule", { schedule: { at_ms: Math.round(connection.now()) + minutes * 60000, keep_age: true, ...until } }) });
+    ({ text, does: () => about("snooze", { schedule: { at_ms: Math.round(connection.now()) + minutes * 60000, keep_age: true, ...until } }) });
   const times = () => [...Object.entries(say.later).map(([minutes, text]) => puts(text, Number(minutes))), puts(say.when_back, 24 * 60, { agent: me })];
   const tags = resources.tag.filter(({ name, resource }) => !resource.archived || known.tags.includes(name));
   const tagged = () => tags.map(({ name, resource }) =>
@@ -685,7 +685,7 @@ function actions(known) {
     [paused, say.resume, () => command({ type: "resume", conversation: chosen })],
     [wrapUp, say.extend, () => about("extend_wrap_up", { by_ms: 60000 })],
     [wrapUp, say.finish_wrap_up, ends("finish_wrap_up"), true],
-    [known.phase === "scheduled", say.begin_now, () => command({ type: "cancel_schedule", conversation: chosen })],
+    [known.phase === "scheduled", say.begin_now, () => command({ type: "unsnooze", conversation: chosen })],
     [supervises && known.role !== "monitor", say.monitor, join("monitor")],
     [supervises && known.role !== "whisper", say.whisper_in, join("whisper")],
     [supervises && known.role !== "barge", say.barge, join("barge")],

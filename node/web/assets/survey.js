@@ -77,7 +77,7 @@ export async function after(talk, conversation) {
   const found = await talk.api.ask(`/v1/conversations/${conversation}/survey`);
   const { survey } = found?.ok ? await found.json() : {};
   if (!survey || survey.answered || talk.ended !== conversation || talk.$("survey")) return;
-  const send = (answers) => talk.api.tell("POST", `/v1/surveys/${survey.ticket}`, { answers });
+  const send = (answers) => talk.api.tell("POST", `/v1/surveys/${survey.token}`, { answers });
   talk.$("thanks").after(surveyForm(talk.root.getRootNode(), survey.questions, talk.say.code, send));
 }
 

@@ -496,8 +496,8 @@ export class Talk {
     };
     $("end").onclick = () => command("close");
     $("reopen").onclick = () => command("reopen");
-    $("person").onclick = () => command("want_person");
-    $("wait-now").onclick = () => command("cancel_schedule");
+    $("person").onclick = () => command("request_human");
+    $("wait-now").onclick = () => command("unsnooze");
     $("save").onclick = () => this.save();
     $("again").onclick = () => {
       connection.forget(this.current);

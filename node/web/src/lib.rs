@@ -45,7 +45,7 @@ struct Asset {
 
 static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {
     let public = Embedded::iter().filter_map(|file| Asset::new(&file, url_path(&file)));
-    public.chain(Asset::new("office.html", ADMIN.to_owned())).collect()
+    public.chain(Asset::new("console.html", ADMIN.to_owned())).collect()
 });
 
 fn url_path(file: &str) -> String {
@@ -204,9 +204,9 @@ mod tests {
         }
         for (path, file, media_type) in [
             ("/", "index.html", HTML),
-            ("/desk", "desk.html", HTML),
-            ("/office", "office.html", HTML),
-            (ADMIN, "office.html", HTML),
+            ("/workspace", "workspace.html", HTML),
+            ("/console", "console.html", HTML),
+            (ADMIN, "console.html", HTML),
             ("/widget.js", "loader.js", SCRIPT),
             ("/web/widget.js", "widget.js", SCRIPT),
             ("/web/office/office.css", "office/office.css", CSS),

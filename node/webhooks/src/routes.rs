@@ -63,13 +63,13 @@ pub struct WebhookStatus {
     /// All that it wants has been looked at up to here: a cursor of the feed.
     pub read: String,
     /// Events behind that.
-    pub behind: u64,
+    pub lag: u64,
     /// Events up to there that are still to be delivered.
-    pub open: usize,
+    pub in_flight: usize,
     /// Events that were given up after three days, or to make room; a replay sends them again.
-    pub parked: usize,
+    pub dead_lettered: usize,
     /// Events that were no longer kept when their turn came.
-    pub missed: u64,
+    pub dropped: u64,
     /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
@@ -101,7 +101,7 @@ pub enum DeliveryState {
     /// The receiver has refused it, or not answered.
     Failing,
     /// Given up.
-    Parked,
+    DeadLettered,
 }
 
 /// An event for a webhook.
@@ -278,10 +278,10 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
             next_attempt_ms: next_attempt_ms.filter(|_| state == WebhookState::Failing),
             answer: stopped.or(progress.down.map(|down| down.answer)),
             read: feed.cursor(progress.read),
-            behind: last.saturating_sub(progress.read),
-            open: progress.open.len(),
-            parked: progress.parked.len(),
-            missed: progress.missed,
+            lag: last.saturating_sub(progress.read),
+            in_flight: progress.open.len(),
+            dead_lettered: progress.parked.len(),
+            dropped: progress.missed,
             warnings: Vec::new(),
         });
     }
@@ -325,7 +325,7 @@ pub async fn deliveries(
         let parked = progress.parked.get(&number);
         let trouble: Option<&Trouble> = progress.open.get(&number).and_then(Option::as_ref);
         let state = match () {
-            () if parked.is_some() => DeliveryState::Parked,
+            () if parked.is_some() => DeliveryState::DeadLettered,
             () if trouble.is_some() => DeliveryState::Failing,
             () if number > progress.read || progress.open.contains_key(&number) => DeliveryState::Waiting,
             () => DeliveryState::Delivered,

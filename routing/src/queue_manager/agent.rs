@@ -17,7 +17,7 @@ pub(super) enum PresenceKind {
     Available,
     Away,
     Draining,
-    Suspect,
+    Disconnected,
 }
 
 impl PresenceKind {
@@ -27,7 +27,7 @@ impl PresenceKind {
             Self::Available => "available",
             Self::Away => "away",
             Self::Draining => "finishing, and takes nothing new",
-            Self::Suspect => "without a connection",
+            Self::Disconnected => "without a connection",
         }
     }
 }
@@ -39,7 +39,7 @@ impl From<&Presence> for PresenceKind {
             Presence::Available => Self::Available,
             Presence::Away(_) => Self::Away,
             Presence::Draining => Self::Draining,
-            Presence::Suspect { .. } => Self::Suspect,
+            Presence::Disconnected { .. } => Self::Disconnected,
         }
     }
 }

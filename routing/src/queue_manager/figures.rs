@@ -45,7 +45,7 @@ impl Index {
                     PresenceKind::Available => &mut figure.agents.available,
                     PresenceKind::Away => &mut figure.agents.away,
                     PresenceKind::Draining => &mut figure.agents.draining,
-                    PresenceKind::Suspect => &mut figure.agents.suspect,
+                    PresenceKind::Disconnected => &mut figure.agents.disconnected,
                     PresenceKind::Offline => &mut figure.agents.offline,
                 } += 1;
                 if agent.presence == PresenceKind::Available {

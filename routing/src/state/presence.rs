@@ -86,12 +86,12 @@ pub(crate) fn change(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange)
             });
         }
         // Said on the way out, or through another door: it holds once the connections are back.
-        Presence::Suspect { until_ms, .. } => {
+        Presence::Disconnected { until_ms, .. } => {
             let until_ms = *until_ms;
             set(
                 d,
                 agent,
-                Presence::Suspect {
+                Presence::Disconnected {
                     until_ms,
                     was: Box::new(presence),
                 },
@@ -114,13 +114,13 @@ pub(crate) fn lost(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rejecti
                 needs: "signed in".to_owned(),
             });
         }
-        Presence::Suspect { .. } => {}
+        Presence::Disconnected { .. } => {}
         was => {
             let until_ms = d.at_ms.saturating_add(row.settings.disconnect_grace_ms);
             set(
                 d,
                 agent,
-                Presence::Suspect {
+                Presence::Disconnected {
                     until_ms,
                     was: Box::new(was),
                 },
@@ -138,7 +138,7 @@ pub(crate) fn back(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rejecti
                 needs: "signed in".to_owned(),
             });
         }
-        Presence::Suspect { was, .. } => set(d, agent, *was)?,
+        Presence::Disconnected { was, .. } => set(d, agent, *was)?,
         _ => {}
     }
     Ok(d.receipt())

@@ -378,7 +378,7 @@ impl Runner {
         }
         if what == "audit" {
             for line in self.noted.drain(..) {
-                writeln!(out, "{}", line.split(",\"before\"").next().unwrap_or_default())?;
+                writeln!(out, "{}", line.split(",\"prev_hash\"").next().unwrap_or_default())?;
             }
             return Ok(());
         }

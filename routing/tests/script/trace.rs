@@ -24,8 +24,8 @@ fn presence(presence: &Presence) -> String {
         Presence::Available => "available".to_owned(),
         Presence::Away(reason) => format!("away({reason})"),
         Presence::Draining => "draining".to_owned(),
-        Presence::Suspect { until_ms, was } => {
-            format!("suspect(until {}, was {})", time(*until_ms), self::presence(was))
+        Presence::Disconnected { until_ms, was } => {
+            format!("disconnected(until {}, was {})", time(*until_ms), self::presence(was))
         }
     }
 }

@@ -211,16 +211,16 @@ fn what_the_system_does_of_itself() {
     );
     good(&was(Presence::Draining, away("drained")));
     bad(&was(Presence::Available, away("drained")), "it gives away (drained)");
-    good(&was(Presence::Available, Presence::Suspect));
+    good(&was(Presence::Available, Presence::Disconnected));
     good(&[
         set(0, away("lunch")),
-        record(2, Presence::Suspect, 0, 1),
+        record(2, Presence::Disconnected, 0, 1),
         record(4, away("lunch"), 0, 2),
     ]);
     bad(
         &[
             set(0, away("lunch")),
-            record(2, Presence::Suspect, 0, 1),
+            record(2, Presence::Disconnected, 0, 1),
             record(4, Presence::Available, 0, 2),
         ],
         "it gives available",

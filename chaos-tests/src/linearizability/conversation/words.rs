@@ -33,7 +33,7 @@ pub(in crate::linearizability) fn presence(presence: &Presence) -> String {
         Presence::Available => "available".to_owned(),
         Presence::Away(reason) => format!("away ({reason})"),
         Presence::Draining => "draining".to_owned(),
-        Presence::Suspect => "suspect".to_owned(),
+        Presence::Disconnected => "disconnected".to_owned(),
     }
 }
 

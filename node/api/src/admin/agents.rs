@@ -96,7 +96,7 @@ pub struct AgentSaving {
     pub force: bool,
 }
 
-/// Refuses (`would_strand`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
+/// Refuses (`would_be_unroutable`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
 async fn strands_nobody(
     state: &AppState,
     tenant: TenantId,
@@ -117,7 +117,7 @@ async fn strands_nobody(
     unroutable::refuse(state, tenant, (&policy, &before), (&policy, &after)).await
 }
 
-/// Makes or replaces an agent; what is assigned stays. Refused (`would_strand`) when somebody who waits could be served by nobody any
+/// Makes or replaces an agent; what is assigned stays. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
 /// more.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings", request_body = AgentBody,
@@ -144,7 +144,7 @@ pub async fn put(
         .await
 }
 
-/// Removes an agent who is offline and owns nothing. Refused (`would_strand`) when somebody who waits could be served by nobody any
+/// Removes an agent who is offline and owns nothing. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
 /// more.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",

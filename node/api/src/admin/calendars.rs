@@ -90,7 +90,7 @@ pub async fn get(
 }
 
 /// Makes or replaces a calendar; its hours are made for more than a year, and kept ahead. Refused when the linter finds an error
-/// in it (`policy_refused`).
+/// in it (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings", request_body = CalendarBody,
     params(
@@ -143,7 +143,7 @@ pub async fn get_routing(
 }
 
 /// Replaces what holds for the whole tenant; what is left out has its default. Refused when the linter finds an error in it
-/// (`policy_refused`).
+/// (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
     params(("tenant" = String, Path, description = "`ten_…`"), PartSaving),

@@ -78,7 +78,7 @@ pub struct InitDone {
 impl From<InitError> for Problem {
     fn from(error: InitError) -> Self {
         let (status, code) = match &error {
-            InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_among_nodes"),
+            InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "node_not_listed"),
             InitError::AlreadyInCluster(_) => (StatusCode::CONFLICT, "already_in_cluster"),
             InitError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
             InitError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
@@ -99,7 +99,7 @@ impl From<MembershipError> for Problem {
             MembershipError::QuorumAtRisk { .. } => (StatusCode::CONFLICT, "quorum_at_risk"),
             MembershipError::TooOld { .. } => (StatusCode::CONFLICT, "build_too_old"),
             MembershipError::Timeout(..) => (StatusCode::GATEWAY_TIMEOUT, "not_finished"),
-            MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "other_cluster"),
+            MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "cluster_mismatch"),
             MembershipError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
         };
         Self::new(status, code, error.to_string())
@@ -253,7 +253,7 @@ pub async fn add_node(
     let address = reached_at(&address, "/address")?;
     if state.backend.metadata().retired.contains(&id) {
         let why = format!("node {id} was removed, and its number is never used again: give the new one another");
-        return Err(Problem::new(StatusCode::CONFLICT, "number_used", why));
+        return Err(Problem::new(StatusCode::CONFLICT, "node_id_in_use", why));
     }
     state.backend.add_node(NodeId(id), address).await?;
     Ok(StatusCode::NO_CONTENT)

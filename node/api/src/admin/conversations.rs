@@ -31,7 +31,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// Conversations of a tenant.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "oversight",
+    get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "supervision",
     params(("tenant" = String, Path, description = "`ten_…`"), Wanted),
     responses((status = 200, body = ConversationPage))
 )]
@@ -47,7 +47,7 @@ pub async fn list(
 
 /// One conversation.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}", tag = "oversight",
+    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}", tag = "supervision",
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
@@ -64,7 +64,7 @@ pub async fn get(
 
 /// Why it went to whom it went, or why it still waits.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/why", tag = "oversight",
+    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/why", tag = "supervision",
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
@@ -83,7 +83,7 @@ pub async fn why(
 
 /// Changes its priority, its queue or the skills that it asks for at once, or puts it in front.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "oversight",
+    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "supervision",
     request_body = OverrideBody,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
@@ -109,7 +109,7 @@ pub async fn change(
 
 /// Gives it to an agent by hand.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/assign", tag = "oversight",
+    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/assign", tag = "supervision",
     request_body = AssignBody,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
@@ -146,7 +146,7 @@ pub struct EndBody {
 
 /// Ends it.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/close", tag = "oversight",
+    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/close", tag = "supervision",
     request_body = EndBody,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),

@@ -29,7 +29,7 @@ pub struct CustomerAndNews {
     #[schema(min_length = 1, max_length = 128)]
     pub customer: String,
     /// What else is known of them.
-    pub known: CustomerNews,
+    pub update: CustomerNews,
 }
 
 /// What is known of several customers.
@@ -99,9 +99,9 @@ pub async fn tell(
 ) -> Reply<ReceiptBody> {
     let fields = Fields::of(&state, tenant).await?;
     let mut news = Vec::new();
-    for (at, CustomerAndNews { customer, known }) in customers.into_iter().enumerate() {
+    for (at, CustomerAndNews { customer, update }) in customers.into_iter().enumerate() {
         let customer = CustomerId(customer);
-        let known = fields.read(known, &format!("/customers/{at}/known"))?;
+        let known = fields.read(update, &format!("/customers/{at}/update"))?;
         news.extend(known.into_iter().map(|known| (customer.clone(), known)));
     }
     learn(&state, &admin.within(tenant), key, news).await

@@ -52,7 +52,7 @@ pub struct TracePage {
 
 /// Conversations of a period that have ended: arrivals, waits, service, and how they ended. Without what was said.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/trace/conversations", tag = "reports",
+    get, path = "/v1/admin/tenants/{tenant}/history/conversations", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`"), Period),
     responses((status = 200, body = TracePage))
 )]
@@ -122,7 +122,7 @@ pub struct PresencePage {
 
 /// Who became what, when.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/trace/presences", tag = "reports",
+    get, path = "/v1/admin/tenants/{tenant}/history/presences", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`"), Moments),
     responses((status = 200, body = PresencePage))
 )]
@@ -148,7 +148,7 @@ pub async fn presences(
 
 /// What is set now: the policy, and the agents.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/trace/setting", tag = "reports",
+    get, path = "/v1/admin/tenants/{tenant}/history/settings", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Setting))
 )]

@@ -225,7 +225,7 @@ fn refusal(findings: &[Finding]) -> Option<Problem> {
     let errors: Vec<&Finding> = findings.iter().filter(of_policy).collect();
     let first = errors.first()?;
     let detail = format!("{}: {}", first.of, first.message);
-    let mut problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_refused", detail);
+    let mut problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_rejected", detail);
     let field = |one: &&Finding| FieldProblem {
         pointer: one.spot.pointer(),
         detail: format!("{}: {}: {}", one.code, one.of, one.message),
@@ -258,8 +258,8 @@ pub(crate) async fn in_force(state: &AppState, tenant: TenantId) -> Reply<Policy
 }
 
 /// Replaces the whole policy at one index of the log. What is out meanwhile (offers) ends under the version it was made with.
-/// Refused when the linter finds an error (`policy_refused`), when somebody who waits could be served by nobody any more
-/// (`would_strand`), when something that vanishes is in use, when another version
+/// Refused when the linter finds an error (`policy_rejected`), when somebody who waits could be served by nobody any more
+/// (`would_be_unroutable`), when something that vanishes is in use, when another version
 /// is in force than was expected (`stale_version`), or when it is too large for one command of the log (`too_large`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
@@ -319,7 +319,7 @@ pub async fn put(
     made.map_err(|(calendar, error)| {
         Problem::new(
             StatusCode::UNPROCESSABLE_ENTITY,
-            "policy_refused",
+            "policy_rejected",
             format!("calendar `{calendar}`: {error}"),
         )
     })?;

@@ -153,7 +153,7 @@ impl Part {
 }
 
 fn refused(detail: String) -> Problem {
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_refused", detail)
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_rejected", detail)
 }
 
 /// Looks at the settings with it, and saves it.

@@ -91,7 +91,7 @@ pub async fn get(
     Ok(axum::Json(record.into()))
 }
 
-/// Makes or replaces a queue. What is left out has its default. Refused when the linter finds an error in it (`policy_refused`).
+/// Makes or replaces a queue. What is left out has its default. Refused when the linter finds an error in it (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings", request_body = QueueSettings,
     params(

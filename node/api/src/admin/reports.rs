@@ -61,9 +61,9 @@ pub async fn tenant_live(
     now(&state, tenant).await
 }
 
-/// What `/v1/reports/board` gives a tenant's supervisors.
+/// What `/v1/reports/wallboard` gives a tenant's supervisors.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/board", tag = "reports",
+    get, path = "/v1/admin/tenants/{tenant}/reports/wallboard", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = BoardBody))
 )]

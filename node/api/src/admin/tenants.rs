@@ -136,7 +136,7 @@ pub async fn disk(
     let (shard, backend) = (ShardId(place.shard), Arc::clone(&state.backend));
     if backend.status().remote_shards.contains(&shard) {
         let why = format!("other nodes hold shard {shard}, in which this tenant is: ask one of them");
-        return Err(Problem::new(StatusCode::CONFLICT, "held_elsewhere", why));
+        return Err(Problem::new(StatusCode::CONFLICT, "shard_not_local", why));
     }
     let kept = async |table| {
         let backend = Arc::clone(&backend);

@@ -43,12 +43,12 @@ pub struct WouldBe {
 pub struct StrandedList {
     /// In sentences: how many, in which queue, and what they lack.
     #[schema(example = json!(["2 conversations wait in queue `support`, and nobody would serve it any more"]))]
-    pub stranded: Vec<String>,
+    pub unroutable: Vec<String>,
 }
 
 /// Who waits now and could be served by nobody under these settings. Changes nothing.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/policy/stranded", tag = "policy", request_body = WouldBe,
+    post, path = "/v1/admin/tenants/{tenant}/policy/unroutable", tag = "policy", request_body = WouldBe,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = StrandedList))
 )]
@@ -63,7 +63,7 @@ pub async fn look(
     let mut after = there.clone();
     after.extend(agents.into_iter().map(|(id, agent)| (id, agent.into())));
     let stranded = of(&state, tenant, (&before, &there), (&policy, &after)).await?;
-    Ok(axum::Json(StrandedList { stranded }))
+    Ok(axum::Json(StrandedList { unroutable: stranded }))
 }
 
 async fn of(
@@ -87,7 +87,7 @@ pub(super) async fn refuse(
         return Ok(());
     }
     let detail = format!("{}; `force=true` does it all the same", found.join("; "));
-    Err(Problem::new(StatusCode::CONFLICT, "would_strand", detail))
+    Err(Problem::new(StatusCode::CONFLICT, "would_be_unroutable", detail))
 }
 
 /// Who waits, the oldest conversations first; at most [`UNROUTABLE_SCAN_MAX`] of a queue.

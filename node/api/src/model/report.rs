@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ReportRow {
     /// First moment of the quarter hour, Unix milliseconds; absent: of the whole period.
-    pub quarter_ms: Option<u64>,
+    pub interval_ms: Option<u64>,
     /// Queue (`que_…`); `none`: never admitted to one; absent: of all.
     pub queue: Option<String>,
     /// Agent (`agt_…`); absent: of all.
@@ -93,7 +93,7 @@ pub struct ReportRow {
     /// Went to another queue while waiting.
     pub moved_out: u64,
     /// Put off to a later time while waiting; arrives again then.
-    pub put_off: u64,
+    pub snoozed: u64,
     /// A: had a first word of an agent.
     pub answered: u64,
     /// A_T: met that agent after at most the queue's `sla_threshold_ms`.
@@ -182,7 +182,7 @@ pub struct ReportRow {
     pub satisfied: u64,
     /// Sum of the ratings.
     pub rating_sum: u64,
-    /// Signed in, suspects included.
+    /// Signed in, disconnected agents included.
     pub signed_in_ms: u64,
     /// Available.
     pub available_ms: u64,
@@ -212,7 +212,7 @@ impl From<&ReportLine> for ReportRow {
     fn from(line: &ReportLine) -> Self {
         let f = &line.figures;
         Self {
-            quarter_ms: line.key.quarter_ms,
+            interval_ms: line.key.quarter_ms,
             queue: line
                 .key
                 .queue
@@ -256,7 +256,7 @@ impl From<&ReportLine> for ReportRow {
             arrived: f.visits.arrived,
             moved_in: f.visits.moved_in,
             moved_out: f.visits.moved_out,
-            put_off: f.visits.put_off,
+            snoozed: f.visits.put_off,
             answered: f.visits.answered,
             answered_within: f.visits.answered_within,
             abandoned: f.visits.abandoned,
@@ -359,18 +359,18 @@ pub struct PresenceCounts {
     /// Finishing.
     pub draining: u32,
     /// Connections lost, held.
-    pub suspect: u32,
+    pub disconnected: u32,
     /// Signed out.
     pub offline: u32,
 }
 
 impl From<[u32; 5]> for PresenceCounts {
-    fn from([available, away, draining, suspect, offline]: [u32; 5]) -> Self {
+    fn from([available, away, draining, disconnected, offline]: [u32; 5]) -> Self {
         Self {
             available,
             away,
             draining,
-            suspect,
+            disconnected,
             offline,
         }
     }

@@ -46,7 +46,7 @@ pub struct FeedbackWanted {
     #[param(inline)]
     #[param(inline)]
     pub by: Option<FeedbackBy>,
-    /// `trend` and `words` are of this line alone.
+    /// `trend` and `comments` are of this line alone.
     pub line: Option<String>,
     /// Length of a step of `trend`; a day unless given.
     #[param(minimum = 1)]
@@ -99,7 +99,7 @@ pub struct FeedbackWords {
     /// The same.
     pub nps: Option<u8>,
     /// By the name of the question; `comment` of a rating.
-    pub words: BTreeMap<String, String>,
+    pub comments: BTreeMap<String, String>,
 }
 
 /// The voice of the customer in a period.
@@ -114,7 +114,7 @@ pub struct FeedbackBody {
     pub trend: BTreeMap<Millis, FeedbackFigures>,
     /// Of the newest 200 who wrote something, the newest first.
     #[schema(value_type = Vec<FeedbackWords>)]
-    pub words: VecDeque<FeedbackWords>,
+    pub comments: VecDeque<FeedbackWords>,
 }
 
 impl FeedbackFigures {
@@ -180,16 +180,16 @@ impl FeedbackBody {
         if let FeedbackKind::Survey { rating, nps, words, .. } = heard.feedback.verdict
             && !words.is_empty()
         {
-            self.words.push_front(FeedbackWords {
+            self.comments.push_front(FeedbackWords {
                 conversation: heard.feedback.conversation,
                 started_at_ms: heard.started_at_ms,
                 queue: heard.queue,
                 agent: heard.feedback.agent,
                 rating,
                 nps,
-                words,
+                comments: words,
             });
-            self.words.truncate(FEEDBACK_WORDS);
+            self.comments.truncate(FEEDBACK_WORDS);
         }
     }
 }

@@ -21,12 +21,12 @@ use crate::model::report::{PresenceCounts, share};
 pub struct BoardBody {
     /// When it was made; at most a second ago.
     pub at_ms: u64,
-    /// `lately` is of the quarter hours from this one on: the current one and the last four.
+    /// `recent` is of the quarter hours from this one on: the current one and the last four.
     pub from_ms: u64,
     /// All queues together.
     pub now: BoardCounts,
     /// All queues together.
-    pub lately: BoardFigures,
+    pub recent: BoardFigures,
     /// By id.
     pub queues: Vec<BoardQueue>,
     /// How many agents there are of each presence.
@@ -55,7 +55,7 @@ pub struct BoardQueue {
     /// At this moment.
     pub now: BoardCounts,
     /// Since `from_ms`.
-    pub lately: BoardFigures,
+    pub recent: BoardFigures,
 }
 
 /// Some figures of `ReportRow`, which has their formulas.
@@ -88,20 +88,20 @@ impl From<&Metrics> for BoardFigures {
 impl BoardBody {
     fn of(board: WallboardSnapshot, nodes: Vec<String>) -> Self {
         let queues = board.live.queues.into_iter().zip(board.queues);
-        let queues = queues.map(|(lately, queue)| BoardQueue {
-            id: lately.queue,
-            name: lately.name,
+        let queues = queues.map(|(recent, queue)| BoardQueue {
+            id: recent.queue,
+            name: recent.name,
             open: queue.open,
             sla_threshold_ms: queue.sla_threshold_ms,
             first: queue.first,
             now: queue.counts,
-            lately: (&lately.figures).into(),
+            recent: (&recent.figures).into(),
         });
         Self {
             at_ms: board.live.at_ms,
             from_ms: board.live.from_ms,
             now: board.counts,
-            lately: (&board.live.all).into(),
+            recent: (&board.live.all).into(),
             queues: queues.collect(),
             presences: board.live.agents.into(),
             agents: board.agents,

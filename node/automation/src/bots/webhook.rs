@@ -33,7 +33,7 @@ struct Reply {
     set: BTreeMap<String, Value>,
     /// What the customer says of themselves.
     heard: BTreeMap<String, Value>,
-    hand_over: Option<Target>,
+    handoff: Option<Target>,
     end: bool,
 }
 
@@ -86,7 +86,7 @@ pub(super) async fn ask(
     if reply.end {
         talk.moves.then = BotOutcome::Close { resolved: true };
     }
-    let Some(to) = reply.hand_over else { return Ok(Ok(())) };
+    let Some(to) = reply.handoff else { return Ok(Ok(())) };
     let (mut queue, mut agent) = (bot.handoff_queue, None);
     if let Some(name) = to.queue {
         let all = state.query(tenant, query::Queues).await?;

@@ -257,7 +257,7 @@ async fn a_flow_keeps_nobody_for_ever_and_gives_nothing_away() {
     ] {
         let last = tried(&rig, &steps, said).await;
         assert!(
-            last["then"] == "hand_over" && last["say"] == json!([]) && last["note"].to_string().contains(why),
+            last["then"] == "handoff" && last["say"] == json!([]) && last["note"].to_string().contains(why),
             "{last}"
         );
     }

@@ -270,7 +270,7 @@ impl Sender {
         let campaign = (self.later.campaign.clone(), self.campaign.clone());
         let sent = write_to(&self.state, &identity, campaign, key, to).await;
         let Err(problem) = sent else { return Ok(()) };
-        let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_unusable");
+        let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_misconfigured");
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
             return Err(problem);
         }

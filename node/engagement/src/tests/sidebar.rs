@@ -112,7 +112,7 @@ async fn a_shop_shows_orders_and_takes_notes() {
     assert_eq!(rig.resource("integration", "wrong", wrong).await.status, 422);
 
     let (id, _) = rig.assigned_conversation().await;
-    let path = format!("/v1/conversations/{id}/system");
+    let path = format!("/v1/conversations/{id}/integration");
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
     assert_eq!(shown, cards);
@@ -133,8 +133,8 @@ async fn a_shop_shows_orders_and_takes_notes() {
         "her number is known, and the address is her word"
     );
     let away = rig.get(&format!("{path}?name=away"), &agent("aiko")).await;
-    assert_eq!(away.problem(), (502, "system_away"));
-    let note = json!({"system": "shop", "text": "wants it on Monday"});
+    assert_eq!(away.problem(), (502, "integration_unavailable"));
+    let note = json!({"integration": "shop", "text": "wants it on Monday"});
     rig.post(&format!("{path}/notes"), &agent("aiko"), note.clone())
         .await
         .ok();
@@ -201,10 +201,10 @@ async fn a_text_message_is_counted_before_it_is_sent() {
         ("納期".to_owned(), 1, 68),
     ] {
         let counted = rig
-            .post("/v1/text-messages/parts", &agent("aiko"), json!({"text": text}))
+            .post("/v1/sms/segments", &agent("aiko"), json!({"text": text}))
             .await
             .ok();
-        assert_eq!(counted, json!({"parts": parts, "room": room}));
+        assert_eq!(counted, json!({"segments": parts, "remaining": room}));
     }
 }
 

@@ -25,7 +25,7 @@ async fn served(ago_ms: u64) -> (TestNode, String, String) {
         .ok();
     rig.post(&its("close"), &agent("aiko"), json!({})).await.ok();
     let asked = rig.get(&its("survey"), &customer("ann")).await.ok();
-    let path = format!("/v1/surveys/{}", asked["survey"]["ticket"].as_str().unwrap());
+    let path = format!("/v1/surveys/{}", asked["survey"]["token"].as_str().unwrap());
     (rig, id, path)
 }
 
@@ -56,13 +56,13 @@ async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
         json!([hers["satisfaction"], hers["nps_answers"], hers["nps"]]),
         json!([1.0, 1, 100])
     );
-    let words = json!([told["words"][0]["words"], told["words"][1]["words"]]);
+    let words = json!([told["comments"][0]["comments"], told["comments"][1]["comments"]]);
     assert_eq!(words, json!([{"why": "quick"}, {"comment": "kind"}]));
 
     rig.admin("DELETE", &format!("/v1/admin/tenants/{OURS}/customers/ann"), None)
         .await
         .ok();
-    assert_eq!(report(&rig, "agent").await["words"], json!([]));
+    assert_eq!(report(&rig, "agent").await["comments"], json!([]));
     assert_eq!(rig.get(&survey, "").await.problem(), (404, "unknown_survey"));
 }
 

@@ -93,7 +93,7 @@ impl Agent {
         }
         if !state.nodes.is_empty() {
             state.graces += 1; // ends a grace that runs
-            if matches!(self.presence(), Presence::Suspect { .. }) {
+            if matches!(self.presence(), Presence::Disconnected { .. }) {
                 self.leader
                     .propose(self.tenant, Command::ConnectionsBack { agent: self.agent });
             }
@@ -108,7 +108,7 @@ impl Agent {
         match self.presence() {
             _ if is_hosted => {}
             Presence::Offline => {}
-            Presence::Suspect { .. } => {}
+            Presence::Disconnected { .. } => {}
             _ => self
                 .leader
                 .propose(self.tenant, Command::ConnectionsLost { agent: self.agent }),

@@ -119,7 +119,7 @@ pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u
         ("available", agents.available),
         ("away", agents.away),
         ("draining", agents.draining),
-        ("disconnected", agents.suspect),
+        ("disconnected", agents.disconnected),
         ("offline", agents.offline),
     ] {
         metrics::queue_agents(tenant, queue, state, u64::from(count));

@@ -451,10 +451,10 @@ fn needs(frame: &ClientFrame) -> (Action, Option<Epoch>) {
         ClientFrame::Remove { epoch, .. } => (Action::RemoveParticipant, *epoch),
         ClientFrame::CompleteTransfer { epoch, .. } => (Action::CompleteTransfer, *epoch),
         ClientFrame::Whisper { .. } => (Action::Whisper, None),
-        ClientFrame::Schedule { epoch, .. } => (Action::Schedule, *epoch),
-        ClientFrame::CancelSchedule { .. } => (Action::CancelSchedule, None),
+        ClientFrame::Snooze { epoch, .. } => (Action::Schedule, *epoch),
+        ClientFrame::Unsnooze { .. } => (Action::CancelSchedule, None),
         ClientFrame::Callback { .. } => (Action::RequestCallback, None),
-        ClientFrame::WantPerson { .. } => (Action::WantPerson, None),
+        ClientFrame::RequestHuman { .. } => (Action::WantPerson, None),
         ClientFrame::Rate { .. } => (Action::Rate, None),
         _ => (Action::Read, None),
     }
@@ -473,7 +473,7 @@ fn by_author(frame: &ClientFrame) -> bool {
             | ClientFrame::Invite { .. }
             | ClientFrame::Remove { .. }
             | ClientFrame::CompleteTransfer { .. }
-            | ClientFrame::Schedule { .. }
+            | ClientFrame::Snooze { .. }
     )
 }
 
@@ -484,6 +484,6 @@ fn by_own_name(frame: &ClientFrame) -> bool {
         ClientFrame::AnswerInvitation { .. }
             | ClientFrame::Leave { .. }
             | ClientFrame::Whisper { .. }
-            | ClientFrame::CancelSchedule { .. }
+            | ClientFrame::Unsnooze { .. }
     )
 }

@@ -134,7 +134,7 @@ async fn a_file_in_the_store_is_had_as_any_other() {
 
     store.is_away.store(true, Ordering::Relaxed);
     let away = rig.get(&file, &agent("aiko")).await;
-    assert_eq!(away.problem(), (503, "file_store_away"));
+    assert_eq!(away.problem(), (503, "file_store_unavailable"));
     assert_eq!(away.header("retry-after"), Some("1"));
     let removed = send(&rig, "DELETE", &file, &supervisor(), &[], b"").await;
     assert_eq!(removed.status(), 503);
@@ -191,7 +191,7 @@ async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
         if !clamd_fail_open {
             assert_eq!(answer.headers()["retry-after"], "1");
             let told = String::from_utf8(bytes(answer).await).unwrap();
-            assert!(told.contains("scanner_away"), "{told}");
+            assert!(told.contains("scanner_unavailable"), "{told}");
         }
     }
 }

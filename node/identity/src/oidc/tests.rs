@@ -14,7 +14,7 @@ use serde_json::json;
 use super::*;
 
 const TENANT: TenantId = TenantId(7);
-const BACK: &str = "http://chat.example/v1/login/back";
+const BACK: &str = "http://chat.example/v1/login/callback";
 
 struct Signer {
     key: EncodingKey,

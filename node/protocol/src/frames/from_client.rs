@@ -242,7 +242,7 @@ pub enum ClientFrame {
         body: Text,
     },
     /// Puts it off.
-    Schedule {
+    Snooze {
         number: u64,
         conversation: ConversationId,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -250,7 +250,7 @@ pub enum ClientFrame {
         schedule: ScheduledFor,
     },
     /// What was put off waits now.
-    CancelSchedule {
+    Unsnooze {
         number: u64,
         conversation: ConversationId,
     },
@@ -261,7 +261,7 @@ pub enum ClientFrame {
         contact: String,
     },
     /// The customer wants to talk to a person, and to no bot any more.
-    WantPerson {
+    RequestHuman {
         number: u64,
         conversation: ConversationId,
     },

@@ -46,11 +46,11 @@ pub enum ServerFrame {
         signal: String,
     },
     /// Conversations of the `desk` that comes next: one frame does not hold them all.
-    DeskPart {
+    SnapshotPart {
         conversations: Vec<Conversation>,
     },
     /// All that is offered to, assigned to, paused with, or wrapped up by the agent, as of `agent_seq`.
-    Desk {
+    Snapshot {
         agent_seq: u64,
         at_ms: Millis,
         presence: Presence,
@@ -297,7 +297,7 @@ impl ServerFrame {
     /// The position in the agent's stream, of an item or a desk.
     pub fn agent_seq(&self) -> Option<u64> {
         match self {
-            Self::Desk { agent_seq, .. }
+            Self::Snapshot { agent_seq, .. }
             | Self::Offered { agent_seq, .. }
             | Self::OfferEnded { agent_seq, .. }
             | Self::Assigned { agent_seq, .. }

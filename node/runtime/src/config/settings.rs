@@ -498,7 +498,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag(|d, v| d.config.files.clamd_fail_open = v),
         default: "false",
         needed: false,
-        doc: "Accept files without a scan while clamd is unavailable. Otherwise they are rejected (`scanner_away`).",
+        doc: "Accept files without a scan while clamd is unavailable. Otherwise they are rejected (`scanner_unavailable`).",
     },
     Setting {
         section: "log",

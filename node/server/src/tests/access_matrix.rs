@@ -57,10 +57,10 @@ POST invitation/decline   .                   -         -      -          +     
 POST participants/remove  remove              -         +      -          -      -
 POST join                 join                -         -      -          -      +
 POST leave                leave               -         -      -          +      -
-POST schedule             schedule            +         +      -          -      +
-POST schedule/cancel      cancel_schedule     +         -      -          -      +
+POST snooze               snooze              +         +      -          -      +
+POST unsnooze             unsnooze            +         -      -          -      +
 POST callback             callback            +         -      -          -      +
-POST person               want_person         +         -      -          -      -
+POST handoff              request_human       +         -      -          -      -
 POST rating               rate                +         -      -          -      -
 GET survey                .                   +         -      -          -      -
 ";
@@ -93,7 +93,7 @@ GET /v1/search            .          -         +      +
 GET /v1/reports           .          -         -      +
 GET /v1/policy            .          -         -      +
 GET /v1/policy/versions   .          -         -      +
-GET /v1/reports/board     .          -         -      +
+GET /v1/reports/wallboard     .          -         -      +
 GET /v1/reports/day       .          -         -      +
 GET /v1/reports/feedback  .          -         -      +
 POST /v1/reports/replay   .          -         -      +
@@ -106,10 +106,10 @@ const OPEN: [&str; 13] = [
     "GET /readyz",
     "GET /openapi.json",
     "GET /metrics",
-    "GET /v1/surveys/{ticket}",
-    "POST /v1/surveys/{ticket}",
+    "GET /v1/surveys/{token}",
+    "POST /v1/surveys/{token}",
     "GET /v1/login",
-    "GET /v1/login/back",
+    "GET /v1/login/callback",
     "POST /v1/login/renew",
     "GET /v1/channels/{tenant}/{channel}",
     "POST /v1/channels/{tenant}/{channel}",
@@ -129,9 +129,9 @@ const OF_FILES: [&str; 5] = [
 /// For staff who may see the conversation, and, for a note, write one; `api/tests/beside.rs` tries them.
 const BESIDE: [&str; 4] = [
     "POST /v1/conversations/{conversation}/transcript",
-    "GET /v1/conversations/{conversation}/system",
-    "POST /v1/conversations/{conversation}/system/notes",
-    "POST /v1/text-messages/parts",
+    "GET /v1/conversations/{conversation}/integration",
+    "POST /v1/conversations/{conversation}/integration/notes",
+    "POST /v1/sms/segments",
 ];
 
 /// Articles are for everybody with a token, translations for staff; `api/tests/help.rs` tries them.
@@ -145,10 +145,10 @@ const HELP: [&str; 3] = [
 const OF_CALLS: [&str; 6] = [
     "GET /v1/conversations/{conversation}/call",
     "POST /v1/conversations/{conversation}/softphone",
-    "GET /v1/telephones/{tenant}/{telephone}/calls",
-    "POST /v1/telephones/{tenant}/{telephone}/calls",
-    "GET /v1/telephones/{tenant}/{telephone}/changes",
-    "POST /v1/telephones/{tenant}/{telephone}/files",
+    "GET /v1/voice-lines/{tenant}/{line}/calls",
+    "POST /v1/voice-lines/{tenant}/{line}/calls",
+    "GET /v1/voice-lines/{tenant}/{line}/changes",
+    "POST /v1/voice-lines/{tenant}/{line}/files",
 ];
 
 /// For supervisors; `api/tests/forgetting.rs` tries them.
@@ -303,7 +303,7 @@ fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> Value {
         "join" => json!({"role": "monitor"}),
         "remove" => json!({"agent": BERT}),
         "complete_transfer" => json!({"to": BERT}),
-        "schedule" => json!({"schedule": {"at_ms": 90_000}}),
+        "snooze" => json!({"schedule": {"at_ms": 90_000}}),
         "callback" => json!({"contact": "+81 3 1234 5678"}),
         "rate" => json!({"rating": 5}),
         "start" => json!({"message": {"text": "x"}}),
@@ -327,7 +327,7 @@ fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> Value {
             "invite",
             "remove",
             "complete_transfer",
-            "schedule",
+            "snooze",
         ]
         .contains(&kind),
     );

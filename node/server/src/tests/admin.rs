@@ -280,7 +280,7 @@ async fn the_cluster() {
     assert_eq!(as_configured["shards"], 6);
     assert_eq!(
         rig.admin("POST", path, init(vec![node(2)], 4)).await.problem(),
-        (422, "not_among_nodes")
+        (422, "node_not_listed")
     );
     for (nodes, shards, pointer) in [
         (vec![], 4, "/nodes"),

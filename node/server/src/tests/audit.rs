@@ -14,7 +14,7 @@ async fn records(rig: &TestNode, after: u64) -> Vec<Value> {
     let read = |line: &str| {
         verifier.read(line).unwrap();
         let mut record: Value = serde_json::from_str(line).unwrap();
-        for name in ["number", "at_ms", "before", "hash"] {
+        for name in ["number", "at_ms", "prev_hash", "hash"] {
             assert!(record.as_object_mut().unwrap().remove(name).is_some(), "{line}");
         }
         record
@@ -28,7 +28,7 @@ async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
     let waiting = rig.waiting_conversation().await;
     let before = records(&rig, 0).await.len() as u64;
     let path = |id: &str, what: &str| format!("/v1/conversations/{id}/{what}");
-    let look = |by: &str, id: &str| json!({ "by": by, "did": "look", "conversation": id });
+    let look = |by: &str, id: &str| json!({ "by": by, "action": "view", "conversation": id });
 
     // It waits in aiko's queue, and is not aiko's yet; bert does not see it.
     rig.get(&path(&waiting, "entries"), &customer("ann")).await.ok();
@@ -54,7 +54,7 @@ async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
 async fn whoever_changes_settings_is_in_it() {
     let rig = crate::tests::rig().await;
     let before = records(&rig, 0).await;
-    assert_eq!(before[0]["did"], "put_tenant");
+    assert_eq!(before[0]["action"], "put_tenant");
     let last = before.len() as u64;
     let tenant = format!("/v1/admin/tenants/{OURS}");
     let hello = json!({ "text": "my secret words" });
@@ -72,8 +72,8 @@ async fn whoever_changes_settings_is_in_it() {
     assert!(refused.status.is_client_error(), "{refused:?}");
     let now = records(&rig, last).await;
     let expected = [
-        json!({ "by": "admin ops", "did": "change_resources", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
-        json!({ "by": "admin ops", "did": "put_skill", "skill": "billing", "policy_version": now[1]["policy_version"] }),
+        json!({ "by": "admin ops", "action": "change_resources", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
+        json!({ "by": "admin ops", "action": "put_skill", "skill": "billing", "policy_version": now[1]["policy_version"] }),
     ];
     assert_eq!(now, expected);
 

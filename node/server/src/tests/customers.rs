@@ -73,13 +73,13 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
 async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
     let rig = rig().await;
     let path = format!("/v1/admin/tenants/{OURS}/customers");
-    let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "known": { "fields": { "orders": n } } });
+    let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "update": { "fields": { "orders": n } } });
     let all: Vec<Value> = (0..250).map(one).collect();
     rig.admin("POST", &path, Some(json!({ "customers": all }))).await.ok();
-    let wrong = json!({ "customers": [one(1), { "customer": "x", "known": { "fields": { "plan": 5 } } }] });
+    let wrong = json!({ "customers": [one(1), { "customer": "x", "update": { "fields": { "plan": 5 } } }] });
     let refused = rig.admin("POST", &path, Some(wrong)).await;
     assert_eq!(
-        refused.json["errors"][0]["pointer"], "/customers/1/known/fields/plan",
+        refused.json["errors"][0]["pointer"], "/customers/1/update/fields/plan",
         "{refused:?}"
     );
 
@@ -115,7 +115,10 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
     rig.post(&path, &agent("aiko"), body).await.ok();
     for id in ["ann", "guest"] {
         let one = known(&rig, id).await;
-        assert_eq!((&one["customer"], &one["others"]), (&json!("ann"), &json!(["guest"])));
+        assert_eq!(
+            (&one["customer"], &one["merged_ids"]),
+            (&json!("ann"), &json!(["guest"]))
+        );
         assert_eq!(
             one["fields"],
             json!({ "plan": "gold", "orders": 2 }),

@@ -30,7 +30,7 @@ async fn supervisors_have_it_forgotten_once_it_is_closed() {
     let feed = rig.admin("GET", &format!("/v1/admin/tenants/{OURS}/feed"), None).await;
     let told = feed.ok();
     let events = told["events"].as_array().unwrap();
-    assert_eq!(events.last().unwrap()["type"], "conversation.forgotten");
+    assert_eq!(events.last().unwrap()["type"], "conversation.erased");
     let began = events.iter().find(|event| event["type"] == "conversation.started");
     assert_eq!(began.unwrap()["data"]["customer"], json!(null));
 

@@ -308,7 +308,7 @@ fn parameters_that_share_a_name_keep_their_own_schemas() {
     assert!(export.contains("vcon") && !export.contains("csv"), "{export}");
     let feedback = schema("/v1/reports/feedback", "by");
     assert!(
-        feedback.contains("topic") && !feedback.contains("quarter"),
+        feedback.contains("topic") && !feedback.contains("interval"),
         "{feedback}"
     );
 }

@@ -218,22 +218,22 @@ async fn what_is_put_off_begins_when_its_agent_or_customer_says_so() {
     let (ann, aiko) = (customer("ann"), agent("aiko"));
     let later = |keep_age: bool| json!({"at_ms": 90_000, "keep_age": keep_age});
     let body = json!({"epoch": epoch, "schedule": later(true)});
-    rig.post(&path("/schedule"), &aiko, body).await.ok();
+    rig.post(&path("/snooze"), &aiko, body).await.ok();
     let seen = rig.get(&path(""), &ann).await.ok();
     assert_eq!((&seen["phase"], &seen["schedule"]), (&json!("scheduled"), &later(true)));
     assert_eq!(
-        rig.post(&path("/schedule/cancel"), &agent("bert"), json!({}))
+        rig.post(&path("/unsnooze"), &agent("bert"), json!({}))
             .await
             .problem()
             .0,
         404
     );
-    rig.post(&path("/schedule/cancel"), &aiko, json!({})).await.ok();
+    rig.post(&path("/unsnooze"), &aiko, json!({})).await.ok();
     assert_eq!(rig.get(&path(""), &ann).await.ok()["phase"], "waiting");
 
     let mine = json!({"schedule": later(true)});
     assert_eq!(
-        rig.post(&path("/schedule"), &ann, mine).await.problem(),
+        rig.post(&path("/snooze"), &ann, mine).await.problem(),
         (403, "forbidden")
     );
     let started = json!({"channel": "web_chat", "schedule": later(true)});

@@ -174,7 +174,7 @@ async fn a_policy_with_errors_is_refused_with_every_one_and_its_place() {
         {"name": "broken", "when": "atributes.x", "parts": [{"classification": {"queues": [queue]}}]},
     ]);
     let refused = rig.admin("PUT", &path(""), Some(policy.clone())).await;
-    assert_eq!(refused.problem(), (422, "policy_refused"));
+    assert_eq!(refused.problem(), (422, "policy_rejected"));
     let errors = refused.json["errors"].as_array().unwrap();
     let pointers: Vec<&str> = errors.iter().map(|error| error["pointer"].as_str().unwrap()).collect();
     assert_eq!(pointers, ["/rules/0/required", "/rules/1/when"]);

@@ -40,7 +40,7 @@ async fn an_error_of_a_queue_refuses_it_and_says_where() {
     );
     let at = path(&format!("queues/{OTHER}"));
     let refused = rig.admin("PUT", &at, Some(idle.clone())).await;
-    assert_eq!(refused.problem(), (422, "policy_refused"));
+    assert_eq!(refused.problem(), (422, "policy_rejected"));
     assert_eq!(refused.json["errors"][0]["pointer"], "/credit");
     let detail = refused.json["errors"][0]["detail"].as_str().unwrap();
     assert!(detail.starts_with("weights_all_zero: queue `idle`"), "{detail}");
@@ -75,14 +75,14 @@ async fn a_queue_that_closes_a_circle_is_refused_whichever_of_them_it_is() {
         .ok();
     let other = path(&format!("queues/{OTHER}"));
     let refused = rig.admin("PUT", &other, Some(queue("other", moves_to(THIRD)))).await;
-    assert_eq!(refused.problem(), (422, "policy_refused"));
+    assert_eq!(refused.problem(), (422, "policy_rejected"));
     // The other way round the circle is named by the queue that is not saved.
     rig.admin("PUT", &third, Some(queue("third", json!({})))).await.ok();
     rig.admin("PUT", &other, Some(queue("other", moves_to(THIRD))))
         .await
         .ok();
     let refused = rig.admin("PUT", &third, Some(queue("third", moves_to(OTHER)))).await;
-    assert_eq!(refused.problem(), (422, "policy_refused"));
+    assert_eq!(refused.problem(), (422, "policy_rejected"));
     assert!(
         refused.json["detail"].as_str().unwrap().contains("circle"),
         "{refused:?}"
@@ -162,11 +162,11 @@ async fn a_calendar_goes_in_alone_and_comes_out() {
     let mut wrong = office.clone();
     wrong["weekly"][0]["to_minute"] = json!(500);
     let refused = rig.admin("PUT", &at, Some(wrong.clone())).await;
-    assert_eq!(refused.problem(), (422, "policy_refused"));
+    assert_eq!(refused.problem(), (422, "policy_rejected"));
     let forced = rig.admin("PUT", &format!("{at}?force=true"), Some(wrong)).await;
     assert_eq!(
         forced.problem(),
-        (422, "policy_refused"),
+        (422, "policy_rejected"),
         "hours that cannot be made cannot be forced"
     );
 
@@ -217,10 +217,10 @@ async fn what_holds_for_all_goes_in_alone_and_comes_out() {
     let nobodys = rig
         .admin("PUT", &at, Some(json!({ "cross_queue": "fixed_queue_ratio" })))
         .await;
-    assert_eq!(nobodys.problem(), (422, "policy_refused"));
+    assert_eq!(nobodys.problem(), (422, "policy_rejected"));
     assert_eq!(nobodys.json["errors"][0]["pointer"], "/cross_queue");
     let nowhere = rig
         .admin("PUT", &at, Some(json!({ "time_zone": "Europe/Atlantis" })))
         .await;
-    assert_eq!(nowhere.problem(), (422, "policy_refused"));
+    assert_eq!(nowhere.problem(), (422, "policy_rejected"));
 }

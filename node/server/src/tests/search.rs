@@ -70,7 +70,7 @@ async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
     assert_eq!(found(&page), ["ann"]);
     let path = format!("/v1/admin/tenants/{}/audit", testing::OURS);
     let audit = rig.admin("GET", &path, None).await.text;
-    assert!(audit.contains("\"did\":\"look\"") && audit.contains(&id), "{audit}");
+    assert!(audit.contains("\"action\":\"view\"") && audit.contains(&id), "{audit}");
     for nothing in ["", "%20"] {
         let refused = rig.get(&format!("/v1/search?text={nothing}"), &supervisor()).await;
         assert_eq!(refused.problem(), (400, "bad_parameter"));

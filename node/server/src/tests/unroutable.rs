@@ -28,7 +28,10 @@ async fn an_agent_whom_somebody_needs_keeps_what_is_needed() {
         ("PUT", Some(aiko(&serves, json!({ "billing": 2 })))),
         ("DELETE", None),
     ] {
-        assert_eq!(rig.admin(method, &at, body).await.problem(), (409, "would_strand"));
+        assert_eq!(
+            rig.admin(method, &at, body).await.problem(),
+            (409, "would_be_unroutable")
+        );
     }
     let refused = rig.admin("PUT", &at, Some(aiko(&serves, json!({})))).await;
     assert!(
@@ -46,6 +49,9 @@ async fn an_agent_whom_somebody_needs_keeps_what_is_needed() {
         .ok();
     rig.admin("PUT", &at, Some(without_queue)).await.ok();
     let bert = path(&format!("agents/{BERT}"));
-    assert_eq!(rig.admin("DELETE", &bert, None).await.problem(), (409, "would_strand"));
+    assert_eq!(
+        rig.admin("DELETE", &bert, None).await.problem(),
+        (409, "would_be_unroutable")
+    );
     rig.admin("DELETE", &format!("{bert}?force=true"), None).await.ok();
 }

@@ -49,7 +49,7 @@ impl Line {
         };
         let text = transcribe(&model, key, &wav).await.map_err(|error| {
             let detail = format!("the recording is kept, but the model `{named}` wrote no transcript: {error:#}");
-            Problem::new(StatusCode::BAD_GATEWAY, "model_away", detail)
+            Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
         })?;
         let text = text[..text.floor_char_boundary(BODY_MAX_BYTES)].trim();
         if text.is_empty() {

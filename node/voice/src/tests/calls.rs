@@ -32,7 +32,7 @@ async fn rig() -> TestNode {
 }
 
 async fn report(rig: &TestNode, said: Value) -> Value {
-    rig.post(&format!("/v1/telephones/{OURS}/main/calls"), "main", said)
+    rig.post(&format!("/v1/voice-lines/{OURS}/main/calls"), "main", said)
         .await
         .ok()
 }
@@ -71,7 +71,7 @@ async fn a_line_needs_a_known_country() {
 
 async fn upload(rig: &TestNode, line: &str, id: &str) -> TestResponse {
     rig.post(
-        &format!("/v1/telephones/{OURS}/{line}/files?conversation={id}&at_ms=5"),
+        &format!("/v1/voice-lines/{OURS}/{line}/files?conversation={id}&at_ms=5"),
         line,
         json!("sound"),
     )
@@ -93,7 +93,7 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
             let got = rig
                 .call(
                     method,
-                    &format!("/v1/telephones/{tenant}/main/{what}"),
+                    &format!("/v1/voice-lines/{tenant}/main/{what}"),
                     token,
                     json!({}),
                 )
@@ -101,7 +101,7 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
             assert_eq!(got.status, 401, "{method} {what}");
         }
     }
-    let others = format!("/v1/telephones/{OURS}/other/calls");
+    let others = format!("/v1/voice-lines/{OURS}/other/calls");
     for id in [&id, &chat] {
         let plan = rig
             .post(&others, "other", json!({"conversation": id, "caller": "hung_up"}))
@@ -238,7 +238,7 @@ async fn relays_and_lines_are_for_those_in_the_call() {
     }
     let (call, _) = answered(&rig).await;
     for (id, token, code) in [
-        (&call, agent("aiko"), "bridge_away"),
+        (&call, agent("aiko"), "bridge_unavailable"),
         (&call, supervisor(), "forbidden"),
         (&chat, agent("aiko"), "forbidden"),
     ] {

@@ -20,7 +20,7 @@ export const newAgent = (name, queues) => ({
 /** With which an agent opens their desk: { link, expires_at_ms }. */
 export async function deskLink(agent) {
   const { token, expires_at_ms } = await call("POST", of(`/agents/${agent}/token`), { hours: LINK_HOURS });
-  return { link: `${await publicAddress()}/desk#token=${token}`, expires_at_ms };
+  return { link: `${await publicAddress()}/workspace#token=${token}`, expires_at_ms };
 }
 
 export const loading = () => `kaiwa tenant export ${session.tenant} > tenant.toml\nkaiwa tenant load tenant.toml`;
@@ -71,7 +71,7 @@ async function showOne(view, policy) {
     const { queues = [], memberships = {} } = edited.value;
     const kept = Object.entries(memberships).filter(([queue]) => queues.includes(queue) || !settings.queues.includes(queue));
     await call("PUT", of(`/agents/${id}`, { force }), { ...edited.value, memberships: Object.fromEntries(kept) }).catch((error) => {
-      anyway.hidden = error.code !== "would_strand";
+      anyway.hidden = error.code !== "would_be_unroutable";
       throw error;
     });
     go({ id: null }, t("Saved."));

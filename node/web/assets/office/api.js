@@ -97,7 +97,7 @@ export async function publicAddress() {
 
 /** Names by id, in the order of the names: { queues, agents }. */
 export async function names() {
-  const { queues, agents, nodes } = await get("/reports/board", {}, { quiet: true });
+  const { queues, agents, nodes } = await get("/reports/wallboard", {}, { quiet: true });
   learnNodes(nodes);
   const byId = (all) => Object.fromEntries(all.sort(byName).map(({ id, name }) => [id, name]));
   return { queues: byId(queues), agents: byId(agents) };

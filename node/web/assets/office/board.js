@@ -7,7 +7,7 @@ import { label, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
 
 const EVERY_MS = 1000;
-const STATES = ["free", "busy", "away", "draining", "suspect"];
+const STATES = ["free", "busy", "away", "draining", "disconnected"];
 
 const stateOf = ({ presence, load }) => (presence === "available" ? (load ? "busy" : "free") : presenceOf(presence));
 const isLate = (queue) => queue.longest_wait_ms > queue.sla_threshold_ms;
@@ -73,11 +73,11 @@ async function show({ root, params, go, signal, command }) {
 
   let lastMs;
   const look = async () => {
-    const now = await get("/reports/board", {}, { quiet: Boolean(lastMs), within_ms: 5000 });
+    const now = await get("/reports/wallboard", {}, { quiet: Boolean(lastMs), within_ms: 5000 });
     learnNodes(now.nodes);
     lastMs = now.at_ms;
-    totals.show({ ...now.now, ...now.lately });
-    const rows = now.queues.map((queue) => ({ ...queue, ...queue.now, ...queue.lately })).sort(byName);
+    totals.show({ ...now.now, ...now.recent });
+    const rows = now.queues.map((queue) => ({ ...queue, ...queue.now, ...queue.recent })).sort(byName);
     // Nobody scrolls on a wall.
     queues.show(isWall ? rows.sort((a, b) => (isLate(b) || isAlone(b)) - (isLate(a) || isAlone(a))) : rows);
     longest.show(now.longest.map((one) => ({ ...one, name: rows.find(({ id }) => id === one.queue)?.name })));

@@ -26,7 +26,7 @@ function trial() {
     if (!last.flow_state) again();
     const { flow_state, attributes = { language } } = last;
     last = await call("POST", of("/flows/try"), { flow, text, flow_state, attributes, closed: closed.checked });
-    const end = last.note ?? { hand_over: t("Handed over to people."), end: t("The conversation is closed.") }[last.then];
+    const end = last.note ?? { handoff: t("Handed over to people."), end: t("The conversation is closed.") }[last.then];
     entries.append(text && element("li", "entry mine", text), ...last.say.map((said) => element("li", "entry", said)), end ? element("li", "entry event", end) : "");
     entries.scrollTop = entries.scrollHeight;
     choices.replaceChildren(...last.choices.map((choice) => button(choice, () => turn(choice))));

@@ -37,7 +37,7 @@ export async function openConversation(id, known = []) {
     transcript.replaceChildren(...entries.map((entry) => said(entry, { queues, agents })));
     transcript.hidden = false;
   };
-  const monitor = make("a", { href: `${session.nodes[0]}/desk?monitor=${id}` }, t("Monitor at the desk"));
+  const monitor = make("a", { href: `${session.nodes[0]}/workspace?monitor=${id}` }, t("Monitor at the desk"));
   const facts = [label(it.phase), agents[it.agent], queues[it.queue], it.channel, t("priority {}", it.priority), it.rule && t("rule “{}”", it.rule), when(it.started_at_ms)];
   const shown = popup(customerName(it), quiet(facts.filter(Boolean).join(" · ")),
     element("h3", "", waits ? t("Why do they wait?") : t("Why did it go so?")), Object.assign(list([...known, ...why.sentences]), { id: "why" }),

@@ -26,8 +26,8 @@ function csv(rows) {
 }
 
 function wordsPanel(all, { queues, agents }) {
-  const quote = ({ conversation, started_at_ms, queue, agent, rating, nps, words }) => make("li", {},
-    ...Object.entries(words).map(([question, text]) => make("p", { dir: "auto" }, element("span", "quiet", `${label(question)}: `), text)),
+  const quote = ({ conversation, started_at_ms, queue, agent, rating, nps, comments }) => make("li", {},
+    ...Object.entries(comments).map(([question, text]) => make("p", { dir: "auto" }, element("span", "quiet", `${label(question)}: `), text)),
     button([rating && `${rating} ★`, nps !== null && `NPS ${nps}`, queues[queue], agents[agent], when(started_at_ms)].filter(Boolean).join(" · "), () => openConversation(conversation), "link"));
   const made = panel(t("In their words"));
   const draw = (mood) => {
@@ -45,7 +45,7 @@ async function show(view) {
   const by = BY.includes(given) ? given : "queue";
   root.append(chooser);
   const { step_ms, steps, names: times } = stepsOf(asked);
-  const [{ all, lines, trend, words }, known] = await Promise.all([get("/reports/feedback", { ...asked, by, line, step_ms }), names()]);
+  const [{ all, lines, trend, comments }, known] = await Promise.all([get("/reports/feedback", { ...asked, by, line, step_ms }), names()]);
   const nameOf = (key) => known[`${by}s`]?.[key] ?? (key || t("(none)"));
   const rows = Object.entries(lines).map(([key, figures]) => ({ key, name: nameOf(key), ...figures })).sort(byName);
   if (line !== undefined) chooser.append(button(`${nameOf(line)} ×`, () => go({ line: null }), "primary"));
@@ -55,7 +55,7 @@ async function show(view) {
     panel("",
       buttons(tabs(t("Lines"), BY.map((one) => [one, label(one)]), by, (one) => go({ by: one, line: null })), button(t("Download CSV"), () => download(`kaiwa-feedback-${by}.csv`, csv(rows)))),
       table([{ ...plain("name", ({ key }) => go({ line: key })), title: label(by) }, ...FIGURES], rows)),
-    wordsPanel(words, known));
+    wordsPanel(comments, known));
 }
 
 export const feedback = {

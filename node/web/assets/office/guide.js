@@ -63,9 +63,9 @@ async function firstChat({ root, signal }, [mine, ...others]) {
     await call("PUT", of(`/calendars/${id}`), { ...settings, exceptions: [{ date: dateOf(new Date()), hours: [{ from_minute: 0, to_minute: 1440 }] }] });
   }, "primary"));
   const look = async () => {
-    const { now, lately, queues } = await get("/reports/board", {}, { quiet: true });
+    const { now, recent, queues } = await get("/reports/wallboard", {}, { quiet: true });
     put(today, "hidden", queues[0].open);
-    put(state, "textContent", lately.answered ? t("Your first chat has been answered. All is set up.")
+    put(state, "textContent", recent.answered ? t("Your first chat has been answered. All is set up.")
       : !queues[0].open ? t("You are closed now, so customers wait for the opening.")
         : !now.available ? t("Nobody has signed in at a desk yet.") : now.waiting + now.serving ? t("A customer is there: accept, and answer.") : t("Waiting for the first customer."));
   };

@@ -64,7 +64,7 @@ async function widgetPreview(name) {
 // ---- what sends: `webhooks` and `channels`
 
 const EVENTS_AT_ONCE = 200;
-const isTrouble = ({ state }) => ["failing", "stopped", "parked", "no_agents"].includes(state) && "late";
+const isTrouble = ({ state }) => ["failing", "stopped", "dead_lettered", "no_agents"].includes(state) && "late";
 
 const stateColumn = (what) => async () => {
   const all = (await get(`/${what}`))[what];
@@ -102,9 +102,9 @@ const sending = (what) => async (name) => {
     if (!now) return made.replaceChildren(made.firstChild, quiet(t("Nothing yet.")));
     const again = button(t("Send again"), () => call("POST", of(`${path}/replay`), {}).then(look));
     return made.replaceChildren(made.firstChild,
-      buttons(element("strong", isTrouble(now) || "", [label(now.state), now.answer].filter(Boolean).join(": ")), button(t("Refresh"), look), now.parked || now.state === "stopped" ? again : ""),
+      buttons(element("strong", isTrouble(now) || "", [label(now.state), now.answer].filter(Boolean).join(": ")), button(t("Refresh"), look), now.dead_lettered || now.state === "stopped" ? again : ""),
       ...(now.warnings ?? []).map(({ message }) => element("p", "banner", message.replaceAll("`", ""))),
-      tiles(["behind", "parked", "missed"], now), ...(what === "webhooks" ? await deliveries(path, now.read) : []));
+      tiles(["lag", "dead_lettered", "dropped"], now), ...(what === "webhooks" ? await deliveries(path, now.read) : []));
   };
   await look();
   return made;

@@ -87,7 +87,7 @@ function showNav() {
   nav.replaceChildren(
     tenants.length ? Object.assign(whose, { ariaLabel: t("Tenant") }) : "",
     ...(session.tenant ? groups : []).flatMap(([title, pages]) => [element("h2", "", title), ...Object.entries(pages).map(link)]),
-    make("hr"), isAdmin ? link(["guide", guide]) : signedIn(make("a", { href: "/desk" }, t("Desk")), () => session.token), button(t("Sign out"), leave, "link"));
+    make("hr"), isAdmin ? link(["guide", guide]) : signedIn(make("a", { href: "/workspace" }, t("Desk")), () => session.token), button(t("Sign out"), leave, "link"));
 }
 
 async function findTenants() {

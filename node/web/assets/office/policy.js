@@ -84,7 +84,7 @@ export async function review(done) {
   const note = make("input", { name: "note", maxLength: 160 });
   const save = async (force) => {
     await send({ note: note.value, force }).catch((error) => {
-      anyway.hidden &&= !["policy_refused", "would_strand"].includes(error.code);
+      anyway.hidden &&= !["policy_rejected", "would_be_unroutable"].includes(error.code);
       throw error;
     });
     draft.discard();

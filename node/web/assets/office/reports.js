@@ -13,8 +13,8 @@ const COLUMNS = { queue: [...WAITS, ...WORK, ...RESULTS], agent: OF_AGENTS, chan
 
 async function overTime(asked) {
   const { step_ms, steps, names } = stepsOf(asked);
-  const { rows } = await get("/reports", { ...asked, by: "quarter", quarters: step_ms / 900000 });
-  const at = new Map(rows.map((row) => [row.quarter_ms, row]));
+  const { rows } = await get("/reports", { ...asked, by: "interval", intervals: step_ms / 900000 });
+  const at = new Map(rows.map((row) => [row.interval_ms, row]));
   const series = (...figures) => figures.map((name) => ({ title: label(name), values: steps.map((step) => at.get(step)?.[name]) }));
   return sideBySide(
     plot(t("Conversations"), names, series("answered", "abandoned"), { bars: true }),

@@ -82,8 +82,8 @@ async function showAudit({ root, command }) {
   command(`kaiwa audit export ${session.tenant} > audit.jsonl\nkaiwa audit verify audit.jsonl`);
   const { queues, agents } = await names();
   const named = (value) => (typeof value === "string" ? value : JSON.stringify(value)).replace(/(que|agt)_[0-9a-f]{32}/g, (id) => queues[id] ?? agents[id] ?? id);
-  const shown = ({ number, at_ms, by = "", did, before, hash, ...rest }) =>
-    ({ number, at_ms, by: named(by), action: did, details: Object.entries(rest).map(([name, value]) => `${name}: ${named(value)}`).join(" · ") });
+  const shown = ({ number, at_ms, by = "", action, prev_hash, hash, ...rest }) =>
+    ({ number, at_ms, by: named(by), action, details: Object.entries(rest).map(([name, value]) => `${name}: ${named(value)}`).join(" · ") });
   const all = [];
   const rows = table([plain("number"), { name: "at_ms", text: ({ at_ms }) => when(at_ms) }, plain("by"), plain("action"), plain("details")], []);
   const draw = () => rows.show(all.filter(({ by, action, details }) => `${by} ${action} ${details}`.toLowerCase().includes(search.value.toLowerCase())));

@@ -71,10 +71,10 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
     let status = async || rig.admin("GET", &path("webhooks"), None).await.ok()["webhooks"][0].clone();
     let before = status().await;
     assert_eq!(
-        (&before["state"], &before["open"], &before["missed"]),
+        (&before["state"], &before["in_flight"], &before["dropped"]),
         (&json!("running"), &json!(0), &json!(0))
     );
-    assert!(before["behind"].as_u64().unwrap() >= 1, "{before}");
+    assert!(before["lag"].as_u64().unwrap() >= 1, "{before}");
     let stopped = json!({
         "read": started, "parked": { started.to_string(): { "at_ms": 5, "answer": "500" } }, "stopped": { "at_ms": 6, "answer": "410" },
     });
@@ -93,7 +93,10 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
     };
     let all = deliveries().await;
     assert_eq!(all.as_array().unwrap().len(), 1, "only what it wants: {all}");
-    assert_eq!((&all[0]["state"], &all[0]["answer"]), (&json!("parked"), &json!("500")));
+    assert_eq!(
+        (&all[0]["state"], &all[0]["answer"]),
+        (&json!("dead_lettered"), &json!("500"))
+    );
 
     rig.admin("POST", &path("webhooks/crm/replay"), Some(json!({})))
         .await

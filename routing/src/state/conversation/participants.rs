@@ -9,7 +9,7 @@
 //!   customer is already talking to them. If there is none, the conversation is requeued.
 //! - An agent whom the customer already sees becomes the assignee without leaving and joining. The transcript records
 //!   [`EntryKind::TookOver`] instead, which only staff see.
-//! - A disconnected (`suspect`) agent remains a participant until their lease ends.
+//! - A disconnected agent remains a participant until their lease ends.
 //! - A conferring agent's message counts as a first reply. A supervisor's message does not.
 
 use super::{offer, start};

@@ -209,7 +209,7 @@ pub(crate) fn presence_changed(
 /// A suspect is what they were.
 pub(crate) fn behind(presence: &Presence) -> &Presence {
     match presence {
-        Presence::Suspect { was, .. } => was,
+        Presence::Disconnected { was, .. } => was,
         other => other,
     }
 }

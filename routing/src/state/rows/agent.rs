@@ -68,7 +68,7 @@ impl Agent {
     /// The deadline of a suspect's lease.
     pub(crate) fn lease_timer(&self, agent: AgentId) -> Option<Due> {
         match self.presence {
-            Presence::Suspect { until_ms, .. } => Some(Due {
+            Presence::Disconnected { until_ms, .. } => Some(Due {
                 at_ms: until_ms,
                 timer: Timer::LeaseEnd { agent },
             }),
@@ -161,7 +161,7 @@ impl Agent {
 
     /// Signed in, and not suspect.
     pub(crate) fn here(&self) -> bool {
-        !matches!(self.presence, Presence::Offline | Presence::Suspect { .. })
+        !matches!(self.presence, Presence::Offline | Presence::Disconnected { .. })
     }
 
     pub(crate) fn supply(&self, agent: AgentId) -> Supply {
@@ -213,7 +213,7 @@ pub(crate) fn presence_word(presence: &Presence) -> &'static str {
         Presence::Available => "available",
         Presence::Away(_) => "away",
         Presence::Draining => "draining",
-        Presence::Suspect { .. } => "suspect",
+        Presence::Disconnected { .. } => "disconnected",
     }
 }
 

@@ -50,10 +50,10 @@ impl OnConversation<'_> {
             | Frame::AnswerInvitation { .. }
             | Frame::Join { .. }
             | Frame::Leave { .. } => self.taking_part(frame),
-            Frame::WantPerson { .. } => Ok(Command::RequestHuman {
+            Frame::RequestHuman { .. } => Ok(Command::RequestHuman {
                 conversation: self.conversation,
             }),
-            Frame::Schedule { .. } | Frame::CancelSchedule { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {
+            Frame::Snooze { .. } | Frame::Unsnooze { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {
                 self.later(frame)
             }
             _ => Err(no_command()),
@@ -227,7 +227,7 @@ impl OnConversation<'_> {
     fn later(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
-            ClientFrame::Schedule { schedule, .. } => {
+            ClientFrame::Snooze { schedule, .. } => {
                 permit_keep_age(self.identity, schedule.keep_age)?;
                 Command::Schedule {
                     conversation,
@@ -235,7 +235,7 @@ impl OnConversation<'_> {
                     schedule: schedule.into(),
                 }
             }
-            ClientFrame::CancelSchedule { .. } => Command::CancelSchedule {
+            ClientFrame::Unsnooze { .. } => Command::CancelSchedule {
                 conversation,
                 by: self.identity.speaker(None, None)?,
             },

@@ -38,9 +38,9 @@ impl Connection {
         let mut parts = parts(stream.desk.iter().map(|view| self.shown(view)));
         let last = parts.pop().unwrap_or_default();
         for conversations in parts {
-            out.push(&ServerFrame::DeskPart { conversations });
+            out.push(&ServerFrame::SnapshotPart { conversations });
         }
-        out.push(&ServerFrame::Desk {
+        out.push(&ServerFrame::Snapshot {
             agent_seq: stream.agent_seq,
             at_ms: self.backend.now_ms(),
             presence: stream.presence.clone(),

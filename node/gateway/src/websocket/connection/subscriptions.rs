@@ -108,7 +108,7 @@ impl Connection {
             }
             if self.conversations.len() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
                 let detail = format!("a connection follows at most {FOLLOWED_MAX} conversations");
-                return Err(Problem::bad_request("too_many_followed", detail));
+                return Err(Problem::bad_request("too_many_subscriptions", detail));
             }
             Ok(view)
         });

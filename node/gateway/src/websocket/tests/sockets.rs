@@ -556,8 +556,8 @@ async fn whatever_is_allowed_fits_into_a_frame() {
             let frame: Value = serde_json::from_str(&text).unwrap();
             conversations += frame["conversations"].as_array().map_or(0, Vec::len);
             match frame["type"].as_str().unwrap() {
-                "desk" => return (conversations, parts),
-                "desk_part" => parts += 1,
+                "snapshot" => return (conversations, parts),
+                "snapshot_part" => parts += 1,
                 _ => {}
             }
         }

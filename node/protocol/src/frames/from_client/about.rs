@@ -31,11 +31,11 @@ impl ClientFrame {
             | Self::Remove { number, .. }
             | Self::CompleteTransfer { number, .. }
             | Self::Whisper { number, .. }
-            | Self::Schedule { number, .. }
-            | Self::CancelSchedule { number, .. }
+            | Self::Snooze { number, .. }
+            | Self::Unsnooze { number, .. }
             | Self::Callback { number, .. }
             | Self::Rate { number, .. }
-            | Self::WantPerson { number, .. } => Some(number),
+            | Self::RequestHuman { number, .. } => Some(number),
             Self::Hello { .. }
             | Self::Follow { .. }
             | Self::Unfollow { .. }
@@ -78,7 +78,7 @@ impl ClientFrame {
             | Self::CompleteTransfer {
                 conversation, epoch, ..
             }
-            | Self::Schedule {
+            | Self::Snooze {
                 conversation, epoch, ..
             } => Some((*conversation, epoch)),
             _ => None,
@@ -112,11 +112,11 @@ impl ClientFrame {
             | Self::Remove { conversation, .. }
             | Self::CompleteTransfer { conversation, .. }
             | Self::Whisper { conversation, .. }
-            | Self::Schedule { conversation, .. }
-            | Self::CancelSchedule { conversation, .. }
+            | Self::Snooze { conversation, .. }
+            | Self::Unsnooze { conversation, .. }
             | Self::Callback { conversation, .. }
             | Self::Rate { conversation, .. }
-            | Self::WantPerson { conversation, .. } => Some(*conversation),
+            | Self::RequestHuman { conversation, .. } => Some(*conversation),
             Self::Hello { .. }
             | Self::Start { .. }
             | Self::SignIn { .. }

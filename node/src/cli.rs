@@ -330,7 +330,7 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
 
 /// Says what is wrong with a certificate, or soon will be.
 fn certificate(which: Certificate, ends_unix_s: Result<i64, TlsError>) -> Result<(), CliError> {
-    match ends_unix_s.map(|ends| which.ends_soon(ends, unix_now_s())) {
+    match ends_unix_s.map(|ends| which.expiry_warning(ends, unix_now_s())) {
         // The file may be checked elsewhere than where it is used.
         Err(TlsError::File { path, reason }) => say(&format!("note: {path} cannot be read here: {reason}")),
         Err(unusable) => return Err(CliError::Failed(unusable.into())),

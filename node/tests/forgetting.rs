@@ -97,8 +97,10 @@ fn said(nodes: &Nodes, node: u64, keys: Keys, conversation: ConversationId) -> V
     let from = conversation_key(TENANT, conversation);
     let until = conversation_key(TENANT, ConversationId(conversation.0 + 1));
     let found = rows.scan(SHARD, ENTRIES, &from, &until, 100).unwrap();
-    let opener = Decryptor::new(keys.into());
-    let entries = found.iter().filter_map(|(_, row)| opener.open::<Entry>(row).unwrap());
+    let decryptor = Decryptor::new(keys.into());
+    let entries = found
+        .iter()
+        .filter_map(|(_, row)| decryptor.open::<Entry>(row).unwrap());
     entries.map(|entry| format!("{entry:?}")).collect()
 }
 

@@ -36,7 +36,7 @@ const PARTS: [(&str, &str); 7] = [
     ("hub", "engine::actors::supervisor::shard_actors::ShardActors::push"),
     (
         "hub",
-        "<engine::actors::fan_out::Gathering as core::ops::drop::Drop>::drop",
+        "<engine::actors::fan_out::PushBatch as core::ops::drop::Drop>::drop",
     ),
     ("write", "protocol::frames::from_server::ServerFrame::to_text"),
 ];

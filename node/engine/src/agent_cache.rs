@@ -19,11 +19,11 @@ use crate::engine::Engine;
 use crate::rpc::{PermissionsVersion, RIGHTS};
 
 /// Between two questions to the leaders: what an agent may do no longer ends within a second.
-const LOOK_EVERY: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// For a leader to answer.
-const ANSWER: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// Since somebody asked last.
-const KEPT: Duration = Duration::from_secs(600);
+const CACHE_TTL: Duration = Duration::from_secs(600);
 
 pub(crate) type Agents = BTreeMap<AgentId, Arc<AgentSettings>>;
 
@@ -53,26 +53,26 @@ impl AgentCache {
 
     pub(crate) fn agent(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let mut agent_cache = self.by_tenant.lock();
-        let roster = agent_cache.get_mut(&tenant)?;
-        roster.used = Instant::now();
-        roster.agents.get(&agent).cloned()
+        let cached = agent_cache.get_mut(&tenant)?;
+        cached.used = Instant::now();
+        cached.agents.get(&agent).cloned()
     }
 
     /// Whether anything is other than it was.
     pub(crate) fn put(&self, tenant: TenantId, agents: Agents, mark: Option<(NodeId, PermissionsVersion)>) -> bool {
         let mut agent_cache = self.by_tenant.lock();
         let before = agent_cache.get(&tenant);
-        let (is_new, used) = before.map_or((true, Instant::now()), |roster| (roster.agents != agents, roster.used));
+        let (is_new, used) = before.map_or((true, Instant::now()), |cached| (cached.agents != agents, cached.used));
         agent_cache.insert(tenant, TenantAgents { agents, mark, used });
         self.stored.notify_one();
         is_new
     }
 
     /// Tenants whose agents may have changed since they were read from `leader`.
-    fn behind(&self, leader: NodeId, mark: PermissionsVersion, tenants: &[TenantId]) -> Vec<TenantId> {
+    fn stale_tenants(&self, leader: NodeId, mark: PermissionsVersion, tenants: &[TenantId]) -> Vec<TenantId> {
         let agent_cache = self.by_tenant.lock();
         let is_behind = |tenant: &&TenantId| {
-            let known = agent_cache.get(tenant).map(|roster| roster.mark);
+            let known = agent_cache.get(tenant).map(|cached| cached.mark);
             known.is_some_and(|known| known != Some((leader, mark)))
         };
         tenants.iter().filter(is_behind).copied().collect()
@@ -80,18 +80,18 @@ impl AgentCache {
 
     fn retain(&self, is_needed: impl Fn(TenantId) -> bool) -> Vec<TenantId> {
         let mut agent_cache = self.by_tenant.lock();
-        agent_cache.retain(|tenant, roster| roster.used.elapsed() < KEPT && is_needed(*tenant));
+        agent_cache.retain(|tenant, cached| cached.used.elapsed() < CACHE_TTL && is_needed(*tenant));
         agent_cache.keys().copied().collect()
     }
 }
 
 /// Keeps them as their leaders have them.
-pub async fn keep(engine: Engine) {
+pub async fn run(engine: Engine) {
     loop {
         while engine.agent_cache().is_empty() {
             engine.agent_cache().stored.notified().await;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let directory = engine.metadata();
         let is_needed = |tenant| {
             let shard = directory.shard_of(tenant);
@@ -107,11 +107,14 @@ pub async fn keep(engine: Engine) {
             }
         }
         for (leader, tenants) in by_leader {
-            let asked = engine.shards().call(leader, RIGHTS, codec::encode(&()), ANSWER).await;
+            let asked = engine
+                .shards()
+                .call(leader, RIGHTS, codec::encode(&()), RPC_TIMEOUT)
+                .await;
             let Some(mark) = asked.ok().and_then(|answer| codec::decode(&answer, 64).ok()) else {
                 continue;
             };
-            for tenant in engine.agent_cache().behind(leader, mark, &tenants) {
+            for tenant in engine.agent_cache().stale_tenants(leader, mark, &tenants) {
                 // Read after the mark: it is at least as new.
                 if let Err(error) = engine.load_agents(tenant, Some((leader, mark))).await {
                     tracing::debug!(%tenant, %error, "its agents are not known anew yet");

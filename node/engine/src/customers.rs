@@ -47,7 +47,7 @@ impl Paged for Profile {
 
 /// What one id says.
 #[derive(Default)]
-struct Told {
+struct ContactFacts {
     fields: BTreeMap<String, Value>,
     addresses: BTreeSet<(Channel, String)>,
     others: BTreeSet<CustomerId>,
@@ -55,7 +55,7 @@ struct Told {
     changed_at_ms: Millis,
 }
 
-impl Told {
+impl ContactFacts {
     fn add(&mut self, of: &CustomerId, fact: ContactUpdateRecord) {
         self.changed_at_ms = fact.at_ms;
         match fact.known {
@@ -97,13 +97,13 @@ impl Told {
 /// Rows of the customers of a tenant.
 pub(crate) struct CustomerRows<'a> {
     pub rows: &'a dyn RowStore,
-    pub opener: &'a Decryptor,
+    pub decryptor: &'a Decryptor,
     pub shard: ShardId,
     pub tenant: TenantId,
 }
 
 /// The first key behind all that begin so.
-fn behind(mut prefix: Vec<u8>) -> Vec<u8> {
+fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix.extend([0xff; 4]);
     prefix
 }
@@ -119,7 +119,7 @@ impl CustomerRows<'_> {
         loop {
             let page = self.rows.scan(self.shard, table, &from, &until, PAGE_MAX)?;
             for (_, row) in &page {
-                self.opener.open(row)?.into_iter().for_each(&mut told);
+                self.decryptor.open(row)?.into_iter().for_each(&mut told);
             }
             match page.last().filter(|_| page.len() == PAGE_MAX) {
                 Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
@@ -129,13 +129,15 @@ impl CustomerRows<'_> {
     }
 
     fn number(&self, customer: &CustomerId) -> CustomerNumber {
-        self.opener.keys().customer(customer)
+        self.decryptor.keys().customer(customer)
     }
 
     /// Whose number it is; `None`: they are forgotten.
     pub(crate) fn whose(&self, number: CustomerNumber) -> io::Result<Option<CustomerId>> {
         let from = customer_key(self.tenant, number);
-        let first = self.rows.scan(self.shard, CUSTOMERS, &from, &behind(from.clone()), 1)?;
+        let first = self
+            .rows
+            .scan(self.shard, CUSTOMERS, &from, &prefix_end(from.clone()), 1)?;
         first
             .first()
             .map_or(Ok(None), |(key, row)| self.owner(number, key, row))
@@ -144,31 +146,31 @@ impl CustomerRows<'_> {
     /// Of whom a row of the table is.
     fn owner(&self, number: CustomerNumber, key: &[u8], row: &[u8]) -> io::Result<Option<CustomerId>> {
         if key >= &visit_key(self.tenant, number, ConversationId(u128::MAX))[..] {
-            return self.opener.open(row);
+            return self.decryptor.open(row);
         }
-        let fact: Option<ContactUpdateRecord> = self.opener.open(row)?;
+        let fact: Option<ContactUpdateRecord> = self.decryptor.open(row)?;
         Ok(fact.map(|fact| match fact.known {
             ContactUpdate::Merge { other, .. } if self.number(&other) == number => other,
             _ => fact.customer,
         }))
     }
 
-    fn told(&self, customer: &CustomerId) -> io::Result<Told> {
+    fn facts(&self, customer: &CustomerId) -> io::Result<ContactFacts> {
         let key = |index| fact_key(self.tenant, self.number(customer), index, 0);
-        let mut told = Told::default();
+        let mut told = ContactFacts::default();
         self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| told.add(customer, fact))?;
         Ok(told)
     }
 
     /// The customer for whom an id stands, with what was told of all of their ids; what was told of the one that stands for them counts more.
     pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
-        let (mut main, mut told) = (customer.clone(), self.told(customer)?);
+        let (mut main, mut told) = (customer.clone(), self.facts(customer)?);
         let mut seen = BTreeSet::from([main.clone()]);
         while let Some(next) = told.part_of.take().filter(|next| seen.insert(next.clone())) {
-            told = self.told(&next)?;
+            told = self.facts(&next)?;
             main = next;
         }
-        if told.changed_at_ms == 0 && self.begun(&main)?.is_none() {
+        if told.changed_at_ms == 0 && self.started_by(&main)?.is_none() {
             return Ok(None);
         }
         let mut profile = Profile {
@@ -184,7 +186,7 @@ impl CustomerRows<'_> {
             if !seen.insert(other.clone()) {
                 continue;
             }
-            let told = self.told(&other)?;
+            let told = self.facts(&other)?;
             for (name, value) in told.fields {
                 profile.fields.entry(name).or_insert(value);
             }
@@ -197,7 +199,7 @@ impl CustomerRows<'_> {
     }
 
     /// The newest that this id has begun.
-    fn begun(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
+    fn started_by(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
         Ok(self.visits(customer, None, 1)?.into_iter().next())
     }
 
@@ -236,7 +238,7 @@ impl CustomerRows<'_> {
     /// In an order that means nothing, and stays; who is part of another is shown as that one, and only there.
     pub(crate) fn list(&self, after: Option<CustomerId>, limit: usize) -> io::Result<Vec<Profile>> {
         let mut from = match after {
-            Some(after) => behind(customer_key(self.tenant, self.number(&after))),
+            Some(after) => prefix_end(customer_key(self.tenant, self.number(&after))),
             None => self.tenant.0.to_be_bytes().to_vec(),
         };
         let until = (self.tenant.0 + 1).to_be_bytes();
@@ -249,7 +251,7 @@ impl CustomerRows<'_> {
                 let Some(number) = customer_number(key) else {
                     return Ok(None);
                 };
-                from = behind(customer_key(self.tenant, number));
+                from = prefix_end(customer_key(self.tenant, number));
                 let Some(customer) = self.owner(number, key, row)? else {
                     continue;
                 };

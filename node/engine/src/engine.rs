@@ -52,13 +52,13 @@ use crate::subscriptions::Subscriptions;
 pub(crate) use crate::engine::search::has_words;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Between two reads of the directory for the sake of what is not in it.
 const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
 /// The delay between an applied entry and the wakeup of a feed reader.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// How long one try may take; a command with a key is then tried again, elsewhere if leadership moved.
-const TRY_DEADLINE: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A command as the log has it while `version` is on, if that version has it and it is not too large.
 pub fn encoded(
@@ -109,7 +109,7 @@ struct Inner {
     replicas: Replicas,
     subscriptions: Subscriptions,
     agent_cache: AgentCache,
-    masks: RedactionCache,
+    redaction_rules: RedactionCache,
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
     access_log_dedup: AccessLogDedup,
@@ -126,7 +126,7 @@ impl Engine {
                 replicas,
                 subscriptions,
                 agent_cache: AgentCache::default(),
-                masks: RedactionCache::default(),
+                redaction_rules: RedactionCache::default(),
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
                 access_log_dedup: AccessLogDedup::default(),
@@ -155,8 +155,8 @@ impl Engine {
     ) -> Result<Receipt, EngineError> {
         let traced = traces::name_of(&command).zip(traces::begin());
         let shard = self.shard_of(tenant).await?;
-        self.mask(tenant, shard, &mut command).await?;
-        let sets_masks = redaction::are_set(&command);
+        self.redact(tenant, shard, &mut command).await?;
+        let sets_masks = redaction::changes_rules(&command);
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
         let bytes = encoded(tenant, key, *command, version)?;
@@ -179,7 +179,11 @@ impl Engine {
         let until = Instant::now() + COMMAND_DEADLINE;
         let left = || until.saturating_duration_since(Instant::now());
         let attempt = || async {
-            let timeout = if repeatable { left().min(TRY_DEADLINE) } else { left() };
+            let timeout = if repeatable {
+                left().min(ATTEMPT_TIMEOUT)
+            } else {
+                left()
+            };
             let proposed = self
                 .inner
                 .shards
@@ -199,12 +203,12 @@ impl Engine {
             })
         };
         let may_retry = |error: &EngineError| match error {
-            EngineError::OutcomeUnknown => repeatable && left() > RETRY_PAUSE,
+            EngineError::OutcomeUnknown => repeatable && left() > RETRY_DELAY,
             // This node has seen the version switched on, so the leader is about to apply the switch too.
-            EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_PAUSE,
+            EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_DELAY,
             _ => false,
         };
-        attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await
+        attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await
     }
 
     /// Whether the log would take the command now; nothing is proposed.
@@ -305,13 +309,13 @@ impl Engine {
         let attempt = || async {
             // Who leads is known without a replica, too.
             if for_leader || !self.inner.shards.is_here(shard) {
-                self.ask_leader(tenant, shard, &query).await
+                self.query_leader(tenant, shard, &query).await
             } else {
-                self.answer_here(tenant, shard, query.clone()).await
+                self.query_locally(tenant, shard, query.clone()).await
             }
         };
         let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
-        let result = attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await;
+        let result = attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await;
         result.inspect_err(metrics::request_failed)
     }
 
@@ -335,7 +339,7 @@ impl Engine {
     }
 
     /// Answers from the local replica, after a read barrier.
-    async fn answer_here(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+    async fn query_locally(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         // Parts of files never change, and whoever asks for one has just asked, behind a barrier, whether the file is there: a part that is
         // here is right. Only one that is not may be on its way.
         if let Some(part) = query::FilePart::from_any(&query)
@@ -383,7 +387,7 @@ impl Engine {
         }
     }
 
-    async fn ask_leader(&self, tenant: TenantId, shard: ShardId, query: &AnyQuery) -> Result<AnyOutput, EngineError> {
+    async fn query_leader(&self, tenant: TenantId, shard: ShardId, query: &AnyQuery) -> Result<AnyOutput, EngineError> {
         let leader = self
             .inner
             .shards
@@ -391,7 +395,7 @@ impl Engine {
             .and_then(|l| l.borrow().leader)
             .ok_or(EngineError::NoLeader)?;
         if leader == self.inner.shards.node() {
-            return self.answer_here(tenant, shard, query.clone()).await;
+            return self.query_locally(tenant, shard, query.clone()).await;
         }
         let call = codec::encode(&QueryCall {
             tenant,
@@ -446,7 +450,7 @@ impl Engine {
         loop {
             let limit = PAGE_MAX;
             let next = AnyQuery::from(query::Agents { after, limit });
-            let page = query::Agents::unwrap_output(self.ask_leader(tenant, shard, &next).await?)?;
+            let page = query::Agents::unwrap_output(self.query_leader(tenant, shard, &next).await?)?;
             let is_last = !is_full(&page, limit);
             after = page.last().map(|record| record.agent);
             agents.extend(page.into_iter().map(|record| (record.agent, record.settings)));
@@ -647,7 +651,7 @@ impl NodeService {
         let call: QueryCall = codec::decode(body, cluster::limits::FRAME_MAX_BYTES)
             .map_err(|error| EngineError::Internal(error.to_string()))?;
         let engine = self.engine.get().ok_or(EngineError::NoLeader)?;
-        engine.answer_here(call.tenant, ShardId(call.shard), call.query).await
+        engine.query_locally(call.tenant, ShardId(call.shard), call.query).await
     }
 }
 

@@ -71,7 +71,7 @@ impl FeedbackRow {
 
 /// Answers [`query::Feedback`].
 pub(crate) fn page(
-    (rows, opener): (&dyn RowStore, &Decryptor),
+    (rows, decryptor): (&dyn RowStore, &Decryptor),
     (shard, tenant): (ShardId, TenantId),
     (from, until): (Position, ConversationId),
     view_of: impl Fn(ConversationId) -> Result<Option<ConversationView>, EngineError>,
@@ -81,7 +81,7 @@ pub(crate) fn page(
     let read = found.iter().map(|(key, row)| {
         let (rest, number) = key.split_last_chunk().unwrap_or((&[], &[0; 8]));
         let id = ConversationId(rest.last_chunk().copied().map_or(0, u128::from_be_bytes));
-        let heard = match opener.open_of(id, row).map_err(internal)? {
+        let heard = match decryptor.decrypt_for(id, row).map_err(internal)? {
             Some(feedback) => view_of(id)?.map(|view| FeedbackRow::of(feedback, view)),
             None => None,
         };

@@ -379,7 +379,7 @@ pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<ClusterMetadata>> {
 ///
 /// # Errors
 /// Either side fails, or it is no such state.
-pub fn write_alone(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
+pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(whole)?;
     let mut state = ClusterMetadata::clone(&host.own);

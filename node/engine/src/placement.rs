@@ -12,10 +12,10 @@ use crate::metadata::{ClusterMetadata, MetadataCommand, Placement};
 use crate::replicas::METADATA_SHARD;
 
 /// Between two looks when nothing was to be done.
-const LOOK_EVERY: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// For others to take what a node holds that leaves. Who asks may ask again.
-const LEFT_WITHIN: Duration = Duration::from_secs(540);
-const ASKED_AGAIN: Duration = Duration::from_millis(500);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(540);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 fn wanted(directory: &ClusterMetadata) -> Option<PlacementPolicy> {
     let Placement {
@@ -31,7 +31,7 @@ fn wanted(directory: &ClusterMetadata) -> Option<PlacementPolicy> {
 }
 
 /// Looks to it whenever this node leads the directory.
-pub async fn keep(engine: Engine, replace_after: Duration) {
+pub async fn run(engine: Engine, replace_after: Duration) {
     let mut placer = None;
     let mut changes = engine.metadata_changes();
     loop {
@@ -61,7 +61,7 @@ pub async fn keep(engine: Engine, replace_after: Duration) {
             Ok(None) => {}
         }
         if !matches!(step, Ok(Some(_))) {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -91,7 +91,7 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
     if usize::from(replicas) >= engine.shards().status().nodes.len() {
         return Ok(());
     }
-    let until = Instant::now() + LEFT_WITHIN;
+    let until = Instant::now() + LEAVE_TIMEOUT;
     loop {
         let mut voters = engine.shards().voters().await.into_iter();
         let held = voters.find(|(shard, voters)| *shard != METADATA_SHARD && voters.contains(&node));
@@ -101,7 +101,7 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
                 let why = format!("node {node} still holds it; others take it over, ask again");
                 return Err(MembershipError::Timeout(shard, why));
             }
-            Some(_) => tokio::time::sleep(ASKED_AGAIN).await,
+            Some(_) => tokio::time::sleep(RETRY_INTERVAL).await,
         }
     }
 }

@@ -17,7 +17,7 @@ use runtime::limits::{REPORT_LINES_MAX, REPORT_PAGE, REPORT_ROWS_READ_MAX};
 use serde::{Deserialize, Serialize};
 
 use crate::store::state_machine::SharedState;
-use crate::store::tables::{REPORTS, open_plain, report_index, report_key};
+use crate::store::tables::{REPORTS, read_plain, report_index, report_key};
 
 /// By what lines are told apart. None: one line for all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,12 +127,12 @@ impl ReportQuery {
 }
 
 /// Lines being added up.
-struct Sheet<'a> {
+struct ReportBuilder<'a> {
     question: &'a ReportQuery,
     lines: BTreeMap<LineKey, Metrics>,
 }
 
-impl<'a> Sheet<'a> {
+impl<'a> ReportBuilder<'a> {
     /// With all that the state has.
     fn of(tenant: &Tenant, question: &'a ReportQuery) -> Result<Self, EngineError> {
         let mut sheet = Self {
@@ -190,7 +190,7 @@ pub fn read(
     let (index, names, mut sheet) = {
         let state = state.read();
         let tenant = state.tenant(tenant_id).ok_or(EngineError::UnknownTenant)?;
-        (state.index(), Names::of(tenant), Sheet::of(tenant, question)?)
+        (state.index(), Names::of(tenant), ReportBuilder::of(tenant, question)?)
     };
     let until = report_key(tenant_id, question.until_ms, 0, 0);
     let mut from = report_key(tenant_id, quarter_hour_of(question.from_ms), 0, 0);
@@ -203,7 +203,7 @@ pub fn read(
             if report_index(key).is_none_or(|left_at| left_at > index) {
                 continue;
             }
-            let (key, figures) = open_plain(row).map_err(|error| EngineError::Internal(error.to_string()))?;
+            let (key, figures) = read_plain(row).map_err(|error| EngineError::Internal(error.to_string()))?;
             sheet.add(&key, &figures)?;
         }
         looked_at += found.len();
@@ -225,7 +225,7 @@ pub fn read(
 
 /// Of what the state alone has.
 pub fn kept(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
-    Ok(Sheet::of(tenant, question)?.lines(&Names::of(tenant)))
+    Ok(ReportBuilder::of(tenant, question)?.lines(&Names::of(tenant)))
 }
 
 /// What things are called now.

@@ -33,7 +33,7 @@ const ADDED_BYTES: u64 = TAG_BYTES as u64;
 
 /// A part as the store is to have it, sealed with the key of its conversation; `offset` is where it begins in the file.
 fn encode(key: &Cipher, offset: u64, part: &[u8]) -> Bytes {
-    key.seal(&offset.to_be_bytes(), part.into(), 0)
+    key.encrypt(&offset.to_be_bytes(), part.into(), 0)
 }
 
 /// The part again.

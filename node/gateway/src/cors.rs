@@ -12,7 +12,7 @@ use engine::service::auth::origin_in;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 /// For so long a browser need not ask again before it sends a request.
-const REMEMBERED: Duration = Duration::from_secs(3600);
+const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(3600);
 
 /// Whose pages may speak with this node.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ impl Origins {
             .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
             .allow_headers([header::AUTHORIZATION, header::CONTENT_TYPE, IDEMPOTENCY_KEY])
             .expose_headers([header::RETRY_AFTER])
-            .max_age(REMEMBERED)
+            .max_age(PREFLIGHT_MAX_AGE)
     }
 }
 

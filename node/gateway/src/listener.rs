@@ -51,8 +51,8 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::connection_state::{Deadlines, Visit};
-use self::slots::{Place, Places};
+use self::connection_state::{ConnectionState, Deadlines};
+use self::slots::{ConnectionSlot, ConnectionSlots};
 use self::stream::{Connection, Stream};
 
 pub use crate::listener::connection_state::ClientInfo;
@@ -61,11 +61,11 @@ pub use crate::listener::proxies::Proxies;
 pub use crate::listener::threads::ClientThreads;
 
 /// Pause after the system had no descriptor for a new connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Proxies in front keep connections for a minute, as we do: theirs must end first, or they send a request to one that has just ended.
-const KEPT_LONGER: Duration = Duration::from_secs(15);
+const PROXY_IDLE_MARGIN: Duration = Duration::from_secs(15);
 /// How long one who is turned away may take to hear why.
-const TURNED_AWAY: Duration = Duration::from_secs(1);
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Limits of one listener.
 #[derive(Clone, Debug)]
@@ -127,7 +127,7 @@ impl ListenerLimits {
             proxies,
             descriptors_end: descriptors.client_fd_ceiling(),
             head: Duration::from_millis(limits.handshake_timeout_ms),
-            idle: Duration::from_millis(limits.idle_timeout_ms) + KEPT_LONGER,
+            idle: Duration::from_millis(limits.idle_timeout_ms) + PROXY_IDLE_MARGIN,
             write: Duration::from_millis(limits.write_timeout_ms),
             max_buffered_response_bytes: usize::try_from(limits.max_buffered_response_bytes).unwrap_or(usize::MAX),
         }
@@ -146,9 +146,9 @@ impl ListenerLimits {
 }
 
 /// One listener, and what is counted of it.
-struct Door {
+struct ListenerState {
     name: &'static str,
-    places: Arc<Places>,
+    slots: Arc<ConnectionSlots>,
     proxies: Proxies,
     https: Option<Https>,
     descriptors_end: u64,
@@ -185,9 +185,9 @@ pub async fn serve(listener: impl Into<Listener>, router: Router, limits: Listen
     let mut http = http1::Builder::new();
     // The deadlines are ours: hyper has one for heads alone, which would also end a connection that is kept for later.
     http.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES);
-    let door = Arc::new(Door {
+    let listener_state = Arc::new(ListenerState {
         name: limits.name,
-        places: Places::new(&limits),
+        slots: ConnectionSlots::new(&limits),
         proxies: limits.proxies,
         https,
         descriptors_end: limits.descriptors_end,
@@ -206,31 +206,31 @@ pub async fn serve(listener: impl Into<Listener>, router: Router, limits: Listen
     loop {
         let accepted = tokio::select! {
             biased;
-            () = door.stop.cancelled() => break,
+            () = listener_state.stop.cancelled() => break,
             accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok((tcp, from)) => {
                 failing = false;
-                door.enter(tcp, from);
+                listener_state.enter(tcp, from);
             }
-            Err(error) if is_of_the_client(&error) => {}
+            Err(error) if is_client_error(&error) => {}
             Err(error) => {
                 if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(listener = door.name, %error, "connections cannot be accepted; it is tried again");
+                    tracing::warn!(listener = listener_state.name, %error, "connections cannot be accepted; it is tried again");
                 }
-                door.places.make_room();
-                sleep(ACCEPT_PAUSE).await;
+                listener_state.slots.evict_idle();
+                sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
     drop(listener);
-    door.tasks.close();
-    door.tasks.wait().await;
+    listener_state.tasks.close();
+    listener_state.tasks.wait().await;
 }
 
 /// It was gone before it was accepted.
-fn is_of_the_client(error: &io::Error) -> bool {
+fn is_client_error(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
     matches!(
         error.kind(),
@@ -238,17 +238,17 @@ fn is_of_the_client(error: &io::Error) -> bool {
     )
 }
 
-impl Door {
+impl ListenerState {
     fn enter(self: &Arc<Self>, tcp: TcpStream, from: SocketAddr) {
         // The system gives the lowest free number: with this one, all below are taken.
         let refused = if tcp.as_raw_fd() as u64 >= self.descriptors_end {
-            self.places.make_room();
+            self.slots.evict_idle();
             "descriptors"
         } else {
             let address = Some(from.ip()).filter(|address| !self.proxies.has(*address));
-            match self.places.take(address) {
-                Ok(place) => {
-                    self.tasks.spawn(Arc::clone(self).attend(tcp, from, place));
+            match self.slots.take(address) {
+                Ok(slot) => {
+                    self.tasks.spawn(Arc::clone(self).handle_connection(tcp, from, slot));
                     return;
                 }
                 Err(limit) => limit,
@@ -260,10 +260,10 @@ impl Door {
             return;
         }
         if self.turned_away.fetch_add(1, Ordering::Relaxed) < REJECTED_CONNECTIONS_MAX {
-            let door = Arc::clone(self);
+            let listener_state = Arc::clone(self);
             self.tasks.spawn(async move {
-                let _ = timeout(TURNED_AWAY, turn_away(tcp, crowded())).await;
-                door.turned_away.fetch_sub(1, Ordering::Relaxed);
+                let _ = timeout(REJECTION_TIMEOUT, reject(tcp, crowded())).await;
+                listener_state.turned_away.fetch_sub(1, Ordering::Relaxed);
             });
         } else {
             self.turned_away.fetch_sub(1, Ordering::Relaxed);
@@ -271,19 +271,19 @@ impl Door {
     }
 
     /// The connection as clients speak on it; `Err`: why there is none.
-    async fn greet(&self, tcp: TcpStream, visit: &Visit) -> Result<Connection, &'static str> {
+    async fn handshake(&self, tcp: TcpStream, conn_state: &ConnectionState) -> Result<Connection, &'static str> {
         let Some(https) = &self.https else {
             return Ok(Either::Left(tcp));
         };
         let accepted = tokio::select! {
             accepted = timeout(self.deadlines.head, https.accept(tcp)) => accepted.map_err(|_| "header_timeout")?,
-            () = visit.until_cut() => return Err("evicted"),
+            () = conn_state.evicted() => return Err("evicted"),
             () = self.stop.cancelled() => return Err("stopped"),
         };
         match accepted {
             Ok(Ok(stream)) => Ok(Either::Right(Box::new(stream))),
             Ok(Err(tcp)) => {
-                let _ = timeout(TURNED_AWAY, turn_away(tcp, speak_https())).await;
+                let _ = timeout(REJECTION_TIMEOUT, reject(tcp, require_https())).await;
                 Err("tls")
             }
             Err(error) => {
@@ -295,40 +295,45 @@ impl Door {
 
     /// Counts a WebSocket that came through a proxy as one of the client whom the proxy names. Requests are not counted: many clients
     /// share a connection of the proxy for them.
-    fn count_forwarded<B>(&self, from: SocketAddr, request: &Request<B>, visit: &Visit) -> Result<(), &'static str> {
+    fn count_forwarded<B>(
+        &self,
+        from: SocketAddr,
+        request: &Request<B>,
+        conn_state: &ConnectionState,
+    ) -> Result<(), &'static str> {
         if !request.headers().contains_key(header::UPGRADE) || !self.proxies.has(from.ip()) {
             return Ok(());
         }
         match self.proxies.client(request.headers()) {
-            Some(client) => self.places.count(visit, client),
+            Some(client) => self.slots.count(conn_state, client),
             None => Ok(()),
         }
     }
 
-    async fn attend(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, place: Place) {
+    async fn handle_connection(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, slot: ConnectionSlot) {
         // Small frames go out at once.
         if let Err(error) = tcp.set_nodelay(true) {
             tracing::debug!(%error, "a connection keeps its delay");
         }
-        let visit = Arc::clone(place.visit());
-        let stream = match self.greet(tcp, &visit).await {
-            Ok(connection) => TokioIo::new(Stream::new(connection, place)),
+        let conn_state = Arc::clone(slot.conn_state());
+        let stream = match self.handshake(tcp, &conn_state).await {
+            Ok(connection) => TokioIo::new(Stream::new(connection, slot)),
             Err(why) => return metrics::connection_dropped(self.name, why),
         };
-        let (guest, door) = (Arc::clone(&visit), Arc::clone(&self));
+        let (guest, listener_state) = (Arc::clone(&conn_state), Arc::clone(&self));
         let service = service_fn(move |request: Request<Incoming>| {
-            guest.asked();
-            let answer = match door.count_forwarded(from, &request, &guest) {
+            guest.on_request();
+            let answer = match listener_state.count_forwarded(from, &request, &guest) {
                 Ok(()) => {
                     let mut request = request.map(Body::new);
-                    let visitor = ClientInfo::new(&guest);
-                    if let Some(address) = visitor.address() {
+                    let client_info = ClientInfo::new(&guest);
+                    if let Some(address) = client_info.address() {
                         request
                             .extensions_mut()
                             .insert(runtime::rate_limit::ClientAddress(address));
                     }
-                    request.extensions_mut().insert(visitor);
-                    Either::Left(door.router.call(request))
+                    request.extensions_mut().insert(client_info);
+                    Either::Left(listener_state.router.call(request))
                 }
                 Err(limit) => {
                     metrics::rate_limited(limit);
@@ -338,12 +343,12 @@ impl Door {
             let guest = Arc::clone(&guest);
             async move {
                 let answer = answer.await;
-                guest.answered();
+                guest.on_response();
                 answer
             }
         });
         let connection = self.http.serve_connection(stream, service).with_upgrades();
-        if let Some(why) = self.watch(connection, &visit).await {
+        if let Some(why) = self.watch(connection, &conn_state).await {
             metrics::connection_dropped(self.name, why);
             tracing::debug!(%from, listener = self.name, why, "a connection is cut");
         }
@@ -353,7 +358,7 @@ impl Door {
     async fn watch<S>(
         &self,
         connection: http1::UpgradeableConnection<TokioIo<Stream>, S>,
-        visit: &Visit,
+        conn_state: &ConnectionState,
     ) -> Option<&'static str>
     where
         S: Service<Request<Incoming>, Response = Response<Body>>,
@@ -369,13 +374,13 @@ impl Door {
                 connection.as_mut().graceful_shutdown();
             }
             if connection.as_mut().poll(context).is_ready() {
-                return Poll::Ready(visit.is_cut().then_some("evicted"));
+                return Poll::Ready(conn_state.is_evicted().then_some("evicted"));
             }
-            if visit.is_cut() {
+            if conn_state.is_evicted() {
                 return Poll::Ready(Some("evicted"));
             }
             // The timer may ring too early, never too late: what happens on the way costs it nothing.
-            while let Some((due, why)) = visit.due(&self.deadlines) {
+            while let Some((due, why)) = conn_state.due(&self.deadlines) {
                 if timer.is_elapsed() && due <= Instant::now() {
                     return Poll::Ready(Some(why));
                 }
@@ -400,7 +405,7 @@ fn crowded() -> Problem {
     )
 }
 
-fn speak_https() -> Problem {
+fn require_https() -> Problem {
     Problem::new(
         StatusCode::BAD_REQUEST,
         "https_expected",
@@ -409,7 +414,7 @@ fn speak_https() -> Problem {
 }
 
 /// Says why, and waits until it is read: whoever closes with a request unread takes their own answer back.
-async fn turn_away(mut tcp: TcpStream, problem: Problem) -> io::Result<()> {
+async fn reject(mut tcp: TcpStream, problem: Problem) -> io::Result<()> {
     let (head, body) = problem.into_response().into_parts();
     let body = to_bytes(body, HEAD_MAX_BYTES).await.unwrap_or_default();
     let mut answer = format!("HTTP/1.1 {}\r\n", head.status).into_bytes();

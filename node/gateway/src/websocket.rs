@@ -38,7 +38,7 @@ use runtime::rate_limit::RateLimiter;
 use runtime::shutdown::ShutdownSignal;
 
 use self::admission::Admission;
-use self::backend::Backend;
+use self::backend::GatewayBackend;
 use crate::cors::Origins;
 use crate::listener::ClientInfo;
 
@@ -92,14 +92,14 @@ impl Default for GatewaySettings {
 
 /// What all connections of a node share.
 pub(crate) struct Gateway {
-    backend: Arc<dyn Backend>,
+    backend: Arc<dyn GatewayBackend>,
     settings: GatewaySettings,
     admission: Admission,
     origins: Origins,
 }
 
 /// `GET /v1/ws`.
-pub fn router(backend: Arc<dyn Backend>, settings: GatewaySettings) -> Router {
+pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Router {
     let nodes = Arc::clone(&backend);
     let origins = Origins::new(&settings.allowed_origins, move || nodes.all_nodes());
     let gateway = Arc::new(Gateway {

@@ -5,7 +5,7 @@ use protocol::token::unix_now_s;
 use crate::metrics;
 
 /// It is spoken of from so many days on.
-const SOON_DAYS: i64 = 30;
+const EXPIRY_WARNING_DAYS: i64 = 30;
 const DAY_S: i64 = 86_400;
 
 /// One of a node's certificates.
@@ -40,10 +40,10 @@ pub const FOR_CLIENTS: Certificate = Certificate {
 impl Certificate {
     /// In how many days it ends, if that is soon, and that in words with what to do; below 0: it has ended. Both moments in seconds
     /// since 1970.
-    pub fn ends_soon(&self, ends_unix_s: i64, now_unix_s: u64) -> Option<(i64, String)> {
+    pub fn expiry_warning(&self, ends_unix_s: i64, now_unix_s: u64) -> Option<(i64, String)> {
         let days = (ends_unix_s - now_unix_s as i64).div_euclid(DAY_S);
         let when = match days {
-            SOON_DAYS.. => return None,
+            EXPIRY_WARNING_DAYS.. => return None,
             ..0 => format!("has ended: {}", self.ended),
             0 => "ends today".to_owned(),
             1 => "ends tomorrow".to_owned(),
@@ -68,9 +68,9 @@ impl CertificateMonitor {
     }
 
     /// It ends then, seconds since 1970.
-    pub(crate) fn look(&mut self, ends_unix_s: i64) {
+    pub(crate) fn report_expiry(&mut self, ends_unix_s: i64) {
         metrics::tls_cert_not_after(self.certificate.label, ends_unix_s);
-        let soon = self.certificate.ends_soon(ends_unix_s, unix_now_s());
+        let soon = self.certificate.expiry_warning(ends_unix_s, unix_now_s());
         let days = soon.as_ref().map(|(days, _)| *days);
         // Once a day, and again when it is another.
         if self.said != days
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn a_month_before_the_end_it_is_said() {
         let now = 1_800_000_000;
-        let in_days = |days: i64| BETWEEN_NODES.ends_soon(now as i64 + days * DAY_S + 5, now);
+        let in_days = |days: i64| BETWEEN_NODES.expiry_warning(now as i64 + days * DAY_S + 5, now);
         assert_eq!(
             [30, 29, 0, -1].map(|days| in_days(days).map(|(days, _)| days)),
             [None, Some(29), Some(0), Some(-1)]

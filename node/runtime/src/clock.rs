@@ -12,19 +12,19 @@ use time::format_description::well_known::Rfc3339;
 use uuid::{NoContext, Timestamp, Uuid};
 
 /// What the nodes agreed on, and when.
-type Agreed = Option<(Millis, Instant)>;
+type ClockAnchor = Option<(Millis, Instant)>;
 
-static AGREED: RwLock<Agreed> = RwLock::new(None);
+static ANCHOR: RwLock<ClockAnchor> = RwLock::new(None);
 
 /// Goes on from this time; see [`cluster::shards::Shards::cluster_time`].
-pub fn agreed(time: Agreed) {
-    *AGREED.write() = time;
+pub fn agreed(time: ClockAnchor) {
+    *ANCHOR.write() = time;
 }
 
 /// Unix milliseconds; 0 on a host whose clock stands before 1970.
 pub fn now_ms() -> Millis {
     let plain = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, millis);
-    going_on(*AGREED.read(), Instant::now()).unwrap_or_else(plain)
+    extrapolate(*ANCHOR.read(), Instant::now()).unwrap_or_else(plain)
 }
 
 /// By RFC 3339, in UTC. What is no date stays a number.
@@ -34,7 +34,7 @@ pub fn written(at_ms: Millis) -> String {
     text.unwrap_or_else(|| at_ms.to_string())
 }
 
-fn going_on(agreed: Agreed, now: Instant) -> Option<Millis> {
+fn extrapolate(agreed: ClockAnchor, now: Instant) -> Option<Millis> {
     agreed.map(|(ms, at)| ms.saturating_add(millis(now.saturating_duration_since(at))))
 }
 
@@ -59,12 +59,12 @@ mod tests {
     #[test]
     fn it_goes_on_from_what_was_agreed() {
         let at = Instant::now();
-        assert_eq!(going_on(None, at), None);
+        assert_eq!(extrapolate(None, at), None);
         assert_eq!(
-            going_on(Some((7_000, at)), at + Duration::from_millis(250)),
+            extrapolate(Some((7_000, at)), at + Duration::from_millis(250)),
             Some(7_250)
         );
-        assert_eq!(going_on(Some((7_000, at + Duration::from_secs(1))), at), Some(7_000));
+        assert_eq!(extrapolate(Some((7_000, at + Duration::from_secs(1))), at), Some(7_000));
     }
 
     #[test]

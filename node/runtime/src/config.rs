@@ -439,7 +439,7 @@ impl<'a> Draft<'a> {
     fn finish(mut self, mistakes: &mut Mistakes) -> Option<NodeConfig> {
         for setting in SETTINGS.iter().filter(|setting| setting.needed) {
             if !self.given.iter().any(|(given, _)| given.path() == setting.path()) {
-                let right = format!("needed: {}", setting.kind.wanted());
+                let right = format!("needed: {}", setting.kind.expected());
                 mistakes.add(Place::File, &setting.path(), "missing", right);
             }
         }

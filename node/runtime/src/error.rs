@@ -9,7 +9,7 @@ use crate::clock::written;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum EngineError {
     /// The state refused it; nothing changed.
-    #[error("{}", in_words(.0))]
+    #[error("{}", describe(.0))]
     Rejected(Rejection),
     /// No such tenant.
     #[error("there is no such tenant")]
@@ -48,7 +48,7 @@ pub enum EngineError {
 }
 
 /// The state knows no dates.
-fn in_words(why: &Rejection) -> String {
+fn describe(why: &Rejection) -> String {
     let date = |at_ms: Millis| written(at_ms / 1000 * 1000);
     match why {
         Rejection::QueueClosed {

@@ -11,11 +11,11 @@ use reqwest::{Client, RequestBuilder, Response, header, redirect};
 use serde_json::{Value, json};
 
 /// Services answer within seconds; what comes later is not waited for.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Until then nothing has left, and it may be tried again.
-const CONNECT_MAX: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Of an answer: more is not what was asked for.
-const ANSWER_MAX_BYTES: usize = 1024 * 1024;
+const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 /// In addresses, all but these is written as `%20` (RFC 3986, 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// What expressions know that people have written: in an address it stands as `for_address` has it.
@@ -25,8 +25,8 @@ const RETRY_AFTER_MAX_S: u64 = 3_600;
 
 static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
     let client = Client::builder()
-        .timeout(ANSWER_MAX)
-        .connect_timeout(CONNECT_MAX)
+        .timeout(RESPONSE_TIMEOUT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
     // Tokens are for one place, and for nobody else.
     client.redirect(redirect::Policy::none()).build()
@@ -155,7 +155,7 @@ impl Request {
             .get(header::RETRY_AFTER)
             .and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
         // One that breaks off has been given all the same.
-        let text = at_most(answer, ANSWER_MAX_BYTES).await.unwrap_or_default();
+        let text = at_most(answer, RESPONSE_MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         Ok(HttpResponse {
             status,
@@ -215,7 +215,7 @@ pub async fn at_most(mut answer: Response, most: usize) -> Result<Vec<u8>, Strin
 /// In the words of the last cause: those before it name the URL, which may have a token in it.
 pub fn short(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return format!("no answer within {} s", ANSWER_MAX.as_secs());
+        return format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs());
     }
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {

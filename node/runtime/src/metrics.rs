@@ -23,22 +23,22 @@ use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, Promet
 use policy::time_zones::current;
 use xxhash_rust::xxh3::Xxh3;
 
-use self::counted::{AtomicCounterVec, Counted};
+use self::counted::{AtomicCounterVec, AtomicHistogram};
 use self::table::{Kind, METRICS};
-use self::told::{ENDS_AFTER, Recorders, Told};
+use self::told::{ExpiringGauges, Recorders, SERIES_TTL};
 use crate::error::EngineError;
 
 /// How often samples are folded: until then the recorder keeps every one, whether somebody scrapes or not.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-static HANDLE: OnceLock<(PrometheusHandle, Told)> = OnceLock::new();
+static HANDLE: OnceLock<(PrometheusHandle, ExpiringGauges)> = OnceLock::new();
 
 static MESSAGES: AtomicCounterVec<2, 4> = AtomicCounterVec::new(
     "kaiwa_messages_total",
     ["direction", "role"],
     (["in", "out"], ["customer", "agent", "supervisor", "admin"]),
 );
-static MESSAGE_DELIVERY: Counted = Counted::new("kaiwa_message_delivery_seconds");
+static MESSAGE_DELIVERY: AtomicHistogram = AtomicHistogram::new("kaiwa_message_delivery_seconds");
 
 /// Installs the recorder of this process, and the thread that looks after it. Later calls change nothing.
 ///
@@ -52,7 +52,7 @@ pub fn install() -> io::Result<()> {
     let (handle, told) = (recorder.others.handle(), recorder.told.clone());
     // Another recorder is there already only in tests that share a process; theirs stays.
     if metrics::set_global_recorder(recorder).is_ok() {
-        look_after(handle.clone())?;
+        upkeep_loop(handle.clone())?;
         let _ = HANDLE.set((handle, told));
     }
     describe();
@@ -64,14 +64,14 @@ pub fn install() -> io::Result<()> {
 fn begin() {
     draining(false);
     outbound_pending_bytes(0);
-    for (name, labels) in table::AT_START {
+    for (name, labels) in table::INITIAL_COUNTERS {
         let labels: Vec<Label> = labels.iter().map(Label::from).collect();
         counter!(*name, labels).increment(0);
     }
 }
 
 /// Folds samples as long as the process runs, on a thread of its own: it needs no runtime, and nobody can forget to call it.
-fn look_after(handle: PrometheusHandle) -> io::Result<()> {
+fn upkeep_loop(handle: PrometheusHandle) -> io::Result<()> {
     let fold = move || {
         // It may read the whole binary, which nobody waits for.
         build_info();
@@ -92,14 +92,14 @@ pub fn render() -> String {
     let mut text = String::new();
     if let Some((handle, told)) = HANDLE.get() {
         text = handle.render();
-        told.render_into(&mut text, ENDS_AFTER);
+        told.render_into(&mut text, SERIES_TTL);
     }
-    render_the_rest_into(&mut text);
+    render_custom_into(&mut text);
     text
 }
 
 /// What the recorder does not hold.
-fn render_the_rest_into(text: &mut String) {
+fn render_custom_into(text: &mut String) {
     MESSAGES.render_into(text);
     MESSAGE_DELIVERY.render_into(text);
     process::render_into(text);
@@ -119,7 +119,7 @@ fn recorder() -> Result<Recorders, BuildError> {
     }
     Ok(Recorders {
         others: builder.build_recorder(),
-        told: Told::default(),
+        told: ExpiringGauges::default(),
     })
 }
 
@@ -134,7 +134,7 @@ fn describe() {
         };
         match metric.kind {
             Kind::Counter => metrics::describe_counter!(metric.name, unit, metric.help),
-            Kind::Gauge | Kind::Told => metrics::describe_gauge!(metric.name, unit, metric.help),
+            Kind::Gauge | Kind::ExpiringGauges => metrics::describe_gauge!(metric.name, unit, metric.help),
             Kind::Histogram(_) => metrics::describe_histogram!(metric.name, unit, metric.help),
         }
     }

@@ -10,18 +10,18 @@ use routing::ids::TenantId;
 use tokio::time::Instant;
 
 /// Principals before those who ask for nothing are forgotten for the first time.
-const FORGET_FROM: usize = 1_024;
+const PRUNE_THRESHOLD: usize = 1_024;
 
 /// The allowances of a node's callers. A cheap clone.
 #[derive(Clone, Debug)]
 pub struct RateLimiter {
     per_second: f64,
     burst: f64,
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<Buckets>>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct Buckets {
     buckets: HashMap<(TenantId, Principal), RateLimitBucket>,
     forget_at: usize,
 }
@@ -36,9 +36,9 @@ impl RateLimiter {
         Self {
             per_second: per_second.max(1) as f64,
             burst: burst.max(1) as f64,
-            known: Arc::new(Mutex::new(Known {
+            known: Arc::new(Mutex::new(Buckets {
                 buckets: HashMap::new(),
-                forget_at: FORGET_FROM,
+                forget_at: PRUNE_THRESHOLD,
             })),
         }
     }
@@ -51,7 +51,7 @@ impl RateLimiter {
             // Who has a socket holds on to theirs; who has all of it back is as good as new.
             let in_use = |one: &RateLimitBucket| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
             known.buckets.retain(|_, one| in_use(one));
-            known.forget_at = (2 * known.buckets.len()).max(FORGET_FROM);
+            known.forget_at = (2 * known.buckets.len()).max(PRUNE_THRESHOLD);
         }
         let bucket = || {
             RateLimitBucket(Arc::new(Mutex::new(Bucket {
@@ -136,10 +136,10 @@ mod tests {
     fn who_asks_for_nothing_is_forgotten() {
         let rates = RateLimiter::new(1, 10);
         let held = rates.of(&customer("0"));
-        for n in 1..5 * FORGET_FROM {
+        for n in 1..5 * PRUNE_THRESHOLD {
             rates.of(&customer(&n.to_string()));
         }
-        assert!(rates.known.lock().buckets.len() <= FORGET_FROM);
+        assert!(rates.known.lock().buckets.len() <= PRUNE_THRESHOLD);
         assert!(Arc::ptr_eq(&rates.of(&customer("0")).0, &held.0));
     }
 }

@@ -15,12 +15,12 @@ use rusty_s3::{Bucket, S3Action, UrlStyle};
 pub use rusty_s3::Credentials;
 
 /// How long a signed request may take to begin.
-const SIGNED_FOR: Duration = Duration::from_secs(3_600);
+const SIGNATURE_TTL: Duration = Duration::from_secs(3_600);
 /// What of a large object goes with one request; more when there would be too many of them.
 const PART_BYTES: u64 = 64 << 20;
 const PARTS_MAX: u64 = 9_000;
 /// Before a request is sent for the second time; then twice as long each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 
 /// How long a store is waited for.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +36,7 @@ pub struct S3Timeouts {
 /// The store has not done what it was asked for.
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
-struct Refusal {
+struct S3Error {
     why: String,
     /// As every such store calls it; empty when none has answered.
     code: String,
@@ -94,7 +94,7 @@ impl S3 {
         url: impl Fn() -> Url,
         body: impl Into<Bytes>,
         range: Option<String>,
-    ) -> Result<Response, Refusal> {
+    ) -> Result<Response, S3Error> {
         let body: Bytes = body.into();
         let attempt = || {
             let mut request = self.http.request(method.clone(), url()).body(body.clone());
@@ -104,14 +104,14 @@ impl S3 {
             self.send(request)
         };
         let backoff = ExponentialBuilder::new()
-            .with_min_delay(FIRST_PAUSE)
+            .with_min_delay(INITIAL_BACKOFF)
             .with_max_times(self.patience.tries.saturating_sub(1) as usize);
         attempt.retry(backoff).when(|refusal| refusal.is_transient).await
     }
 
-    async fn send(&self, request: RequestBuilder) -> Result<Response, Refusal> {
+    async fn send(&self, request: RequestBuilder) -> Result<Response, S3Error> {
         let store = self.bucket.base_url().origin().ascii_serialization();
-        let response = request.send().await.map_err(|error| Refusal {
+        let response = request.send().await.map_err(|error| S3Error {
             // The URL is signed, so it must not appear in the error.
             why: format!("{store}: {:#}", anyhow::Error::from(error.without_url())),
             code: String::new(),
@@ -122,7 +122,7 @@ impl S3 {
             return Ok(response);
         }
         let text = response.text().await.unwrap_or_default();
-        Err(Refusal {
+        Err(S3Error {
             why: format!(
                 "{store} answered {status}: {}",
                 within("Message", &text).unwrap_or(&text)
@@ -145,7 +145,7 @@ impl S3 {
                 if let Some(token) = &next {
                     list.with_continuation_token(token.as_str());
                 }
-                list.sign(SIGNED_FOR)
+                list.sign(SIGNATURE_TTL)
             };
             let answer = self.call(Method::GET, url, "", None).await?.text().await?;
             let page = ListObjectsV2::parse_response(&answer)?;
@@ -168,7 +168,11 @@ impl S3 {
     /// The store does not answer, or refuses.
     pub async fn get(&self, name: &str, bytes: Option<(u64, u64)>) -> Result<Option<Response>> {
         let name = format!("{}{name}", self.prefix);
-        let url = || self.bucket.get_object(Some(&self.credentials), &name).sign(SIGNED_FOR);
+        let url = || {
+            self.bucket
+                .get_object(Some(&self.credentials), &name)
+                .sign(SIGNATURE_TTL)
+        };
         let range = bytes.map(|(from, until)| format!("bytes={from}-{}", until - 1));
         match self.call(Method::GET, url, "", range).await {
             Ok(answer) => Ok(Some(answer)),
@@ -183,7 +187,11 @@ impl S3 {
     /// The store does not answer, or refuses: it may have the object all the same.
     pub async fn put(&self, name: &str, object: Bytes) -> Result<()> {
         let name = format!("{}{name}", self.prefix);
-        let url = || self.bucket.put_object(Some(&self.credentials), &name).sign(SIGNED_FOR);
+        let url = || {
+            self.bucket
+                .put_object(Some(&self.credentials), &name)
+                .sign(SIGNATURE_TTL)
+        };
         self.call(Method::PUT, url, object, None).await?;
         Ok(())
     }
@@ -197,7 +205,7 @@ impl S3 {
         let url = || {
             self.bucket
                 .delete_object(Some(&self.credentials), &name)
-                .sign(SIGNED_FOR)
+                .sign(SIGNATURE_TTL)
         };
         match self.call(Method::DELETE, url, "", None).await {
             Err(refusal) if refusal.code != "NoSuchKey" => Err(refusal.into()),
@@ -213,7 +221,11 @@ impl S3 {
         let (name, credentials) = (format!("{}{name}", self.prefix), Some(&self.credentials));
         let mut file = File::open(from)?;
         let part_bytes = PART_BYTES.max(file.metadata()?.len().div_ceil(PARTS_MAX));
-        let url = || self.bucket.create_multipart_upload(credentials, &name).sign(SIGNED_FOR);
+        let url = || {
+            self.bucket
+                .create_multipart_upload(credentials, &name)
+                .sign(SIGNATURE_TTL)
+        };
         let answer = self.call(Method::POST, url, "", None).await?.text().await?;
         let upload = CreateMultipartUpload::parse_response(&answer)?;
         let upload = upload.upload_id();
@@ -230,7 +242,7 @@ impl S3 {
                 let url = || {
                     self.bucket
                         .upload_part(credentials, &name, number, upload)
-                        .sign(SIGNED_FOR)
+                        .sign(SIGNATURE_TTL)
                 };
                 let answer = self.call(Method::PUT, url, part, None).await?;
                 let mark = answer
@@ -243,7 +255,7 @@ impl S3 {
                 let marks = marks.iter().map(String::as_str);
                 CompleteMultipartUpload::new(&self.bucket, credentials, &name, upload, marks)
             };
-            let url = || complete().sign(SIGNED_FOR);
+            let url = || complete().sign(SIGNATURE_TTL);
             let answer = self.call(Method::POST, url, complete().body(), None).await?;
             let answer = answer.text().await?;
             // It may begin to answer before it knows: then the error is in a body with status 200.
@@ -259,7 +271,7 @@ impl S3 {
             let url = || {
                 self.bucket
                     .abort_multipart_upload(credentials, &name, upload)
-                    .sign(SIGNED_FOR)
+                    .sign(SIGNATURE_TTL)
             };
             let _ = self.call(Method::DELETE, url, "", None).await;
         }

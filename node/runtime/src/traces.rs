@@ -32,12 +32,12 @@ use crate::config::TracingSettings;
 use crate::workers::Workers;
 
 /// Spans that wait for the collector, at most; more are let fall.
-const WAITING_MAX: usize = 8_192;
+const QUEUED_SPANS_MAX: usize = 8_192;
 /// Spans in one request, at most.
 const BATCH_MAX: usize = 512;
 /// Between two requests.
-const PAUSE: Duration = Duration::from_secs(1);
-const ANSWER: Duration = Duration::from_secs(10);
+const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 static TRACER: OnceLock<Tracer> = OnceLock::new();
 
@@ -63,7 +63,7 @@ pub fn install(settings: &TracingSettings, node: NodeId, workers: &Workers) -> R
         return Ok(());
     };
     let http = reqwest::Client::builder()
-        .timeout(ANSWER)
+        .timeout(EXPORT_TIMEOUT)
         .tls_built_in_root_certs(collector.starts_with("https://"))
         .build()?;
     let mut exporter = opentelemetry_otlp::SpanExporter::builder()
@@ -78,7 +78,7 @@ pub fn install(settings: &TracingSettings, node: NodeId, workers: &Workers) -> R
         KeyValue::new("service.instance.id", node.to_string()),
     ]);
     exporter.set_resource(&resource.build());
-    let (spans, waiting) = mpsc::channel(WAITING_MAX);
+    let (spans, waiting) = mpsc::channel(QUEUED_SPANS_MAX);
     let tracer = Tracer {
         sample_one_in: settings.sample_one_in,
         spans,
@@ -112,7 +112,7 @@ async fn export(exporter: Arc<opentelemetry_otlp::SpanExporter>, waiting: Arc<Mu
             _ => {}
         }
         if !is_full {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(EXPORT_INTERVAL).await;
         }
     }
 }

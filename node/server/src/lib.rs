@@ -93,7 +93,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     // First, because a directory of another build must stay untouched, including its permissions.
     check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
     metrics::install().context("metrics cannot be recorded")?;
-    keep_private(&config, &file);
+    restrict_permissions(&config, &file);
     let descriptors = Descriptors::raise();
     let proxies = Proxies::new(&config.node.trusted_proxies);
     let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);
@@ -112,7 +112,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     };
     let mut features = features::all(&config, lmtp)?;
     let failed = config.node.data_dir.join(STORAGE_FAILED);
-    tell_of_failure(&failed);
+    report_failure(&failed);
     let (engine, replicas, opened) = start_engine(&config).await?;
     traces::install(&config.tracing, config.node.id, engine.workers())?;
     let stop = CancellationToken::new();
@@ -160,7 +160,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
     );
     tokio::select! {
-        () = wait_for_the_end(until) => {}
+        () = wait_for_shutdown(until) => {}
         // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
         (ended, ..) = select_all(&mut servers) => bail!("a listener has stopped: {ended:?}"),
         // The log has told it as well.
@@ -194,7 +194,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
 }
 
 /// A process whose storage has failed ends before anybody asks for its metrics: the next one tells of it, so that there is an alert.
-fn tell_of_failure(note: &Path) {
+fn report_failure(note: &Path) {
     if let Ok(why) = std::fs::read_to_string(note) {
         tracing::error!(why, "storage had failed when this node stopped: is its disk sound?");
         metrics::storage_had_failed();
@@ -205,7 +205,7 @@ fn tell_of_failure(note: &Path) {
 }
 
 /// Sees to it that no other user of the machine reads what this node keeps, as far as that is ours to say.
-fn keep_private(config: &NodeConfig, file: &Path) {
+fn restrict_permissions(config: &NodeConfig, file: &Path) {
     if let Err(open) = private::close(&config.node.data_dir) {
         tracing::warn!("{open}");
     }
@@ -334,7 +334,7 @@ async fn bind(address: SocketAddr) -> Result<TcpListener> {
 }
 
 /// SIGINT, SIGTERM, or what `until` adds.
-async fn wait_for_the_end(until: Until) {
+async fn wait_for_shutdown(until: Until) {
     use tokio::signal::unix::{SignalKind, signal};
     let named = |kind: SignalKind| async move {
         match signal(kind) {

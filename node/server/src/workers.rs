@@ -27,9 +27,9 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, 
     });
     let replace_after = Duration::from_secs(config.cluster.replace_after_s);
     workers.spawn_with("placement", engine.clone(), move |engine| {
-        placement::keep(engine, replace_after)
+        placement::run(engine, replace_after)
     });
-    workers.spawn_with("rosters", engine.clone(), agent_cache::keep);
+    workers.spawn_with("rosters", engine.clone(), agent_cache::run);
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
         track_time(engine, https)
@@ -83,10 +83,10 @@ async fn track_time(engine: Engine, https: Option<Https>) {
     );
     loop {
         if let Some(ends) = engine.shards().certificate_expiry_unix() {
-            between_nodes.look(ends);
+            between_nodes.report_expiry(ends);
         }
         if let Some(https) = &https {
-            for_clients.look(https.not_after_unix());
+            for_clients.report_expiry(https.not_after_unix());
         }
         runtime::clock::agreed(engine.shards().cluster_time());
         tokio::time::sleep(CLOCK_INTERVAL).await;

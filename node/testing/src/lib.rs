@@ -148,13 +148,13 @@ impl InMemoryBackend {
     }
 
     /// All that there is, to be put back.
-    pub fn keep(&self) -> StoredState {
+    pub fn save_state(&self) -> StoredState {
         let mut bytes = Vec::new();
         self.state.read().capture().write(&mut bytes).unwrap();
         (bytes, self.rows.0.lock().clone())
     }
 
-    pub fn put_back(&self, (bytes, rows): &StoredState) {
+    pub fn restore_state(&self, (bytes, rows): &StoredState) {
         *self.state.write() = State::read(&mut &bytes[..]).unwrap();
         *self.rows.0.lock() = rows.clone();
     }

@@ -98,7 +98,9 @@ fn add_row_values(all: &mut Description) {
     }
     let keys = state.tenant(TENANT).unwrap().keys();
     let place = KeyPath::conversation(ConversationId(2));
-    let encrypted = tables::Encryptor::default().seal(TENANT, keys, place, &"text").unwrap();
+    let encrypted = tables::Encryptor::default()
+        .encrypt(TENANT, keys, place, &"text")
+        .unwrap();
     all.0.insert(format!("encrypted row = {encrypted:x}"));
     all.0.insert(format!("plain row = {:x}", tables::plain(&"text")));
 }

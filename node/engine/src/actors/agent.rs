@@ -45,7 +45,7 @@ pub struct Agent {
 
 /// State of the actor.
 #[derive(Default)]
-pub struct Connected {
+pub struct AgentState {
     nodes: BTreeMap<NodeId, u32>,
     graces: u64,
 }
@@ -74,7 +74,7 @@ impl Agent {
             .map_or(Presence::Offline, |a| a.presence.clone())
     }
 
-    fn start_grace(&self, grace: Duration, myself: &ActorRef<Posted<AgentMessage>>, state: &mut Connected) {
+    fn start_grace(&self, grace: Duration, myself: &ActorRef<Posted<AgentMessage>>, state: &mut AgentState) {
         state.graces += 1;
         let (number, mailbox) = (state.graces, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
@@ -84,7 +84,7 @@ impl Agent {
         });
     }
 
-    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Posted<AgentMessage>>, state: &mut Connected) {
+    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Posted<AgentMessage>>, state: &mut AgentState) {
         let before = state.nodes.len();
         if count == 0 {
             state.nodes.remove(&node);
@@ -102,7 +102,7 @@ impl Agent {
         }
     }
 
-    fn grace_over(&self, state: &Connected) {
+    fn grace_over(&self, state: &AgentState) {
         let is_hosted =
             (self.leader.state.read().tenant(self.tenant)).is_some_and(|tenant| tenant.is_hosted_bot(self.agent));
         match self.presence() {
@@ -124,11 +124,11 @@ impl Agent {
 
 impl Actor for Agent {
     type Msg = Posted<AgentMessage>;
-    type State = Connected;
+    type State = AgentState;
     type Arguments = ();
 
-    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Connected, ActorProcessingErr> {
-        let mut state = Connected::default();
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<AgentState, ActorProcessingErr> {
+        let mut state = AgentState::default();
         // A new leader gives every signed-in agent a fresh lease.
         self.start_grace(NEW_TERM_GRACE, &myself, &mut state);
         Ok(state)
@@ -138,7 +138,7 @@ impl Actor for Agent {
         &self,
         myself: ActorRef<Self::Msg>,
         message: Self::Msg,
-        state: &mut Connected,
+        state: &mut AgentState,
     ) -> Result<(), ActorProcessingErr> {
         fail::fail_point!("actors::agent");
         let (message, _handling) = message.open(ACTOR_TYPE);

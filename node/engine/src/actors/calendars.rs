@@ -23,7 +23,7 @@ use super::supervisor::LeaderContext;
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Looks at once and from time to time until the leadership ends.
-pub async fn keep(leader: Arc<LeaderContext>) {
+pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let due = due(&leader.state.read(), now_ms(), &current());
         for (tenant, command) in due {

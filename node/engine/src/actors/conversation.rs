@@ -133,7 +133,7 @@ impl Conversation {
         });
     }
 
-    fn customer_is_back(&self) {
+    fn customer_reconnected(&self) {
         let away = self
             .leader
             .state
@@ -251,7 +251,7 @@ impl Actor for Conversation {
             }
             ConversationMessage::CustomerCame(coming) => {
                 if coming == state.absences && state.customers() > 0 {
-                    self.customer_is_back();
+                    self.customer_reconnected();
                 }
             }
             ConversationMessage::CustomerGraceOver(absence) => {

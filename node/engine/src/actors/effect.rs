@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::mailbox::Mailbox;
-use super::supervisor::{SupervisorMessage, post_when_room};
+use super::supervisor::{SupervisorMessage, post_when_ready};
 
 /// The delays before the retries. After the last one the sink applies its own schedule, so that a conversation that keeps
 /// failing does not occupy one of the sink's concurrency slots.
@@ -100,7 +100,7 @@ impl Effects {
             work: work.boxed(),
         };
         let message = SupervisorMessage::Effect(self.tenant, conversation, effect);
-        post_when_room(&self.supervisor, message).await;
+        post_when_ready(&self.supervisor, message).await;
         result.await.unwrap_or(Err(EffectError::Unavailable))
     }
 }

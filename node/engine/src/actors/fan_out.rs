@@ -37,7 +37,7 @@ struct Row {
 }
 
 /// Pushes that gather for their nodes; sent when dropped.
-pub struct Gathering<'a> {
+pub struct PushBatch<'a> {
     fan_out: &'a FanOut,
     frames: BTreeMap<NodeId, BytesMut>,
     /// For this node itself: they need no frame.
@@ -59,8 +59,8 @@ impl FanOut {
     }
 
     /// Begins to gather.
-    pub fn gather(&self) -> Gathering<'_> {
-        Gathering {
+    pub fn gather(&self) -> PushBatch<'_> {
+        PushBatch {
             fan_out: self,
             frames: BTreeMap::new(),
             own: Vec::new(),
@@ -72,7 +72,7 @@ impl FanOut {
         self.numbered(node, |head| self.shards.send(node, PUSHES, frame(head, pushes)).is_ok());
     }
 
-    fn give_own(&self, pushes: &mut Vec<WirePush>) {
+    fn deliver_locally(&self, pushes: &mut Vec<WirePush>) {
         self.numbered(self.shards.node(), |head| {
             self.subscriptions.take(head, pushes.drain(..).map(Some));
             true
@@ -99,7 +99,7 @@ impl FanOut {
     }
 }
 
-impl Gathering<'_> {
+impl PushBatch<'_> {
     /// For each of the nodes.
     pub fn push(&mut self, nodes: impl Iterator<Item = NodeId>, push: &WirePushRef<'_>) {
         self.encoded.clear();
@@ -107,7 +107,7 @@ impl Gathering<'_> {
             if node == self.fan_out.shards.node() {
                 self.own.push(push.owned());
                 if self.own.len() >= OWN_FULL {
-                    self.fan_out.give_own(&mut self.own);
+                    self.fan_out.deliver_locally(&mut self.own);
                 }
                 continue;
             }
@@ -124,7 +124,7 @@ impl Gathering<'_> {
     }
 }
 
-impl Drop for Gathering<'_> {
+impl Drop for PushBatch<'_> {
     fn drop(&mut self) {
         for (node, frame) in std::mem::take(&mut self.frames) {
             if !frame.is_empty() {
@@ -132,7 +132,7 @@ impl Drop for Gathering<'_> {
             }
         }
         if !self.own.is_empty() {
-            self.fan_out.give_own(&mut self.own);
+            self.fan_out.deliver_locally(&mut self.own);
         }
     }
 }

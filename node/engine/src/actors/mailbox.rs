@@ -10,9 +10,9 @@ use runtime::limits::MAILBOX_MAX;
 
 /// A place in a mailbox, free again when dropped.
 #[derive(Debug)]
-struct Place(Arc<AtomicUsize>);
+struct MailboxSlot(Arc<AtomicUsize>);
 
-impl Drop for Place {
+impl Drop for MailboxSlot {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -23,7 +23,7 @@ impl Drop for Place {
 pub struct Posted<M> {
     message: M,
     posted_at: Instant,
-    _place: Place,
+    _place: MailboxSlot,
 }
 
 impl<M> Posted<M> {
@@ -94,7 +94,7 @@ impl<M: Send + 'static> Mailbox<M> {
     /// Sends a message, unless the mailbox is full.
     pub fn post(&self, message: M) -> Result<(), PostError> {
         let waiting = self.depth.fetch_add(1, Ordering::Relaxed);
-        let place = Place(self.depth.clone());
+        let place = MailboxSlot(self.depth.clone());
         if waiting >= self.limit {
             runtime::metrics::actor_mailbox_rejected(self.actor_type);
             return Err(PostError::Full);

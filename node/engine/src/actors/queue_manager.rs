@@ -66,7 +66,7 @@ pub struct QueueManager {
 }
 
 /// State of the actor.
-pub struct Deciding {
+pub struct QueueManagerState {
     decider: Decider,
     started_at_index: u64,
     in_flight: usize,
@@ -81,7 +81,7 @@ pub struct Deciding {
     reports: u32,
 }
 
-impl Drop for Deciding {
+impl Drop for QueueManagerState {
     fn drop(&mut self) {
         self.figures.abort();
         if let Some((_, wake)) = &self.wake {
@@ -98,7 +98,7 @@ impl QueueManager {
     }
 
     /// Proposes what should be proposed now, and sleeps until the next deadline.
-    fn pump(&self, myself: &ActorRef<Posted<QueueManagerMessage>>, state: &mut Deciding) {
+    fn pump(&self, myself: &ActorRef<Posted<QueueManagerMessage>>, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
         let room = DECISIONS_IN_FLIGHT.saturating_sub(state.in_flight);
         if room > 0 {
@@ -162,7 +162,7 @@ impl QueueManager {
         }
     }
 
-    fn settled(&self, id: DecisionId, settled: DecisionOutcome, state: &mut Deciding) {
+    fn settled(&self, id: DecisionId, settled: DecisionOutcome, state: &mut QueueManagerState) {
         state.in_flight = state.in_flight.saturating_sub(1);
         if settled == DecisionOutcome::Unknown {
             state.unknown.push(id);
@@ -173,7 +173,7 @@ impl QueueManager {
     }
 
     /// A read barrier tells what became of unknown decisions; its mark comes back through the feed, behind every event.
-    fn begin_barrier(&self, state: &mut Deciding) {
+    fn begin_barrier(&self, state: &mut QueueManagerState) {
         if state.barrier_runs || state.unknown.is_empty() {
             return;
         }
@@ -193,7 +193,7 @@ impl QueueManager {
         });
     }
 
-    fn events(&self, batch: &EventBatch, state: &mut Deciding) {
+    fn events(&self, batch: &EventBatch, state: &mut QueueManagerState) {
         if batch.mark == Some(self.tenant) {
             state.decider.barrier_passed();
             state.barrier_runs = false;
@@ -206,7 +206,12 @@ impl QueueManager {
         }
     }
 
-    fn sleep_until_next(&self, now_ms: u64, myself: &ActorRef<Posted<QueueManagerMessage>>, state: &mut Deciding) {
+    fn sleep_until_next(
+        &self,
+        now_ms: u64,
+        myself: &ActorRef<Posted<QueueManagerMessage>>,
+        state: &mut QueueManagerState,
+    ) {
         let next = state.decider.next_wakeup();
         if let Some((at_ms, task)) = &state.wake {
             if Some(*at_ms) == next && !task.is_finished() {
@@ -225,7 +230,7 @@ impl QueueManager {
         state.wake = Some((at_ms, task));
     }
 
-    fn report(&self, state: &mut Deciding) {
+    fn report(&self, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
         let with_kpis = state.reports.is_multiple_of(KPI_INTERVAL);
         state.reports = state.reports.wrapping_add(1);
@@ -268,10 +273,10 @@ fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitStatus> 
 
 impl Actor for QueueManager {
     type Msg = Posted<QueueManagerMessage>;
-    type State = Deciding;
+    type State = QueueManagerState;
     type Arguments = ();
 
-    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Deciding, ActorProcessingErr> {
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<QueueManagerState, ActorProcessingErr> {
         let (started_at_index, decider) = {
             // Both under the lock: every later event is still to come.
             let shared = self.leader.state.read();
@@ -286,7 +291,7 @@ impl Actor for QueueManager {
                 tokio::time::sleep(METRICS_INTERVAL).await;
             }
         });
-        let mut state = Deciding {
+        let mut state = QueueManagerState {
             decider,
             started_at_index,
             in_flight: 0,
@@ -305,7 +310,7 @@ impl Actor for QueueManager {
         &self,
         myself: ActorRef<Self::Msg>,
         message: Self::Msg,
-        state: &mut Deciding,
+        state: &mut QueueManagerState,
     ) -> Result<(), ActorProcessingErr> {
         fail::fail_point!("actors::queue_manager");
         let (message, _handling) = message.open(ACTOR_TYPE);

@@ -25,11 +25,11 @@ const STEP_MS: Millis = 3_600_000;
 const DAY_MS: Millis = 24 * STEP_MS;
 
 /// Looks at once and from time to time until the leadership ends.
-pub async fn keep(leader: Arc<LeaderContext>) {
+pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let mut due = without_keys(&leader);
         let lacks_keys = !due.is_empty();
-        match too_old(&leader) {
+        match expired(&leader) {
             Ok(old) => due.extend(old),
             Err(error) => tracing::warn!(shard = %leader.shard, %error, "it is not known yet what is kept no longer"),
         }
@@ -58,7 +58,7 @@ fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
 }
 
 /// What rules keep no longer, and is not forgotten yet.
-fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
+fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
     let (now_ms, tenants) = {
         let state = leader.state.read();
         let tenants = state.tenants().map(|(id, tenant)| (id, tenant.keys().clone()));

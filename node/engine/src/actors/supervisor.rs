@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use self::restarts::Restarts;
 use self::shard_actors::{Child, ListeningNode, ShardActors};
 use super::agent::Agent;
-use super::applied_events::{EventBatch, EventFeed, Fed};
+use super::applied_events::{EventBatch, EventFeed, FeedItem};
 use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
 use super::effect::Effect;
@@ -34,7 +34,7 @@ use super::fan_out::FanOut;
 use super::mailbox::{Mailbox, Posted};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
-use super::telemetry::{ActorMetrics, Measures};
+use super::telemetry::{ActorMetrics, EventMetrics};
 use crate::metadata::SharedMetadata;
 use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
 use crate::store::state_machine::SharedState;
@@ -54,7 +54,7 @@ pub enum SupervisorMessage {
     /// Leadership changed.
     Leadership(Leadership),
     /// Events, or a reason to start again.
-    Fed(Fed),
+    FeedItem(FeedItem),
     /// What a node listens to.
     Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
     /// Somebody types.
@@ -103,7 +103,7 @@ pub struct ShardSupervisor {
 }
 
 /// State of the actor.
-pub struct Supervising {
+pub struct SupervisorState {
     myself: Mailbox<SupervisorMessage>,
     actors: Option<ShardActors>,
     restarts: Restarts,
@@ -112,7 +112,7 @@ pub struct Supervising {
 }
 
 impl ShardSupervisor {
-    async fn leadership(&self, now: Leadership, state: &mut Supervising) {
+    async fn leadership(&self, now: Leadership, state: &mut SupervisorState) {
         let leads = state.actors.as_ref().map(|actors| actors.leader.term);
         match (now.ready, leads) {
             (true, Some(term)) if term == now.term => {}
@@ -125,7 +125,7 @@ impl ShardSupervisor {
         }
     }
 
-    async fn begin_term(&self, term: u64, state: &mut Supervising) {
+    async fn begin_term(&self, term: u64, state: &mut SupervisorState) {
         tracing::info!(shard = %self.shard, term, "leading: actors start");
         self.feed.open();
         let leader = Arc::new(LeaderContext {
@@ -152,11 +152,11 @@ impl ShardSupervisor {
                         .map(move |a| (id, a.agent))
                 })
                 .collect();
-            (tenants, signed_in, Measures::of(&shared))
+            (tenants, signed_in, EventMetrics::of(&shared))
         };
         let workers = &leader.workers;
-        workers.spawn_with("calendars", leader.clone(), crate::actors::calendars::keep);
-        workers.spawn_with("retention", leader.clone(), crate::actors::retention::keep);
+        workers.spawn_with("calendars", leader.clone(), crate::actors::calendars::run);
+        workers.spawn_with("retention", leader.clone(), crate::actors::retention::run);
         workers.spawn_with("shard_tick", state.myself.clone(), post_ticks);
         let consumer = Consumer::start(self, leader.clone(), state.myself.clone());
         state.actors = Some(ShardActors::new(leader, consumer, measures));
@@ -168,14 +168,14 @@ impl ShardSupervisor {
         }
     }
 
-    fn end_term(&self, state: &mut Supervising) {
+    fn end_term(&self, state: &mut SupervisorState) {
         let Some(actors) = state.actors.take() else { return };
         tracing::info!(shard = %self.shard, term = actors.leader.term, "no longer leading: actors stop");
         drop(actors);
         self.report(None);
     }
 
-    async fn start_queue_manager(&self, tenant: TenantId, state: &mut Supervising) {
+    async fn start_queue_manager(&self, tenant: TenantId, state: &mut SupervisorState) {
         let supervisor = state.myself.actor().get_cell();
         let Some(actors) = &mut state.actors else { return };
         match Actor::spawn_linked(None, QueueManager::new(actors.leader.clone(), tenant), (), supervisor).await {
@@ -187,13 +187,13 @@ impl ShardSupervisor {
             }
             Err(error) => {
                 tracing::error!(shard = %self.shard, %error, "a queue manager did not start");
-                self.start_again_later(&state.myself);
+                self.schedule_restart(&state.myself);
             }
         }
     }
 
     /// Starts the actor of something followed, and tells it who listens.
-    async fn start_followed(&self, tenant: TenantId, followed: Followed, state: &mut Supervising) {
+    async fn start_followed(&self, tenant: TenantId, followed: Followed, state: &mut SupervisorState) {
         let (supervisor, myself) = (state.myself.actor().get_cell(), state.myself.clone());
         let Some(actors) = &mut state.actors else { return };
         let leader = actors.leader.clone();
@@ -230,7 +230,7 @@ impl ShardSupervisor {
         };
         if let Err(error) = started {
             tracing::error!(shard = %self.shard, %error, "an actor did not start");
-            self.start_again_later(&state.myself);
+            self.schedule_restart(&state.myself);
         }
         let listeners: Vec<_> = actors
             .nodes
@@ -242,9 +242,9 @@ impl ShardSupervisor {
         }
     }
 
-    async fn fed(&self, fed: Fed, state: &mut Supervising) {
+    async fn fed(&self, fed: FeedItem, state: &mut SupervisorState) {
         match fed {
-            Fed::StartAgain => {
+            FeedItem::StartAgain => {
                 let Some(term) = state.actors.as_ref().map(|actors| actors.leader.term) else {
                     return;
                 };
@@ -252,7 +252,7 @@ impl ShardSupervisor {
                 self.end_term(state);
                 self.begin_term(term, state).await;
             }
-            Fed::Batches(batches) => {
+            FeedItem::Batches(batches) => {
                 if let Some(actors) = &state.actors {
                     actors.consumer.offer(&batches);
                     // All that there is goes out together.
@@ -268,7 +268,7 @@ impl ShardSupervisor {
         }
     }
 
-    async fn batch(&self, batch: Arc<EventBatch>, state: &mut Supervising) {
+    async fn batch(&self, batch: Arc<EventBatch>, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
         // What is said decides nothing: no queue manager is woken for that alone.
         let deciding = batch
@@ -300,11 +300,11 @@ impl ShardSupervisor {
         }
         if lost {
             // A queue manager that missed an event must not go on: it begins again from the state.
-            Box::pin(self.fed(Fed::StartAgain, state)).await;
+            Box::pin(self.fed(FeedItem::StartAgain, state)).await;
         }
     }
 
-    async fn listen(&self, node: NodeId, call: ListenCall, state: &mut Supervising) -> ListenReply {
+    async fn listen(&self, node: NodeId, call: ListenCall, state: &mut SupervisorState) -> ListenReply {
         let Some(actors) = &mut state.actors else {
             return ListenReply::NotLeader;
         };
@@ -342,7 +342,7 @@ impl ShardSupervisor {
         tenant: TenantId,
         followed: Followed,
         listeners: Listeners,
-        state: &mut Supervising,
+        state: &mut SupervisorState,
     ) {
         let Some(actors) = &mut state.actors else { return };
         let Some(listening) = actors.nodes.get_mut(&node) else {
@@ -364,7 +364,7 @@ impl ShardSupervisor {
         }
     }
 
-    fn tick(&self, state: &mut Supervising) {
+    fn tick(&self, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
         let silent: Vec<NodeId> = actors
             .nodes
@@ -381,7 +381,7 @@ impl ShardSupervisor {
     }
 
     /// What the tests check after every command, a running leader checks on a few rows now and then.
-    fn sample_invariants(&self, state: &mut Supervising) {
+    fn sample_invariants(&self, state: &mut SupervisorState) {
         let (checked, next) = invariants::check_some(&self.state.read(), state.checked_until, INVARIANT_ROWS);
         state.checked_until = next;
         if let Err(violation) = checked {
@@ -431,10 +431,10 @@ async fn post_ticks(to: Mailbox<SupervisorMessage>) {
 async fn pump_events(feed: EventFeed, to: Mailbox<SupervisorMessage>) {
     loop {
         // Waits first, so that a restart of this worker drops no events that it has taken.
-        wait_for_room(&to).await;
+        wait_for_capacity(&to).await;
         let fed = feed.take().await;
-        if to.post(SupervisorMessage::Fed(fed)).is_err() {
-            post_when_room(&to, SupervisorMessage::Fed(Fed::StartAgain)).await;
+        if to.post(SupervisorMessage::FeedItem(fed)).is_err() {
+            post_when_ready(&to, SupervisorMessage::FeedItem(FeedItem::StartAgain)).await;
         }
     }
 }
@@ -448,33 +448,33 @@ async fn pump_leadership(shards: Shards, shard: ShardId, to: Mailbox<SupervisorM
     };
     loop {
         let now = *leadership.borrow_and_update();
-        post_when_room(&to, SupervisorMessage::Leadership(now)).await;
+        post_when_ready(&to, SupervisorMessage::Leadership(now)).await;
         if leadership.changed().await.is_err() {
-            post_when_room(&to, SupervisorMessage::Leadership(Leadership::default())).await;
+            post_when_ready(&to, SupervisorMessage::Leadership(Leadership::default())).await;
             return;
         }
     }
 }
 
-async fn wait_for_room(to: &Mailbox<SupervisorMessage>) {
+async fn wait_for_capacity(to: &Mailbox<SupervisorMessage>) {
     while to.depth() >= runtime::limits::MAILBOX_MAX / 2 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 
-pub(super) async fn post_when_room(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
-    wait_for_room(to).await;
+pub(super) async fn post_when_ready(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+    wait_for_capacity(to).await;
     // To one that failed there is nothing to say: its successor begins from the state.
     let _ = to.post(message);
 }
 
 impl Actor for ShardSupervisor {
     type Msg = Posted<SupervisorMessage>;
-    type State = Supervising;
+    type State = SupervisorState;
     type Arguments = ();
 
-    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Supervising, ActorProcessingErr> {
-        Ok(Supervising {
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<SupervisorState, ActorProcessingErr> {
+        Ok(SupervisorState {
             myself: Mailbox::new(myself, ACTOR_TYPE),
             actors: None,
             restarts: Restarts::default(),
@@ -486,13 +486,13 @@ impl Actor for ShardSupervisor {
         &self,
         _: ActorRef<Self::Msg>,
         message: Self::Msg,
-        state: &mut Supervising,
+        state: &mut SupervisorState,
     ) -> Result<(), ActorProcessingErr> {
         fail::fail_point!("actors::supervisor");
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             SupervisorMessage::Leadership(now) => self.leadership(now, state).await,
-            SupervisorMessage::Fed(fed) => self.fed(fed, state).await,
+            SupervisorMessage::FeedItem(fed) => self.fed(fed, state).await,
             SupervisorMessage::Listen(node, call, reply) => {
                 let answer = self.listen(node, call, state).await;
                 // A node that stopped waiting asks again.
@@ -523,14 +523,14 @@ impl Actor for ShardSupervisor {
             }
             SupervisorMessage::ConversationIdle(tenant, id) => {
                 if let Some(actors) = &mut state.actors
-                    && !actors.listened_to(tenant, Followed::Conversation(id))
+                    && !actors.followed_by_nodes(tenant, Followed::Conversation(id))
                 {
                     actors.remove_actor(tenant, Followed::Conversation(id));
                 }
             }
             SupervisorMessage::AgentIdle(tenant, id) => {
                 if let Some(actors) = &mut state.actors
-                    && !actors.listened_to(tenant, Followed::Agent(id))
+                    && !actors.followed_by_nodes(tenant, Followed::Agent(id))
                 {
                     actors.remove_actor(tenant, Followed::Agent(id));
                 }
@@ -553,7 +553,7 @@ impl Actor for ShardSupervisor {
         &self,
         _: ActorRef<Self::Msg>,
         event: SupervisionEvent,
-        state: &mut Supervising,
+        state: &mut SupervisorState,
     ) -> Result<(), ActorProcessingErr> {
         match event {
             SupervisionEvent::ActorFailed(cell, error) => self.child_failed(&cell, &error, state).await,

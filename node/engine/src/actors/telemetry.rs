@@ -19,12 +19,12 @@ use crate::reports::LiveReport;
 
 /// Names for labels, and targets, of the queues of a shard.
 #[derive(Default)]
-pub struct Measures {
+pub struct EventMetrics {
     tenants: HashMap<TenantId, String>,
     queues: HashMap<(TenantId, QueueId), Arc<QueueSettings>>,
 }
 
-impl Measures {
+impl EventMetrics {
     /// Learns the names that a state has now.
     pub fn of(state: &State) -> Self {
         let mut measures = Self::default();

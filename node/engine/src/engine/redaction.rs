@@ -1,7 +1,7 @@
 //! What a tenant has hidden of what people write, before it is a command of the log ([`Redactor`]). Every way in leads through here.
 //!
 //! No other node is asked for a message. One that has a replica of the tenant sees there whether the masks are still those that it knows;
-//! another reads them again after [`KEPT`]. Who changes them is answered when every node that can be reached has them.
+//! another reads them again after [`CACHE_TTL`]. Who changes them is answered when every node that can be reached has them.
 //!
 //! Who repeats a command under its key after the masks have changed may be told `key_reused`: it says something else by then. Nothing is done
 //! twice.
@@ -29,20 +29,20 @@ use crate::rpc::REDACTION_RULES;
 use crate::service::commands::resources_of;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
-const KEPT: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// For a node to read them when they were changed.
-const TELLING: Duration = Duration::from_secs(2);
+const BROADCAST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many there are, and the version of the newest: after each change it is another.
-type Mark = (usize, u64);
+type RulesVersion = (usize, u64);
 
 /// Those that this node has read, also of tenants who have none.
 #[derive(Default)]
 pub(super) struct RedactionCache(RwLock<HashMap<TenantId, Known>>);
 
 struct Known {
-    masks: Arc<Redactor>,
-    mark: Mark,
+    redaction_rules: Arc<Redactor>,
+    mark: RulesVersion,
     asked: Instant,
     /// The version of all resources at which this node's replica last had that mark.
     held_at: AtomicU64,
@@ -62,7 +62,7 @@ impl Known {
     }
 }
 
-fn mark(versions: impl Iterator<Item = u64>) -> Mark {
+fn mark(versions: impl Iterator<Item = u64>) -> RulesVersion {
     versions.fold((0, 0), |(count, newest), version| (count + 1, newest.max(version)))
 }
 
@@ -126,7 +126,7 @@ fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
 }
 
 /// Whether it changes masks.
-pub(super) fn are_set(command: &Command) -> bool {
+pub(super) fn changes_rules(command: &Command) -> bool {
     let Command::ChangeResources { changes, .. } = command else {
         return false;
     };
@@ -135,7 +135,7 @@ pub(super) fn are_set(command: &Command) -> bool {
 
 impl Engine {
     /// Hides what the tenant wants hidden.
-    pub(super) async fn mask(
+    pub(super) async fn redact(
         &self,
         tenant: TenantId,
         shard: ShardId,
@@ -143,11 +143,11 @@ impl Engine {
     ) -> Result<(), EngineError> {
         let written = written(command);
         if !written.is_empty() {
-            let masks = match self.cached_redaction_rules(tenant, shard) {
-                Some(masks) => masks,
+            let redaction_rules = match self.cached_redaction_rules(tenant, shard) {
+                Some(redaction_rules) => redaction_rules,
                 None => Box::pin(self.load_redaction_rules(tenant)).await?,
             };
-            written.into_iter().for_each(|text| masks.hide(text));
+            written.into_iter().for_each(|text| redaction_rules.hide(text));
         }
         Ok(())
     }
@@ -156,13 +156,13 @@ impl Engine {
         let state = self.inner.replicas.state(shard);
         let state = state.filter(|_| self.inner.shards.is_here(shard));
         let state = state.as_ref().map(|state| state.read());
-        let all = self.inner.masks.0.read();
+        let all = self.inner.redaction_rules.0.read();
         let known = all.get(&tenant)?;
         let holds = match state.as_ref().and_then(|state| state.tenant(tenant)) {
             Some(here) => known.holds_in(here),
-            None => known.asked.elapsed() < KEPT,
+            None => known.asked.elapsed() < CACHE_TTL,
         };
-        holds.then(|| known.masks.clone())
+        holds.then(|| known.redaction_rules.clone())
     }
 
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
@@ -171,28 +171,28 @@ impl Engine {
         let resources = resources_of(self, tenant, RedactionRule::KIND).await?;
         let mark = mark(resources.iter().map(|resource| resource.version));
         let said = resources.iter().filter_map(|resource| resource.body.as_deref());
-        let masks: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
-        let masks = Arc::new(masks.map_err(|error| EngineError::Internal(error.to_string()))?);
-        let mut known = self.inner.masks.0.write();
+        let redaction_rules: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
+        let redaction_rules = Arc::new(redaction_rules.map_err(|error| EngineError::Internal(error.to_string()))?);
+        let mut known = self.inner.redaction_rules.0.write();
         if known.get(&tenant).is_none_or(|known| known.asked <= asked) {
-            let masks = masks.clone();
+            let redaction_rules = redaction_rules.clone();
             let held_at = u64::MAX.into();
             known.insert(
                 tenant,
                 Known {
-                    masks,
+                    redaction_rules,
                     mark,
                     asked,
                     held_at,
                 },
             );
         }
-        Ok(masks)
+        Ok(redaction_rules)
     }
 
     /// They have changed.
     pub(super) async fn refresh_redaction_rules(&self, tenant: TenantId) {
-        self.inner.masks.0.write().remove(&tenant);
+        self.inner.redaction_rules.0.write().remove(&tenant);
         if let Err(error) = self.load_redaction_rules(tenant).await {
             tracing::debug!(%tenant, %error, "its masks are read with the next message");
         }
@@ -204,7 +204,7 @@ impl Engine {
             let told = self
                 .inner
                 .shards
-                .call(node, REDACTION_RULES, codec::encode(&tenant), TELLING);
+                .call(node, REDACTION_RULES, codec::encode(&tenant), BROADCAST_TIMEOUT);
             if let Err(error) = told.await {
                 tracing::warn!(%tenant, %node, %error, "this node has the new masks when it has caught up");
             }

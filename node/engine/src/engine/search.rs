@@ -91,7 +91,7 @@ impl SearchScope {
 pub(crate) struct Search<'a> {
     pub state: &'a SharedState,
     pub rows: &'a dyn RowStore,
-    pub opener: &'a Decryptor,
+    pub decryptor: &'a Decryptor,
     pub shard: ShardId,
     pub tenant: TenantId,
 }
@@ -108,7 +108,9 @@ impl Search<'_> {
         while before > oldest {
             let (from, views) = self.span(before, &mut span_ms)?;
             for (id, view) in views.into_iter().rev() {
-                result.found.extend(self.look(view, &words, question.reach.as_ref())?);
+                result
+                    .found
+                    .extend(self.find_match(view, &words, question.reach.as_ref())?);
                 if is_full(&result.found, question.limit) || Instant::now() > until {
                     result.before = Some(id).filter(|id| *id > oldest);
                     return Ok(result);
@@ -161,7 +163,10 @@ impl Search<'_> {
             let mut views = BTreeMap::new();
             for (key, row) in &closed {
                 let id = id_of(key);
-                let view = self.opener.open_of::<ConversationView>(id, row).map_err(internal)?;
+                let view = self
+                    .decryptor
+                    .decrypt_for::<ConversationView>(id, row)
+                    .map_err(internal)?;
                 views.extend(view.map(|view| (id, view)));
             }
             // Of what is open, the state has the last word.
@@ -181,7 +186,7 @@ impl Search<'_> {
     }
 
     /// Whether all words are in a conversation, and where.
-    fn look(
+    fn find_match(
         &self,
         view: ConversationView,
         words: &[String],
@@ -221,7 +226,11 @@ impl Search<'_> {
             let rows = rows.map_err(internal)?;
             let mut page = Vec::new();
             for (_, row) in &rows {
-                page.extend(self.opener.open_of::<Entry>(view.conversation, row).map_err(internal)?);
+                page.extend(
+                    self.decryptor
+                        .decrypt_for::<Entry>(view.conversation, row)
+                        .map_err(internal)?,
+                );
             }
             had = had_last(&page).or(had);
             for entry in &page {

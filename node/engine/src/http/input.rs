@@ -198,7 +198,7 @@ impl FromIterator<Fault> for Problem {
 
 /// serde's errors are texts; their beginnings are fixed by `serde::de::Error`. A test holds each of them.
 fn code_of(text: &str) -> &'static str {
-    const BEGINNINGS: [(&str, &str); 7] = [
+    const SERDE_ERROR_PREFIXES: [(&str, &str); 7] = [
         ("unknown field", "unknown_field"),
         ("missing field", "missing_field"),
         ("duplicate field", "duplicate_field"),
@@ -207,7 +207,7 @@ fn code_of(text: &str) -> &'static str {
         ("unknown variant", "unknown_value"),
         ("invalid value", "invalid_value"),
     ];
-    for (beginning, code) in BEGINNINGS {
+    for (beginning, code) in SERDE_ERROR_PREFIXES {
         if text.starts_with(beginning) {
             return code;
         }

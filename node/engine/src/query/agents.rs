@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::page::{Paged, attribute_bytes, page_of};
 use super::replica::{Replica, internal};
-use crate::store::tables::{PRESENCES, open_plain, presence_key};
+use crate::store::tables::{PRESENCES, presence_key, read_plain};
 
 /// An agent's settings, presence and load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,6 +201,6 @@ impl PresenceChanges {
         let [from, until] =
             [self.from_ms, self.until_ms].map(|at_ms| presence_key(replica.tenant, at_ms, AgentId(0), 0));
         let found = replica.scan(PRESENCES, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
-        found.iter().map(|(_, row)| open_plain(row).map_err(internal)).collect()
+        found.iter().map(|(_, row)| read_plain(row).map_err(internal)).collect()
     }
 }

@@ -98,7 +98,12 @@ impl ClosedConversations {
             let found = replica.scan(CLOSED, &from, &until, limit)?;
             for (key, row) in &found {
                 let id = ConversationId(key.last_chunk().copied().map_or(0, u128::from_be_bytes));
-                views.extend(replica.opener.open_of::<ConversationView>(id, row).map_err(internal)?);
+                views.extend(
+                    replica
+                        .decryptor
+                        .decrypt_for::<ConversationView>(id, row)
+                        .map_err(internal)?,
+                );
             }
             match found.last().filter(|_| found.len() == limit && views.len() < limit) {
                 // Erased conversations leave gaps, so the page is not full yet.
@@ -138,7 +143,7 @@ impl Entries {
         let found = replica.scan(ENTRIES, &from, &until, self.limit.clamp(1, ENTRIES_PAGE_MAX))?;
         let entries = found
             .iter()
-            .filter_map(|(_, row)| replica.opener.open_of(conversation, row).transpose());
+            .filter_map(|(_, row)| replica.decryptor.decrypt_for(conversation, row).transpose());
         page_read(entries, self.limit).map_err(internal)
     }
 }
@@ -150,6 +155,6 @@ pub struct ConversationKey(pub ConversationId);
 
 impl ConversationKey {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<Seed>, EngineError> {
-        Ok(replica.opener.keys().key(KeyPath::conversation(self.0)))
+        Ok(replica.decryptor.keys().key(KeyPath::conversation(self.0)))
     }
 }

@@ -49,7 +49,7 @@ impl FilePart {
 /// Reads and decrypts a row. Returns `None` if the row is missing or erased.
 fn decrypted<T: DeserializeOwned>(replica: &Replica<'_>, table: u8, key: &[u8]) -> Result<Option<T>, EngineError> {
     match replica.get(table, key)? {
-        Some(row) => replica.opener.open(&row).map_err(internal),
+        Some(row) => replica.decryptor.open(&row).map_err(internal),
         None => Ok(None),
     }
 }

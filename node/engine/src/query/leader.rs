@@ -38,7 +38,7 @@ impl Leader<'_> {
         read(&replica)
     }
 
-    async fn ask_manager<T>(
+    async fn query_queue_manager<T>(
         &self,
         ask: impl FnOnce(oneshot::Sender<T>) -> QueueManagerMessage,
     ) -> Result<T, EngineError> {
@@ -79,7 +79,7 @@ impl Explain {
     pub(super) async fn execute(self, leader: &Leader<'_>) -> Result<RoutingExplanation, EngineError> {
         let Self { conversation, agent } = self;
         let ask = |reply| QueueManagerMessage::Why(conversation, agent, reply);
-        let waiting = leader.ask_manager(ask).await?;
+        let waiting = leader.query_queue_manager(ask).await?;
         leader.read(|replica| {
             let view = replica.conversation(conversation)?;
             let view = view.ok_or(EngineError::Rejected(Rejection::UnknownConversation(conversation)))?;
@@ -118,7 +118,7 @@ impl From<WaitStatus> for Waiting {
 impl QueuePosition {
     pub(super) async fn execute(self, leader: &Leader<'_>) -> Result<Option<WaitStatus>, EngineError> {
         let ask = |reply| QueueManagerMessage::Waiting(self.conversation, reply);
-        leader.ask_manager(ask).await
+        leader.query_queue_manager(ask).await
     }
 }
 
@@ -159,7 +159,7 @@ impl Availability {
         let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
             Some(queue) => {
                 let ask = |reply| QueueManagerMessage::Newcomer(queue, Some((channel, classification)), reply);
-                leader.ask_manager(ask).await?
+                leader.query_queue_manager(ask).await?
             }
             None => (false, None),
         };
@@ -205,7 +205,7 @@ impl QueueCapacity {
             return Ok(None);
         };
         let ask = |reply| QueueManagerMessage::Room(queue, reply);
-        let free = leader.ask_manager(ask).await?;
+        let free = leader.query_queue_manager(ask).await?;
         Ok(Some(SpareCapacity { free, ..capacity }))
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::page::{Paged, page_read};
 use super::replica::{Replica, internal};
-use crate::store::tables::{AUDIT, ENTRIES, FEED, entry_key, feed_key, open_plain};
+use crate::store::tables::{AUDIT, ENTRIES, FEED, entry_key, feed_key, read_plain};
 
 /// Returns a page of the event feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl Feed {
 
 /// Decodes a feed row and adds the personal data, which is stored elsewhere so that it can be erased.
 fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedRecord, EngineError> {
-    let (at_ms, mut item, contact): (Millis, FeedItem, Option<CustomerNumber>) = open_plain(row).map_err(internal)?;
+    let (at_ms, mut item, contact): (Millis, FeedItem, Option<CustomerNumber>) = read_plain(row).map_err(internal)?;
     let mut entry = None;
     match &mut item {
         FeedItem::Entry { conversation, seq } => {
@@ -111,6 +111,6 @@ impl AuditLog {
         let from = feed_key(replica.tenant, self.after.saturating_add(1).max(first));
         let until = feed_key(replica.tenant, last.saturating_add(1));
         let found = replica.scan(AUDIT, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
-        page_read(found.iter().map(|(_, row)| open_plain(row)), self.limit).map_err(internal)
+        page_read(found.iter().map(|(_, row)| read_plain(row)), self.limit).map_err(internal)
     }
 }

@@ -20,7 +20,7 @@ use crate::store::tables::{CLOSED, Decryptor, conversation_key};
 pub struct Replica<'a> {
     pub(super) state: &'a SharedState,
     pub(super) rows: &'a dyn RowStore,
-    pub(super) opener: Decryptor,
+    pub(super) decryptor: Decryptor,
     pub(super) shard: ShardId,
     pub(super) tenant: TenantId,
 }
@@ -40,7 +40,7 @@ impl<'a> Replica<'a> {
         Ok(Self {
             state,
             rows,
-            opener: Decryptor::new(keys.ok_or(EngineError::UnknownTenant)?),
+            decryptor: Decryptor::new(keys.ok_or(EngineError::UnknownTenant)?),
             shard,
             tenant,
         })
@@ -84,7 +84,7 @@ impl<'a> Replica<'a> {
         key: &[u8],
     ) -> Result<Option<T>, EngineError> {
         match self.get(table, key)? {
-            Some(row) => self.opener.open_of(conversation, &row).map_err(internal),
+            Some(row) => self.decryptor.decrypt_for(conversation, &row).map_err(internal),
             None => Ok(None),
         }
     }
@@ -100,7 +100,7 @@ impl<'a> Replica<'a> {
     pub(super) fn contacts(&self) -> CustomerRows<'_> {
         CustomerRows {
             rows: self.rows,
-            opener: &self.opener,
+            decryptor: &self.decryptor,
             shard: self.shard,
             tenant: self.tenant,
         }

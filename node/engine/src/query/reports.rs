@@ -57,7 +57,7 @@ pub struct Feedback {
 impl Feedback {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<FeedbackPage, EngineError> {
         feedback::page(
-            (replica.rows, &replica.opener),
+            (replica.rows, &replica.decryptor),
             (replica.shard, replica.tenant),
             (self.from, self.until),
             |id| replica.conversation(id),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::page::page_read;
 use super::replica::{Replica, internal};
-use crate::store::tables::{RESOURCES, open_plain, resource_key};
+use crate::store::tables::{RESOURCES, read_plain, resource_key};
 
 /// Returns one version of a resource.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl ResourceVersions {
         let key = |version| resource_key(replica.tenant, &self.id, version);
         let (from, until) = (key(self.after.saturating_add(1)), key(u64::MAX));
         let found = replica.scan(RESOURCES, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
-        page_read(found.iter().map(|(_, row)| open_plain(row)), self.limit).map_err(internal)
+        page_read(found.iter().map(|(_, row)| read_plain(row)), self.limit).map_err(internal)
     }
 }
 
@@ -95,6 +95,6 @@ impl Replica<'_> {
 
     fn resource(&self, id: &ResourceId, version: u64) -> Result<Option<ResourceVersion>, EngineError> {
         let row = self.get(RESOURCES, &resource_key(self.tenant, id, version))?;
-        row.map(|row| open_plain(&row)).transpose().map_err(internal)
+        row.map(|row| read_plain(&row)).transpose().map_err(internal)
     }
 }

@@ -30,7 +30,7 @@ impl Search {
         let search = search::Search {
             state: replica.state,
             rows: replica.rows,
-            opener: &replica.opener,
+            decryptor: &replica.decryptor,
             shard: replica.shard,
             tenant: replica.tenant,
         };

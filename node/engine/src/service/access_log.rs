@@ -40,7 +40,7 @@ impl AccessLogDedup {
     }
 
     /// Remembers that the view is in the audit log.
-    pub fn noted(&self, look: ConversationAccess) {
+    pub fn insert(&self, look: ConversationAccess) {
         self.0.insert(look, ());
     }
 }
@@ -63,7 +63,7 @@ mod tests {
     fn a_view_is_remembered_for_its_conversation_only() {
         let views = AccessLogDedup::default();
         assert!(!views.has(&view(1)));
-        views.noted(view(1));
+        views.insert(view(1));
         assert!(views.has(&view(1)) && !views.has(&view(2)));
     }
 
@@ -71,7 +71,7 @@ mod tests {
     fn a_view_expires() {
         let ttl = Duration::from_millis(20);
         let (views, noted) = (AccessLogDedup::new(ttl), Instant::now());
-        views.noted(view(1));
+        views.insert(view(1));
         while views.has(&view(1)) {
             assert!(noted.elapsed() < Duration::from_secs(30), "the view did not expire");
             std::thread::yield_now();

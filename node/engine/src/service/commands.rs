@@ -212,7 +212,9 @@ pub async fn authorize_read(
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
     let view = match view(core, identity, conversation, Action::Read).await {
-        Err(problem) if problem.status == 404 => earlier(core, identity, conversation).await?.ok_or(problem)?,
+        Err(problem) if problem.status == 404 => {
+            is_related_history(core, identity, conversation).await?.ok_or(problem)?
+        }
         seen => seen?,
     };
     audit_view(core, identity, &view).await?;
@@ -246,13 +248,13 @@ pub async fn audit_view(
     }
     note(core, identity, Command::RecordView { conversation, by }).await?;
     if let Some(access_log_dedup) = access_log_dedup {
-        access_log_dedup.noted(look);
+        access_log_dedup.insert(look);
     }
     Ok(())
 }
 
 /// What is closed, and was an agent's last or was begun by a customer whom they serve now: so that nobody has to say anything twice.
-async fn earlier(
+async fn is_related_history(
     core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
@@ -264,13 +266,13 @@ async fn earlier(
     let Some(reach) = search_scope(core, identity).await? else {
         return Ok(None);
     };
-    let is_theirs =
-        reach.customers.contains(&view.customer) || was_last(core, identity.tenant, &view, reach.agent).await?;
+    let is_theirs = reach.customers.contains(&view.customer)
+        || was_last_assignee(core, identity.tenant, &view, reach.agent).await?;
     Ok(Some(view).filter(|_| is_theirs))
 }
 
 /// Whether a closed conversation was an agent's when it ended.
-async fn was_last(
+async fn was_last_assignee(
     core: &dyn CommandExecutor,
     tenant: TenantId,
     view: &ConversationView,
@@ -384,11 +386,11 @@ fn of_agent(identity: &Identity, frame: ClientFrame) -> Result<Command, Problem>
             agent,
             presence: presence.into(),
         }),
-        _ => Err(no_command()),
+        _ => Err(not_a_command()),
     }
 }
 
-fn no_command() -> Problem {
+fn not_a_command() -> Problem {
     Problem::bad_request("invalid_frame", "this is not a command")
 }
 
@@ -398,7 +400,7 @@ async fn on_conversation(
     conversation: ConversationId,
     CommandRequest { frame, known, .. }: CommandRequest,
 ) -> Result<Command, Problem> {
-    let (action, given) = needs(&frame);
+    let (action, given) = required_action(&frame);
     permit(identity, action)?;
     // Fenced by agent and epoch, or by the agent's own part: the state checks.
     let fenced = (given.is_some() || by_own_name(&frame)) && identity.agent().is_some();
@@ -429,7 +431,7 @@ async fn on_conversation(
 }
 
 /// What a frame does, and the epoch that it names.
-fn needs(frame: &ClientFrame) -> (Action, Option<Epoch>) {
+fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     match frame {
         ClientFrame::Message { epoch, .. } => (Action::PostMessage, *epoch),
         ClientFrame::Note { .. } => (Action::PostNote, None),

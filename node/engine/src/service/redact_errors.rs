@@ -33,7 +33,7 @@ where
     let output = ask(query::Conversation(conversation).into()).await;
     let hears = match output.and_then(query::Conversation::unwrap_output) {
         Ok(Some(view)) if identity.may_see(&view) => Ok(true),
-        Ok(Some(_)) => was_told(*agent, conversation, ask).await,
+        Ok(Some(_)) => was_notified(*agent, conversation, ask).await,
         Ok(None) => Ok(false),
         Err(error) => Err(error),
     };
@@ -45,7 +45,7 @@ where
 }
 
 /// Whether the agent's own stream tells of the conversation, as far back as it is kept.
-async fn was_told<F>(
+async fn was_notified<F>(
     agent: AgentId,
     conversation: ConversationId,
     ask: impl Fn(AnyQuery) -> F,

@@ -17,12 +17,12 @@ use serde::de::DeserializeOwned;
 
 const JSON_COMMAND_SCHEMA: u16 = 3;
 /// Of deflate, 0–10: half a megabyte of queues in some milliseconds, and most of what more would save.
-const EFFORT: u8 = 6;
+const COMPRESSION_LEVEL: u8 = 6;
 /// Most commands are shorter. To find a command's size costs half as much as to write it.
 const COMMAND_USUAL_BYTES: usize = 512;
 
 /// What stands for a command that is encoded as JSON.
-type Sealed = (u16, TenantId, Option<IdempotencyKey>, Bytes);
+type PackedCommand = (u16, TenantId, Option<IdempotencyKey>, Bytes);
 
 /// Encodes a command for the log.
 ///
@@ -40,7 +40,7 @@ pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -
         codec::encode_into(&mut bytes, &envelope);
         return Ok(bytes.into());
     }
-    let sealed: Sealed = (
+    let sealed: PackedCommand = (
         JSON_COMMAND_SCHEMA,
         tenant,
         key,
@@ -58,7 +58,7 @@ pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
     let json = json_encoding::write(value).unwrap_or_default();
     match json.len() > most {
         true => Err(json.len()),
-        false => Ok(miniz_oxide::deflate::compress_to_vec(&json, EFFORT).into()),
+        false => Ok(miniz_oxide::deflate::compress_to_vec(&json, COMPRESSION_LEVEL).into()),
     }
 }
 
@@ -94,7 +94,7 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
 }
 
 fn decode_json(bytes: &[u8]) -> Result<Envelope, CodecError> {
-    let (_, tenant, key, packed): Sealed = codec::decode(bytes, COMMAND_MAX_BYTES)?;
+    let (_, tenant, key, packed): PackedCommand = codec::decode(bytes, COMMAND_MAX_BYTES)?;
     let command = json_encoding::read(&inflate(&packed, JSON_COMMAND_MAX_BYTES)?).map_err(malformed_json)?;
     Ok(Envelope {
         schema: COMMAND_SCHEMA,
@@ -157,9 +157,9 @@ mod tests {
     fn json_that_unpacks_to_too_much_is_refused() {
         let deflated = Bytes::from(miniz_oxide::deflate::compress_to_vec(
             &vec![b' '; JSON_COMMAND_MAX_BYTES + 1],
-            EFFORT,
+            COMPRESSION_LEVEL,
         ));
-        let sealed: Sealed = (JSON_COMMAND_SCHEMA, TenantId(1), None, deflated);
+        let sealed: PackedCommand = (JSON_COMMAND_SCHEMA, TenantId(1), None, deflated);
         assert!(decode(&codec::encode(&sealed)).is_err());
     }
 }

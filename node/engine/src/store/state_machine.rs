@@ -41,18 +41,18 @@ pub struct ShardStateMachine {
     state: SharedState,
     feed: EventFeed,
     rights: RightsVersion,
-    sealer: Encryptor,
+    encryptor: Encryptor,
 }
 
 impl ShardStateMachine {
     /// A host whose readers share `state` and whose events go to `feed`; `rights` grow with each change of an agent.
     pub fn new(state: SharedState, feed: EventFeed, rights: RightsVersion) -> Self {
-        let sealer = Encryptor::default();
+        let encryptor = Encryptor::default();
         Self {
             state,
             feed,
             rights,
-            sealer,
+            encryptor,
         }
     }
 }
@@ -82,7 +82,7 @@ impl StateMachine for ShardStateMachine {
                 runtime::metrics::tenant_commands(tenant.name(), count);
             }
         }
-        let rows = rows(&events, batch.index, &state, &mut self.sealer);
+        let rows = rows(&events, batch.index, &state, &mut self.encryptor);
         // Under the lock: who reads the state at an index finds every later event still to come.
         self.feed.publish(batch.index, events);
         drop(state);
@@ -108,7 +108,7 @@ impl StateMachine for ShardStateMachine {
 
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
         *self.state.write() = State::read(from)?;
-        self.sealer.keys_changed();
+        self.encryptor.keys_changed();
         self.rights.grow();
         Ok(())
     }
@@ -119,15 +119,15 @@ impl StateMachine for ShardStateMachine {
 }
 
 /// All rows that the events of an index leave behind. The state has applied it.
-pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Encryptor) -> Vec<Row> {
+pub fn rows(events: &[TenantEvent], index: u64, state: &State, encryptor: &mut Encryptor) -> Vec<Row> {
     if events.iter().any(|told| told.event == Event::KeysChanged) {
-        sealer.keys_changed();
+        encryptor.keys_changed();
     }
-    let mut writing = Writing {
+    let mut writing = RowWriter {
         // A message has two: itself, and its item of the feed.
         rows: Vec::with_capacity(2 * events.len()),
         state,
-        sealer,
+        encryptor,
     };
     writing.events(events, index);
     writing.customers(events, index);
@@ -136,20 +136,20 @@ pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Encr
     writing.rows
 }
 
-struct Writing<'a> {
+struct RowWriter<'a> {
     rows: Vec<Row>,
     state: &'a State,
-    sealer: &'a mut Encryptor,
+    encryptor: &'a mut Encryptor,
 }
 
-impl Writing<'_> {
+impl RowWriter<'_> {
     fn put(&mut self, table: u8, key: Vec<u8>, value: Option<Bytes>) {
         self.rows.push(Row { table, key, value });
     }
 
-    fn seal<T: Serialize>(&mut self, tenant: TenantId, place: KeyPath, value: &T) -> Option<Bytes> {
+    fn encrypt<T: Serialize>(&mut self, tenant: TenantId, place: KeyPath, value: &T) -> Option<Bytes> {
         let keys = self.state.tenant(tenant)?.keys();
-        self.sealer.seal(tenant, keys, place, value)
+        self.encryptor.encrypt(tenant, keys, place, value)
     }
 
     /// Entries, the last view of what is closed, and whatever else is read later.
@@ -159,7 +159,7 @@ impl Writing<'_> {
             let tenant = *tenant;
             match event {
                 Event::Entry(entry) => {
-                    let sealed = self.seal(tenant, KeyPath::conversation(entry.conversation), entry);
+                    let sealed = self.encrypt(tenant, KeyPath::conversation(entry.conversation), entry);
                     // No row of a run can be removed.
                     if sealed.is_some() {
                         self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
@@ -193,11 +193,11 @@ impl Writing<'_> {
                     offset,
                     content,
                 } => {
-                    let sealed = self.seal(tenant, KeyPath::conversation(*conversation), content);
+                    let sealed = self.encrypt(tenant, KeyPath::conversation(*conversation), content);
                     self.put(FILE_PARTS, part_key(tenant, *file, *offset), sealed);
                 }
                 Event::File(head) => {
-                    let sealed = self.seal(tenant, KeyPath::conversation(head.conversation), head);
+                    let sealed = self.encrypt(tenant, KeyPath::conversation(head.conversation), head);
                     self.put(FILES, file_key(tenant, head.file), sealed);
                 }
                 Event::FileRemoved { file, bytes } => {
@@ -217,14 +217,14 @@ impl Writing<'_> {
 
     fn closed(&mut self, tenant: TenantId, view: &ConversationView) {
         let place = KeyPath::conversation(view.conversation);
-        let mut sealed = self.seal(tenant, place, view);
+        let mut sealed = self.encrypt(tenant, place, view);
         if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
             // Whom it could go to is the one long thing that matters no more.
             let short = ConversationView {
                 selectors: Vec::new(),
                 ..view.clone()
             };
-            sealed = self.seal(tenant, place, &short);
+            sealed = self.encrypt(tenant, place, &short);
         }
         self.put(CLOSED, conversation_key(tenant, view.conversation), sealed);
     }
@@ -241,7 +241,7 @@ impl Writing<'_> {
                     customer, conversation, ..
                 } => {
                     let number = number(customer);
-                    let sealed = self.seal(tenant, KeyPath::customer(number), customer);
+                    let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
                 Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => {
@@ -252,11 +252,11 @@ impl Writing<'_> {
                     };
                     for customer in [&fact.customer].into_iter().chain(other) {
                         let number = number(customer);
-                        let sealed = self.seal(tenant, KeyPath::customer(number), fact);
+                        let sealed = self.encrypt(tenant, KeyPath::customer(number), fact);
                         self.put(CUSTOMERS, fact_key(tenant, number, index, place), sealed);
                     }
                     if let ContactUpdate::Address { channel, address, .. } = &fact.known {
-                        let sealed = self.seal(tenant, KeyPath::customer(number(&fact.customer)), fact);
+                        let sealed = self.encrypt(tenant, KeyPath::customer(number(&fact.customer)), fact);
                         self.put(ADDRESSES, address_key(tenant, channel, address, index, place), sealed);
                     }
                 }
@@ -316,7 +316,7 @@ impl Writing<'_> {
                 }
                 _ => continue,
             };
-            let sealed = self.seal(*tenant, KeyPath::conversation(feedback.conversation), &feedback);
+            let sealed = self.encrypt(*tenant, KeyPath::conversation(feedback.conversation), &feedback);
             self.put(FEEDBACK, feedback_key(*tenant, (feedback.conversation, number)), sealed);
         }
     }

@@ -178,10 +178,10 @@ pub fn entry_key(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Ve
 /// What a plain row begins with.
 const PLAIN: [u8; 6] = [0, 2, 0, 0, 0, 0];
 /// What a sealed one begins with.
-const SEALED: [u8; 2] = [0, 3];
-const SEALED_HEAD_BYTES: usize = 18;
+const ENCRYPTED: [u8; 2] = [0, 3];
+const ENCRYPTED_HEADER_BYTES: usize = 18;
 /// Most sealed rows are shorter.
-const SEALED_USUAL_BYTES: usize = 512;
+const ENCRYPTED_TYPICAL_BYTES: usize = 512;
 /// So much longer is what is sealed.
 pub const TAG_BYTES: usize = 16;
 
@@ -196,7 +196,7 @@ impl Cipher {
     }
 
     /// Seals what is behind `head`; `about` has to be the same to open it.
-    pub fn seal(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
+    pub fn encrypt(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
         let sealed = self
             .0
             .encrypt_in_place_detached(&Nonce::default(), about, &mut bytes[head..]);
@@ -205,7 +205,7 @@ impl Cipher {
         bytes.into()
     }
 
-    /// Opens what [`Self::seal`] has made.
+    /// Opens what [`Self::encrypt`] has made.
     ///
     /// # Errors
     /// `InvalidData`: it is not that.
@@ -231,7 +231,7 @@ impl Encryptor {
     }
 
     /// A row of people; `None`: its key is forgotten, and it has to go.
-    pub fn seal<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath, value: &T) -> Option<Bytes> {
+    pub fn encrypt<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath, value: &T) -> Option<Bytes> {
         if !keys.any() {
             return Some(plain(value));
         }
@@ -242,11 +242,11 @@ impl Encryptor {
             Entry::Occupied(ready) => ready.into_mut(),
             Entry::Vacant(room) => room.insert(Box::new(Cipher::new(&keys.key(place)?))),
         };
-        let mut row = Vec::with_capacity(SEALED_USUAL_BYTES);
-        row.extend_from_slice(&SEALED);
+        let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES);
+        row.extend_from_slice(&ENCRYPTED);
         row.extend_from_slice(&place.0.to_be_bytes());
         codec::encode_into(&mut row, value);
-        Some(cipher.seal(&[], row, SEALED_HEAD_BYTES))
+        Some(cipher.encrypt(&[], row, ENCRYPTED_HEADER_BYTES))
     }
 }
 
@@ -278,7 +278,7 @@ impl Decryptor {
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub fn open_of<T: DeserializeOwned>(&self, conversation: ConversationId, row: &[u8]) -> io::Result<Option<T>> {
+    pub fn decrypt_for<T: DeserializeOwned>(&self, conversation: ConversationId, row: &[u8]) -> io::Result<Option<T>> {
         match self.keys.forgot(conversation) {
             true => Ok(None),
             false => self.open(row),
@@ -290,8 +290,8 @@ impl Decryptor {
     /// # Errors
     /// It is of an unknown format, or damaged.
     pub fn open<T: DeserializeOwned>(&self, row: &[u8]) -> io::Result<Option<T>> {
-        let Some(sealed) = row.strip_prefix(&SEALED) else {
-            return open_plain(row).map(Some);
+        let Some(sealed) = row.strip_prefix(&ENCRYPTED) else {
+            return read_plain(row).map(Some);
         };
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, "a sealed row without a key");
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
@@ -312,7 +312,7 @@ impl Decryptor {
 ///
 /// # Errors
 /// It is of an unknown format, or damaged.
-pub fn open_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
+pub fn read_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
     let value = row
         .strip_prefix(&PLAIN)
         .ok_or_else(|| io::Error::other("a row of an unknown format"))?;
@@ -340,11 +340,11 @@ mod tests {
 
     #[test]
     fn rows_open_again_and_refuse_what_they_are_not() {
-        let opener = Decryptor::new(Arc::default());
+        let decryptor = Decryptor::new(Arc::default());
         let said = "good day".to_owned();
-        assert_eq!(opener.open::<String>(&plain(&said)).unwrap(), Some(said));
+        assert_eq!(decryptor.open::<String>(&plain(&said)).unwrap(), Some(said));
         for row in [&[9, 9, 9][..], &[0, 9, 0, 0, 0, 0, 1], &[0, 3, 1]] {
-            assert!(opener.open::<String>(row).is_err());
+            assert!(decryptor.open::<String>(row).is_err());
         }
     }
 
@@ -368,10 +368,15 @@ mod tests {
             };
             state.apply(index, index, &envelope, &mut Vec::new()).expect("allowed");
         }
-        let opener = Decryptor::new(state.tenant(tenant).expect("it is there").keys().clone());
+        let decryptor = Decryptor::new(state.tenant(tenant).expect("it is there").keys().clone());
         let row = plain(&"good day".to_owned());
-        assert_eq!(opener.open_of::<String>(conversation, &row).unwrap(), None);
-        assert!(opener.open_of::<String>(ConversationId(8), &row).unwrap().is_some());
+        assert_eq!(decryptor.decrypt_for::<String>(conversation, &row).unwrap(), None);
+        assert!(
+            decryptor
+                .decrypt_for::<String>(ConversationId(8), &row)
+                .unwrap()
+                .is_some()
+        );
     }
 
     #[test]
@@ -387,7 +392,7 @@ mod tests {
             },
             Metrics::default(),
         );
-        assert_eq!(open_plain::<(RowKey, Metrics)>(&plain(&row)).unwrap(), row);
+        assert_eq!(read_plain::<(RowKey, Metrics)>(&plain(&row)).unwrap(), row);
     }
 
     #[test]

@@ -25,7 +25,7 @@ impl Part for TenantFilter {
 
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
         if shard == METADATA_SHARD {
-            return metadata::write_alone(self.0, whole, part);
+            return metadata::write_single_tenant(self.0, whole, part);
         }
         let mut state = State::read(whole)?;
         state.keep_alone(self.0);

@@ -54,7 +54,7 @@ impl Subscriptions {
             let answered = match now.leader {
                 Some(leader) => {
                     let reset = told != Some((leader, now.term)) || self.take_gap(shard, sent_before);
-                    self.tell(&shards, shard, leader, reset).await
+                    self.send_changes(&shards, shard, leader, reset).await
                 }
                 None => None,
             };
@@ -99,7 +99,7 @@ impl Subscriptions {
     }
 
     /// Tells the leader what changed, or (with `reset`) all. `Some((term, sent))` when it noted that.
-    async fn tell(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
+    async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
         let (keys, came, new) = {
             let mut followers = self.inner.followers.lock();
             let listening = followers.shards.get_mut(&shard)?;

@@ -13,10 +13,10 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::slots::Places;
+use super::slots::ConnectionSlots;
 
 /// Nothing waits for its reader.
-const NOTHING_WAITS: u64 = u64::MAX;
+const NOTHING_BUFFERED: u64 = u64::MAX;
 
 /// A request's head is awaited, from the first connect or from its first byte on.
 const HEAD: u8 = 0;
@@ -36,14 +36,14 @@ pub(super) struct Deadlines {
 }
 
 /// One connection.
-pub(super) struct Visit {
-    places: Arc<Places>,
+pub(super) struct ConnectionState {
+    slots: Arc<ConnectionSlots>,
     began: Instant,
     doing: AtomicU8,
     /// Milliseconds after `began`.
     since: AtomicU64,
     unread: AtomicUsize,
-    /// Since when nothing of it could be written, or [`NOTHING_WAITS`].
+    /// Since when nothing of it could be written, or [`NOTHING_BUFFERED`].
     unread_since: AtomicU64,
     cut: AtomicBool,
     task: AtomicWaker,
@@ -55,15 +55,15 @@ pub(super) struct Visit {
     pub(super) unread_at: AtomicU64,
 }
 
-impl Visit {
-    pub(super) fn new(places: Arc<Places>) -> Self {
+impl ConnectionState {
+    pub(super) fn new(slots: Arc<ConnectionSlots>) -> Self {
         Self {
-            places,
+            slots,
             began: Instant::now(),
             doing: AtomicU8::new(HEAD),
             since: AtomicU64::new(0),
             unread: AtomicUsize::new(0),
-            unread_since: AtomicU64::new(NOTHING_WAITS),
+            unread_since: AtomicU64::new(NOTHING_BUFFERED),
             cut: AtomicBool::new(false),
             task: AtomicWaker::new(),
             counted: Mutex::new(None),
@@ -82,19 +82,19 @@ impl Visit {
     }
 
     /// Bytes came.
-    pub(super) fn heard(&self) {
+    pub(super) fn on_bytes_received(&self) {
         if self.doing.load(Relaxed) == IDLE {
             self.begins(HEAD);
         }
     }
 
     /// A request's head is there.
-    pub(super) fn asked(&self) {
+    pub(super) fn on_request(&self) {
         self.doing.store(BUSY, Relaxed);
     }
 
     /// Its answer is ready to be written.
-    pub(super) fn answered(&self) {
+    pub(super) fn on_response(&self) {
         self.begins(IDLE);
     }
 
@@ -104,10 +104,10 @@ impl Visit {
 
     /// `bytes` wait for their reader; tells how many did before. When they are fewer, some were taken, and the rest has the whole
     /// time again.
-    pub(super) fn waits_for_reader(&self, bytes: usize) -> usize {
+    pub(super) fn set_buffered_bytes(&self, bytes: usize) -> usize {
         let before = self.unread.swap(bytes, Relaxed);
         if bytes == 0 {
-            self.unread_since.store(NOTHING_WAITS, Relaxed);
+            self.unread_since.store(NOTHING_BUFFERED, Relaxed);
             // What comes next has the whole time.
             self.since.store(self.now(), Relaxed);
         } else if before != bytes {
@@ -124,7 +124,7 @@ impl Visit {
     pub(super) fn due(&self, deadlines: &Deadlines) -> Option<(Instant, &'static str)> {
         let at = |since, most| self.began + Duration::from_millis(since) + most;
         let unread_since = self.unread_since.load(Relaxed);
-        if unread_since != NOTHING_WAITS {
+        if unread_since != NOTHING_BUFFERED {
             return Some((at(unread_since, deadlines.write), "write_timeout"));
         }
         let since = self.since.load(Relaxed);
@@ -136,11 +136,11 @@ impl Visit {
     }
 
     /// Since when it has been waited for, if it is: for a request, or for reading its answer. Who goes already is not.
-    pub(super) fn waited_for_since(&self) -> Option<Instant> {
+    pub(super) fn idle_since(&self) -> Option<Instant> {
         let unread_since = self.unread_since.load(Relaxed);
         let since = match self.doing.load(Relaxed) {
-            _ if self.is_cut() => return None,
-            _ if unread_since != NOTHING_WAITS => unread_since,
+            _ if self.is_evicted() => return None,
+            _ if unread_since != NOTHING_BUFFERED => unread_since,
             HEAD | IDLE => self.since.load(Relaxed),
             _ => return None,
         };
@@ -153,13 +153,13 @@ impl Visit {
         self.task.wake();
     }
 
-    pub(super) fn is_cut(&self) -> bool {
+    pub(super) fn is_evicted(&self) -> bool {
         self.cut.load(Relaxed)
     }
 
     /// Waits for that.
-    pub(super) async fn until_cut(&self) {
-        let cut = |context: &mut Context<'_>| match self.is_cut_or_wakes(context) {
+    pub(super) async fn evicted(&self) {
+        let cut = |context: &mut Context<'_>| match self.poll_evicted(context) {
             true => Poll::Ready(()),
             false => Poll::Pending,
         };
@@ -167,19 +167,19 @@ impl Visit {
     }
 
     /// The same, for one who is about to wait: it is woken when it must go.
-    pub(super) fn is_cut_or_wakes(&self, context: &Context<'_>) -> bool {
+    pub(super) fn poll_evicted(&self, context: &Context<'_>) -> bool {
         self.task.register(context.waker());
-        self.is_cut()
+        self.is_evicted()
     }
 }
 
 /// Who asks, in the extensions of every request.
 #[derive(Clone)]
-pub struct ClientInfo(Arc<Visit>);
+pub struct ClientInfo(Arc<ConnectionState>);
 
 impl ClientInfo {
-    pub(super) fn new(visit: &Arc<Visit>) -> Self {
-        Self(Arc::clone(visit))
+    pub(super) fn new(conn_state: &Arc<ConnectionState>) -> Self {
+        Self(Arc::clone(conn_state))
     }
 
     /// Among whose connections it is counted: an IPv6 address stands for its network.
@@ -189,9 +189,9 @@ impl ClientInfo {
 
     /// It has said who it is, and somebody else watches over it from now on.
     pub fn settled(&self) {
-        let Self(visit) = self;
-        visit.doing.store(SETTLED, Relaxed);
-        visit.places.settle(visit);
-        visit.places.waits_for_reader(visit, 0);
+        let Self(conn_state) = self;
+        conn_state.doing.store(SETTLED, Relaxed);
+        conn_state.slots.settle(conn_state);
+        conn_state.slots.set_buffered_bytes(conn_state, 0);
     }
 }

@@ -11,28 +11,28 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
-use super::slots::Place;
+use super::slots::ConnectionSlot;
 
 /// What clients speak on. What is counted is what they read and write, not what TLS makes of it.
 pub(super) type Connection = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// What rustls keeps of what it has taken, at most.
-const KEPT_BY_TLS: usize = 64 << 10;
+const TLS_BUFFER_BYTES: usize = 64 << 10;
 /// Read of a WebSocket at a time.
 const READ_AHEAD_BYTES: usize = 16 << 10;
 
 pub(super) struct Stream {
     connection: Connection,
-    place: Place,
+    slot: ConnectionSlot,
     /// Read, and not yet asked for.
     ahead: Bytes,
 }
 
 impl Stream {
-    pub(super) fn new(connection: Connection, place: Place) -> Self {
+    pub(super) fn new(connection: Connection, slot: ConnectionSlot) -> Self {
         Self {
             connection,
-            place,
+            slot,
             ahead: Bytes::new(),
         }
     }
@@ -52,19 +52,24 @@ impl Stream {
     }
 
     /// What became of a write of `bytes`.
-    fn wrote(&self, context: &Context<'_>, bytes: usize, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        let visit = self.place.visit();
-        if visit.is_settled() {
+    fn record_write(
+        &self,
+        context: &Context<'_>,
+        bytes: usize,
+        result: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        let conn_state = self.slot.conn_state();
+        if conn_state.is_settled() {
             return result;
         }
         match result {
             Poll::Pending => {
-                self.place.waits_for_reader(bytes);
-                if visit.is_cut_or_wakes(context) {
+                self.slot.set_buffered_bytes(bytes);
+                if conn_state.poll_evicted(context) {
                     return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
                 }
             }
-            Poll::Ready(Ok(taken)) if visit.unread() > 0 => self.place.waits_for_reader(bytes - taken),
+            Poll::Ready(Ok(taken)) if conn_state.unread() > 0 => self.slot.set_buffered_bytes(bytes - taken),
             Poll::Ready(_) => {}
         }
         result
@@ -77,17 +82,17 @@ impl AsyncRead for Stream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.place.visit().is_settled() {
+        if self.slot.conn_state().is_settled() {
             return self.read_ahead(context, buffer);
         }
         let before = buffer.filled().len();
         let result = Pin::new(&mut self.connection).poll_read(context, buffer);
-        let visit = self.place.visit();
-        if result.is_pending() && visit.is_cut_or_wakes(context) {
+        let conn_state = self.slot.conn_state();
+        if result.is_pending() && conn_state.poll_evicted(context) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         if buffer.filled().len() > before {
-            visit.heard();
+            conn_state.on_bytes_received();
         }
         result
     }
@@ -96,7 +101,7 @@ impl AsyncRead for Stream {
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let result = Pin::new(&mut self.connection).poll_write(context, bytes);
-        self.wrote(context, bytes.len(), result)
+        self.record_write(context, bytes.len(), result)
     }
 
     fn poll_write_vectored(
@@ -105,7 +110,7 @@ impl AsyncWrite for Stream {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let result = Pin::new(&mut self.connection).poll_write_vectored(context, slices);
-        self.wrote(context, slices.iter().map(|slice| slice.len()).sum(), result)
+        self.record_write(context, slices.iter().map(|slice| slice.len()).sum(), result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -114,11 +119,13 @@ impl AsyncWrite for Stream {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.connection).poll_flush(context);
-        let unread = self.place.visit().unread();
+        let unread = self.slot.conn_state().unread();
         match result {
             // TLS takes more than the other side reads, and keeps it.
-            Poll::Pending => self.wrote(context, unread.max(KEPT_BY_TLS), Poll::Pending).map_ok(drop),
-            Poll::Ready(Ok(())) if unread > 0 => self.wrote(context, 0, Poll::Ready(Ok(0))).map_ok(drop),
+            Poll::Pending => self
+                .record_write(context, unread.max(TLS_BUFFER_BYTES), Poll::Pending)
+                .map_ok(drop),
+            Poll::Ready(Ok(())) if unread > 0 => self.record_write(context, 0, Poll::Ready(Ok(0))).map_ok(drop),
             Poll::Ready(_) => result,
         }
     }

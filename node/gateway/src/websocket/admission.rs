@@ -18,7 +18,7 @@ pub(super) struct Admission {
 }
 
 /// A place among the connections of a principal; given back when dropped.
-pub(super) struct Place {
+pub(super) struct AdmissionPermit {
     admission: Admission,
     visitor: Option<ClientInfo>,
     principal: Option<(TenantId, Principal)>,
@@ -26,8 +26,8 @@ pub(super) struct Place {
 
 impl Admission {
     /// For one who has not greeted yet.
-    pub(super) fn place(&self, visitor: Option<ClientInfo>) -> Place {
-        Place {
+    pub(super) fn place(&self, visitor: Option<ClientInfo>) -> AdmissionPermit {
+        AdmissionPermit {
             admission: self.clone(),
             visitor,
             principal: None,
@@ -35,7 +35,7 @@ impl Admission {
     }
 }
 
-impl Place {
+impl AdmissionPermit {
     /// After the greeting.
     pub(super) fn greeted(
         &mut self,
@@ -58,7 +58,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         let Some(principal) = self.principal.take() else { return };
         if let Entry::Occupied(mut count) = self.admission.principals.lock().entry(principal) {

@@ -33,7 +33,7 @@ pub type Guard = Box<dyn Send + Sync>;
 
 /// A node, as a connection sees it.
 #[async_trait]
-pub trait Backend: CommandExecutor {
+pub trait GatewayBackend: CommandExecutor {
     /// Checks a token.
     async fn identify(&self, token: &str) -> Result<Caller, Problem>;
     /// Grows when agents or keys have changed, whoever's. Costs nothing.
@@ -84,7 +84,7 @@ pub trait Backend: CommandExecutor {
     fn now_ms(&self) -> Millis;
 }
 
-impl dyn Backend {
+impl dyn GatewayBackend {
     /// Runs a query and returns its output.
     ///
     /// # Errors

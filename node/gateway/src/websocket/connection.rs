@@ -31,9 +31,9 @@ use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use self::permissions::Rights;
+use self::permissions::PermissionState;
 use self::subscriptions::{AgentFollowed, Followed};
-use super::backend::{Backend, Caller, Guard};
+use super::backend::{Caller, GatewayBackend, Guard};
 use super::outbound::Outbound;
 
 /// A lane: commands about one conversation, or (`None`) about none.
@@ -92,7 +92,7 @@ pub(super) struct PageRead {
 
 /// A greeted connection.
 pub struct Connection {
-    backend: Arc<dyn Backend>,
+    backend: Arc<dyn GatewayBackend>,
     caller: Arc<Caller>,
     instance: u64,
     pushes: Inbox,
@@ -107,14 +107,14 @@ pub struct Connection {
     reads: usize,
     rounds: u64,
     agent: Option<AgentFollowed>,
-    rights: Rights,
+    rights: PermissionState,
     _drain: Guard,
 }
 
 impl Connection {
     /// Begins to follow what its caller follows by themselves.
     pub(super) fn new(
-        backend: Arc<dyn Backend>,
+        backend: Arc<dyn GatewayBackend>,
         (caller, token): (Arc<Caller>, String),
         instance: u64,
         resume: Resume,
@@ -135,7 +135,7 @@ impl Connection {
             reads: 0,
             rounds: 0,
             agent: None,
-            rights: Rights::of(token),
+            rights: PermissionState::of(token),
             _drain: drain,
         };
         connection.begin(resume);
@@ -159,7 +159,7 @@ impl Connection {
     }
 
     /// Whether it takes another frame now; otherwise the socket is not read.
-    pub(super) fn takes_more(&self) -> bool {
+    pub(super) fn can_accept_frame(&self) -> bool {
         self.commands < COMMANDS_IN_FLIGHT_MAX
     }
 
@@ -280,7 +280,7 @@ impl Connection {
             } => self.wait_status_done(conversation, round, place, out),
             Done::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
             Done::Identified(result) => self.identified(result, out),
-            Done::Mine(result) => self.mine_done(result),
+            Done::Mine(result) => self.open_conversations_done(result),
             Done::Targets { id, result } => match result {
                 Ok(targets) => out.push(&ServerFrame::Targets { id, targets }),
                 Err(problem) => fail(id, problem, out),
@@ -357,7 +357,7 @@ pub(super) fn fail(id: u64, problem: Problem, out: &mut Outbound) {
     out.push(&problem.frame(Some(id)));
 }
 
-async fn start(backend: &dyn Backend, identity: &Identity, asked: CommandRequest) -> Result<Receipt, Problem> {
+async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: CommandRequest) -> Result<Receipt, Problem> {
     let ClientFrame::Start {
         number,
         channel,
@@ -396,4 +396,4 @@ fn too_long(frame: &ClientFrame) -> Option<Problem> {
 }
 
 /// Between a failed read and the next try.
-const READ_AGAIN: Duration = Duration::from_millis(150);
+const READ_RETRY_DELAY: Duration = Duration::from_millis(150);

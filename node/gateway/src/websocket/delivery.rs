@@ -77,7 +77,7 @@ impl EntryCursor {
         }
     }
 
-    /// The same, for staff who may lose sight of it: [`Self::seen_until`] says how far they may read on.
+    /// The same, for staff who may lose sight of it: [`Self::set_visible_until`] says how far they may read on.
     pub fn guarded(have: Seq) -> Self {
         Self {
             looked: Some(0),
@@ -91,19 +91,19 @@ impl EntryCursor {
     }
 
     /// The reader may see the conversation as it was at this entry: what has waited for that may go out.
-    pub fn seen_until(&mut self, last: Seq, out: &mut Vec<TranscriptEntry>) {
+    pub fn set_visible_until(&mut self, last: Seq, out: &mut Vec<TranscriptEntry>) {
         self.in_doubt = false;
         self.looked = self.looked.map(|looked| looked.max(last));
         self.release(out);
     }
 
     /// Whether the reader may see the conversation must be looked at before anything else goes out.
-    pub fn doubt(&mut self) {
+    pub fn invalidate_visibility(&mut self) {
         self.in_doubt = true;
     }
 
-    /// See [`Self::doubt`].
-    pub fn is_in_doubt(&self) -> bool {
+    /// See [`Self::invalidate_visibility`].
+    pub fn is_visibility_stale(&self) -> bool {
         self.in_doubt
     }
 
@@ -130,10 +130,10 @@ impl EntryCursor {
             if entry.seq > self.have + 1 {
                 break;
             }
-            if !closed(entry) && !theirs && self.must_look(entry) {
+            if !closed(entry) && !theirs && self.must_check_visibility(entry) {
                 return true;
             }
-            self.pass_on(entry, out);
+            self.emit(entry, out);
         }
         if end.map_or(read >= last, |end| self.have >= end) {
             return true;
@@ -145,9 +145,9 @@ impl EntryCursor {
     }
 
     /// Something waits for a look, and nothing else is missing.
-    pub fn waits_for_a_look(&self) -> bool {
+    pub fn needs_visibility_check(&self) -> bool {
         let first = self.held.first_key_value();
-        first.is_some_and(|(_, entry)| self.eyes.prev(entry) <= self.have && self.must_look(entry))
+        first.is_some_and(|(_, entry)| self.eyes.prev(entry) <= self.have && self.must_check_visibility(entry))
     }
 
     /// Where it stands.
@@ -161,8 +161,8 @@ impl EntryCursor {
             return;
         }
         let is_next = self.eyes.prev(&entry) <= self.have;
-        if is_next && !self.must_look(&entry) {
-            self.pass_on(&entry, out);
+        if is_next && !self.must_check_visibility(&entry) {
+            self.emit(&entry, out);
             return self.release(out);
         }
         // Behind one that only waits for a look nothing is missing.
@@ -195,11 +195,11 @@ impl EntryCursor {
     /// The read's page: entries after its seq, in order, without gap; `more` when the page was full.
     pub fn read(&mut self, page: &[Entry], more: bool, out: &mut Vec<TranscriptEntry>) {
         for entry in page {
-            if entry.seq > self.have && self.must_look(entry) {
+            if entry.seq > self.have && self.must_check_visibility(entry) {
                 break;
             }
             if entry.seq > self.have {
-                self.pass_on(entry, out);
+                self.emit(entry, out);
             }
         }
         let more = more || page.last().is_some_and(|last| last.seq > self.have);
@@ -212,23 +212,23 @@ impl EntryCursor {
         self.reading.ended(true);
     }
 
-    fn must_look(&self, entry: &Entry) -> bool {
+    fn must_check_visibility(&self, entry: &Entry) -> bool {
         self.in_doubt || (self.looked.is_some_and(|looked| entry.seq > looked) && changes_hands(&entry.kind))
     }
 
-    fn pass_on(&mut self, entry: &Entry, out: &mut Vec<TranscriptEntry>) {
+    fn emit(&mut self, entry: &Entry, out: &mut Vec<TranscriptEntry>) {
         self.have = entry.seq;
         out.extend(TranscriptEntry::of(entry, self.eyes));
     }
 
     fn release(&mut self, out: &mut Vec<TranscriptEntry>) {
         while let Some((seq, entry)) = self.held.pop_first() {
-            if seq > self.have && (self.eyes.prev(&entry) > self.have || self.must_look(&entry)) {
+            if seq > self.have && (self.eyes.prev(&entry) > self.have || self.must_check_visibility(&entry)) {
                 self.held.insert(seq, entry);
                 return;
             }
             if seq > self.have {
-                self.pass_on(&entry, out);
+                self.emit(&entry, out);
             }
         }
     }

@@ -22,7 +22,7 @@ use routing::settings::{AgentSettings, Classification};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
-use super::backend::{Backend, Caller, Guard};
+use super::backend::{Caller, GatewayBackend, Guard};
 
 /// A node, as its gateway sees it.
 pub struct NodeBackend {
@@ -84,7 +84,7 @@ impl CommandExecutor for NodeBackend {
 }
 
 #[async_trait]
-impl Backend for NodeBackend {
+impl GatewayBackend for NodeBackend {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
         caller_of(&*self.state.authority, &self.engine, token).await
     }

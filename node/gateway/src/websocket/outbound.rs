@@ -87,11 +87,11 @@ impl Outbound {
     }
 
     /// The connection cannot do what it is for: it ends, and the client comes back with its cursors.
-    pub(super) fn give_up(&mut self, why: &'static str) {
+    pub(super) fn abort(&mut self, why: &'static str) {
         self.given_up = Some(why);
     }
 
-    pub(super) fn given_up(&self) -> Option<&'static str> {
+    pub(super) fn abort_reason(&self) -> Option<&'static str> {
         self.given_up
     }
 }

@@ -20,7 +20,7 @@ use runtime::shutdown::{CLOSE_TIMEOUT, ShutdownSignal, close_for, finish_close};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Gateway;
-use super::admission::Place;
+use super::admission::AdmissionPermit;
 use super::backend::Caller;
 use super::connection::{Connection, fail, role_of};
 use super::outbound::Outbound;
@@ -32,17 +32,17 @@ const DRAIN_SPREAD_MS: u64 = 2_000;
 /// A client that is still there so long after it should have left is disconnected.
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
 /// Frames past the rate in a row before the connection ends.
-const RATE_OFFENCES_MAX: u32 = 256;
+const RATE_VIOLATIONS_MAX: u32 = 256;
 
 /// Why a connection ends: label, close code, and whether what waits is still written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Ending {
+struct CloseReason {
     reason: &'static str,
     code: Option<u16>,
     write_rest: bool,
 }
 
-impl Ending {
+impl CloseReason {
     /// The client sent a close frame, which must be answered.
     const CLIENT_CLOSED: Self = Self::gone("client_closed");
     /// The node is draining or stopping.
@@ -77,7 +77,7 @@ impl Ending {
 }
 
 /// Who has greeted, and their token.
-type Greeted = (Caller, String);
+type AuthenticatedClient = (Caller, String);
 
 struct Socket {
     gateway: Arc<Gateway>,
@@ -104,7 +104,7 @@ pub(super) async fn serve(
     gateway: Arc<Gateway>,
     socket: WebSocket,
     token: Option<String>,
-    mut place: Place,
+    mut place: AdmissionPermit,
     stranger: Option<String>,
     shutdown: ShutdownSignal,
 ) {
@@ -139,7 +139,7 @@ pub(super) async fn serve(
             );
             // A task keeps room for all that it ever had: that of upgrade and greeting ends here.
             tokio::spawn(async move {
-                let ending = socket.converse(&mut connection, &caller).await;
+                let ending = socket.run_session(&mut connection, &caller).await;
                 drop(connection);
                 Box::pin(socket.end(place, role, ending)).await;
             });
@@ -153,16 +153,20 @@ pub(super) async fn serve(
 
 impl Socket {
     /// Who greets, with their token, and what they say of themselves.
-    async fn greeting(&mut self, token: Option<String>, place: &mut Place) -> Result<(Greeted, u64, Resume), Ending> {
+    async fn greeting(
+        &mut self,
+        token: Option<String>,
+        place: &mut AdmissionPermit,
+    ) -> Result<(AuthenticatedClient, u64, Resume), CloseReason> {
         let deadline = Instant::now() + self.gateway.settings.handshake;
-        let late = |_| Ending::told("handshake_timeout", close::POLICY);
+        let late = |_| CloseReason::told("handshake_timeout", close::POLICY);
         let message = tokio::select! {
             message = tokio::time::timeout_at(deadline, self.stream.next()) => message.map_err(late)?,
-            () = self.shutdown.fired() => return Err(Ending::DRAINING),
+            () = self.shutdown.fired() => return Err(CloseReason::DRAINING),
         };
         let text = match self.read(message)? {
             Some(text) => text,
-            None => return Err(Ending::told("handshake", close::POLICY)),
+            None => return Err(CloseReason::told("handshake", close::POLICY)),
         };
         let refuse = |socket: &mut Self, id, problem: Problem, ending| {
             fail(id, problem, &mut socket.out);
@@ -180,7 +184,7 @@ impl Socket {
             }) => (id, token, instance, resume),
             Ok(FromClient { id, .. }) => {
                 let problem = Problem::bad_request("hello_expected", "the first frame is hello");
-                return refuse(self, id, problem, Ending::told("handshake", close::POLICY));
+                return refuse(self, id, problem, CloseReason::told("handshake", close::POLICY));
             }
             Err(bad) => {
                 metrics::frame_rejected(bad.code);
@@ -189,14 +193,14 @@ impl Socket {
                     self,
                     bad.id.unwrap_or(0),
                     problem,
-                    Ending::told("handshake", close::POLICY),
+                    CloseReason::told("handshake", close::POLICY),
                 );
             }
         };
         let Some(token) = hello_token.or(token) else {
             metrics::auth_failure("missing");
             let problem = Problem::unauthenticated("unauthenticated", "there is no token");
-            return refuse(self, id, problem, Ending::told("unauthenticated", close::POLICY));
+            return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY));
         };
         let backend = Arc::clone(&self.gateway.backend);
         let identified = tokio::time::timeout_at(deadline, backend.identify(&token))
@@ -205,22 +209,22 @@ impl Socket {
         let caller = match identified {
             Ok(caller) => caller,
             Err(problem) if problem.retry_after_ms.is_some() => {
-                return refuse(self, id, problem, Ending::told("unavailable", close::TRY_AGAIN));
+                return refuse(self, id, problem, CloseReason::told("unavailable", close::TRY_AGAIN));
             }
-            Err(problem) => return refuse(self, id, problem, Ending::told("unauthenticated", close::POLICY)),
+            Err(problem) => return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY)),
         };
         if self.stranger.is_some() && self.stranger != caller.origin {
             metrics::auth_failure("origin");
             let detail = "pages of this origin may not connect: neither the configuration nor the token names it";
             let problem = Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail);
-            return refuse(self, id, problem, Ending::told("unauthenticated", close::POLICY));
+            return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY));
         }
         let principals = self.gateway.settings.connections_per_principal;
         if let Err(limit) = place.greeted(caller.identity.tenant, caller.identity.principal(), principals) {
             metrics::rate_limited(limit);
             let detail = "there are too many connections of this principal";
             let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_connections", detail);
-            return refuse(self, id, problem, Ending::told("limit", close::TRY_AGAIN));
+            return refuse(self, id, problem, CloseReason::told("limit", close::TRY_AGAIN));
         }
         self.out.push(&ServerFrame::Welcome(self.welcome(&caller)));
         Ok(((caller, token), instance, resume))
@@ -241,11 +245,11 @@ impl Socket {
             name: caller.name.clone(),
             at_ms: self.gateway.backend.now_ms(),
             expires_at_ms: caller.expires_at_ms,
-            ping_ms: (self.page_silence() / 3).as_millis() as u64,
+            ping_ms: (self.page_idle_timeout() / 3).as_millis() as u64,
         }
     }
 
-    async fn converse(&mut self, connection: &mut Connection, caller: &Caller) -> Ending {
+    async fn run_session(&mut self, connection: &mut Connection, caller: &Caller) -> CloseReason {
         let settings = &self.gateway.settings;
         let now = Instant::now();
         let left_ms = caller.expires_at_ms.saturating_sub(self.gateway.backend.now_ms());
@@ -262,23 +266,23 @@ impl Socket {
             tokio::task::coop::consume_budget().await;
             connection.look_at_rights();
             if connection.is_over() {
-                return Ending::cut("access_ended", close::POLICY);
+                return CloseReason::cut("access_ended", close::POLICY);
             }
             connection.start_reads(&self.out);
-            if let Some(reason) = self.out.given_up() {
-                return Ending::told(reason, close::TRY_AGAIN);
+            if let Some(reason) = self.out.abort_reason() {
+                return CloseReason::told(reason, close::TRY_AGAIN);
             }
             // At once, whatever has gathered; only what the socket does not take is waited for below.
             if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
-                return Ending::gone("broken");
+                return CloseReason::gone("broken");
             }
             self.report_pending();
             // What the socket took at once is no burden, however much came together.
             if self.out.is_over() {
                 metrics::slow_consumer_disconnect("client");
-                return Ending::cut("slow_consumer", close::TRY_AGAIN);
+                return CloseReason::cut("slow_consumer", close::TRY_AGAIN);
             }
-            let (writing, reading) = (self.writing(), connection.takes_more());
+            let (writing, reading) = (self.writing(), connection.can_accept_frame());
             let wake_at = sweep_at.min(token_ends).min(leave_at.unwrap_or(token_ends));
             if timer.deadline() != wake_at {
                 timer.as_mut().reset(wake_at);
@@ -300,14 +304,14 @@ impl Socket {
                                 Err(retry_after_ms) => {
                                     offences += 1;
                                     metrics::rate_limited("frames");
-                                    if offences > RATE_OFFENCES_MAX {
-                                        return Ending::told("rate_limited", close::TRY_AGAIN);
+                                    if offences > RATE_VIOLATIONS_MAX {
+                                        return CloseReason::told("rate_limited", close::TRY_AGAIN);
                                     }
-                                    self.too_fast(&text, retry_after_ms);
+                                    self.reject_rate_limited(&text, retry_after_ms);
                                 }
                             }
                         }
-                        let more = connection.takes_more() && self.out.has_room();
+                        let more = connection.can_accept_frame() && self.out.has_room();
                         next = more.then(|| self.stream.next().now_or_never()).flatten();
                     }
                 },
@@ -327,16 +331,16 @@ impl Socket {
                 }
                 result = write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at), if writing => {
                     if result.is_err() {
-                        return Ending::gone("broken");
+                        return CloseReason::gone("broken");
                     }
                 }
                 () = &mut timer => {
                     let now = Instant::now();
                     if now >= token_ends {
-                        return Ending::told("token_expired", close::POLICY);
+                        return CloseReason::told("token_expired", close::POLICY);
                     }
                     if leave_at.is_some_and(|at| now >= at) || self.shutdown.has_fired() {
-                        return Ending::DRAINING;
+                        return CloseReason::DRAINING;
                     }
                     sweep_at = now + Duration::from_secs(1);
                     connection.forget_ended(false);
@@ -360,21 +364,21 @@ impl Socket {
     }
 
     /// Once a second.
-    fn check_deadlines(&mut self, reading: bool, now: Instant) -> Result<(), Ending> {
+    fn check_deadlines(&mut self, reading: bool, now: Instant) -> Result<(), CloseReason> {
         let settings = &self.gateway.settings;
         if !self.writing() {
             self.wrote_at = now; // nothing waits: what comes next has the whole time
         }
         if now.duration_since(self.wrote_at) >= settings.write {
             metrics::slow_consumer_disconnect("client");
-            return Err(Ending::cut("slow_consumer", close::TRY_AGAIN));
+            return Err(CloseReason::cut("slow_consumer", close::TRY_AGAIN));
         }
         if !reading {
             self.heard_at = now; // it is not heard because it is not listened to
         }
         let silence = self.silence();
         if now.duration_since(self.heard_at) >= silence {
-            return Err(Ending::cut("idle", close::POLICY));
+            return Err(CloseReason::cut("idle", close::POLICY));
         }
         if now >= self.ping_at {
             self.ping_at = now + silence / 3;
@@ -390,13 +394,13 @@ impl Socket {
     /// How long the other side may say nothing.
     fn silence(&self) -> Duration {
         if self.answers {
-            self.page_silence()
+            self.page_idle_timeout()
         } else {
             self.gateway.settings.idle
         }
     }
 
-    fn page_silence(&self) -> Duration {
+    fn page_idle_timeout(&self) -> Duration {
         self.gateway.settings.idle.min(PAGE_IDLE_TIMEOUT)
     }
 
@@ -428,7 +432,7 @@ impl Socket {
         }
     }
 
-    fn too_fast(&mut self, text: &str, retry_after_ms: u64) {
+    fn reject_rate_limited(&mut self, text: &str, retry_after_ms: u64) {
         let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", "too many frames at once");
         let retry_after_ms = Some(retry_after_ms);
         self.refuse(
@@ -454,28 +458,28 @@ impl Socket {
     }
 
     /// What came: text, nothing of interest, or the end.
-    fn read(&mut self, message: Option<Result<Message, axum::Error>>) -> Result<Option<Utf8Bytes>, Ending> {
+    fn read(&mut self, message: Option<Result<Message, axum::Error>>) -> Result<Option<Utf8Bytes>, CloseReason> {
         let by_itself = matches!(message, Some(Ok(Message::Ping(_) | Message::Pong(_))));
         if !(self.answers && by_itself) {
             self.heard_at = Instant::now();
             self.ping_at = self.heard_at + self.silence() / 3;
         }
         match message {
-            None => Err(Ending::gone("client_gone")),
+            None => Err(CloseReason::gone("client_gone")),
             Some(Ok(Message::Text(text))) => Ok(Some(text)),
             Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(None),
-            Some(Ok(Message::Close(_))) => Err(Ending::CLIENT_CLOSED),
+            Some(Ok(Message::Close(_))) => Err(CloseReason::CLIENT_CLOSED),
             Some(Ok(Message::Binary(_))) => {
                 metrics::frame_rejected("binary");
-                Err(Ending::told("binary", close::UNSUPPORTED))
+                Err(CloseReason::told("binary", close::UNSUPPORTED))
             }
             Some(Err(error)) => {
                 self.unreadable = true;
-                let (code, reason) = close_for(error).ok_or(Ending::gone("broken"))?;
+                let (code, reason) = close_for(error).ok_or(CloseReason::gone("broken"))?;
                 if code == close::TOO_LARGE {
                     metrics::frame_rejected("too_large");
                 }
-                Err(Ending::told(reason, code))
+                Err(CloseReason::told(reason, code))
             }
         }
     }
@@ -488,7 +492,7 @@ impl Socket {
         }
     }
 
-    async fn end(mut self, place: Place, role: &'static str, ending: Ending) {
+    async fn end(mut self, place: AdmissionPermit, role: &'static str, ending: CloseReason) {
         metrics::connection_closed(role, TRANSPORT, ending.reason);
         tracing::debug!(role, reason = ending.reason, "connection ends");
         drop(place);
@@ -511,7 +515,7 @@ impl Socket {
             } else if told {
                 finish_close(&mut self.stream).await;
             }
-        } else if ending == Ending::CLIENT_CLOSED {
+        } else if ending == CloseReason::CLIENT_CLOSED {
             finish_close(&mut self.stream).await;
         }
         metrics::outbound_pending_bytes(-(self.reported_bytes as i64));

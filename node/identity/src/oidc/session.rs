@@ -38,7 +38,7 @@ impl Session {
     /// As a cookie's value; `None`: no browser would keep it.
     pub fn seal(&self, tenant: TenantId, key: &TenantKey) -> Option<String> {
         let said = serde_json::to_vec(self).ok()?;
-        let sealed = cipher(key).seal(ABOUT, said, 0);
+        let sealed = cipher(key).encrypt(ABOUT, said, 0);
         let cookie = format!("{tenant}~{}", URL_SAFE_NO_PAD.encode(sealed));
         Some(cookie).filter(|cookie| cookie.len() <= COOKIE_MAX_BYTES)
     }

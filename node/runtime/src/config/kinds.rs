@@ -43,7 +43,7 @@ pub enum Kind {
 }
 
 /// Why a value was not taken.
-pub struct Refusal {
+pub struct InvalidValue {
     /// What is wrong.
     pub wrong: String,
     /// What would be right.
@@ -54,7 +54,7 @@ const WRITTEN_IN_FULL: &str = "write it in quotation marks";
 
 impl Kind {
     /// What a right value is.
-    pub fn wanted(&self) -> String {
+    pub fn expected(&self) -> String {
         match self {
             Self::Integer(least, most, _) if *most == i64::MAX as u64 => format!("a whole number from {least}"),
             Self::Integer(least, most, _) => format!("a whole number from {least} to {most}"),
@@ -97,23 +97,23 @@ impl Kind {
     }
 
     /// Puts a value where it goes, or says why not.
-    pub fn read(&self, value: &Raw, draft: &mut Draft<'_>) -> Result<(), Refusal> {
+    pub fn read(&self, value: &Raw, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
         match (self, value) {
             (Self::Integer(least, most, set), Raw::Integer(number)) => {
                 let number = u64::try_from(*number)
                     .ok()
                     .filter(|number| (least..=most).contains(&number));
-                set(draft, number.ok_or_else(|| self.refuse(value))?);
+                set(draft, number.ok_or_else(|| self.invalid_value(value))?);
             }
             (Self::Flag(set), Raw::Flag(flag)) => set(draft, *flag),
-            (Self::Texts(set), Raw::List(_)) => set(draft, texts(value).ok_or_else(|| self.refuse(value))?),
+            (Self::Texts(set), Raw::List(_)) => set(draft, texts(value).ok_or_else(|| self.invalid_value(value))?),
             (Self::Peers(set), Raw::List(_)) => {
                 let peers = texts(value).and_then(|texts| texts.iter().map(|text| peer(text)).collect());
-                set(draft, peers.ok_or_else(|| self.refuse(value))?);
+                set(draft, peers.ok_or_else(|| self.invalid_value(value))?);
             }
             (Self::Networks(set), Raw::List(_)) => {
                 let networks = texts(value).and_then(|texts| texts.iter().map(|text| network(text)).collect());
-                set(draft, networks.ok_or_else(|| self.refuse(value))?);
+                set(draft, networks.ok_or_else(|| self.invalid_value(value))?);
             }
             (Self::AdminKeys(set), Raw::List(_)) => {
                 let keys = admin_keys(value, draft.environment)?;
@@ -121,19 +121,19 @@ impl Kind {
             }
             (Self::Secret(set), Raw::Text(text)) if !text.is_empty() => set(draft, Secret(text.clone())),
             (Self::AdminKeys(_) | Self::Secret(_), _) => {
-                return Err(Refusal {
+                return Err(InvalidValue {
                     wrong: format!("{} does not fit", value.kind()),
                     right: self.right(value),
                 });
             }
             (_, Raw::Text(text)) if !text.is_empty() => self.read_text(text, draft)?,
-            _ => return Err(self.refuse(value)),
+            _ => return Err(self.invalid_value(value)),
         }
         Ok(())
     }
 
-    fn read_text(&self, text: &str, draft: &mut Draft<'_>) -> Result<(), Refusal> {
-        let refuse = || self.refuse(&Raw::Text(text.to_owned()));
+    fn read_text(&self, text: &str, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
+        let refuse = || self.invalid_value(&Raw::Text(text.to_owned()));
         match self {
             Self::Text(set) => set(draft, text.to_owned()),
             Self::Path(set) => set(draft, PathBuf::from(text)),
@@ -150,7 +150,7 @@ impl Kind {
                 set(draft, fits.then(|| url.to_owned()).ok_or_else(refuse)?);
             }
             Self::Filter(set) => {
-                crate::logging::check_filter(text).map_err(|reason| Refusal {
+                crate::logging::check_filter(text).map_err(|reason| InvalidValue {
                     wrong: format!("{:?} is not a filter: {reason}", text),
                     right: self.right(&Raw::Text(text.to_owned())),
                 })?;
@@ -187,8 +187,8 @@ impl Kind {
         }
     }
 
-    fn refuse(&self, value: &Raw) -> Refusal {
-        Refusal {
+    fn invalid_value(&self, value: &Raw) -> InvalidValue {
+        InvalidValue {
             wrong: format!("{} does not fit", value.describe()),
             right: self.right(value),
         }
@@ -198,9 +198,9 @@ impl Kind {
         match (self, value) {
             (Self::Choice(words, _), Raw::Text(text)) => match toml_input::nearest(text, words.iter().copied()) {
                 Some(word) => format!("did you mean \"{word}\"?"),
-                None => format!("wanted is {}", self.wanted()),
+                None => format!("wanted is {}", self.expected()),
             },
-            _ => format!("wanted is {}", self.wanted()),
+            _ => format!("wanted is {}", self.expected()),
         }
     }
 }
@@ -230,7 +230,7 @@ fn texts(value: &Raw) -> Option<Vec<String>> {
 /// Least length of an admin key, in bytes.
 pub const ADMIN_KEY_MIN_BYTES: usize = 16;
 
-fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<AdminKey>, Refusal> {
+fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<AdminKey>, InvalidValue> {
     let holder: Table = [(
         "admin_keys".to_owned(),
         (
@@ -269,7 +269,7 @@ fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<Admin
         right => format!("`{}`: {} ({right})", m.path, m.wrong),
     };
     let wrong = found.iter().map(words).collect::<Vec<_>>().join("; ");
-    Err(Refusal {
+    Err(InvalidValue {
         wrong,
         right: "each is { name = \"…\", key = \"…\" } or { name = \"…\", key_env = \"…\" }".to_owned(),
     })

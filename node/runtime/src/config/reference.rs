@@ -18,7 +18,7 @@ pub fn default_file() -> String {
             for line in wrapped(setting.doc, 110) {
                 let _ = writeln!(text, "# {line}");
             }
-            let _ = writeln!(text, "# {}.", sentence(&setting.kind.wanted()));
+            let _ = writeln!(text, "# {}.", sentence(&setting.kind.expected()));
             let (mark, value) = shown(setting);
             let _ = writeln!(text, "{mark}{} = {value}", setting.key);
         }
@@ -46,7 +46,7 @@ pub fn document() -> String {
                 (false, "") => "–".to_owned(),
                 (false, default) => format!("`{default}`"),
             };
-            let kind = setting.kind.wanted().replace('|', "\\|");
+            let kind = setting.kind.expected().replace('|', "\\|");
             let _ = writeln!(
                 text,
                 "| `{}` | {kind} | {default} | {} |",

@@ -9,14 +9,14 @@ use std::time::Duration;
 use super::table::{DURATION_BUCKETS_S, METRICS};
 
 /// A histogram of durations without labels.
-pub struct Counted {
+pub struct AtomicHistogram {
     name: &'static str,
     /// Not added up; the last is of what is beyond all bounds.
     buckets: [AtomicU64; DURATION_BUCKETS_S.len() + 1],
     sum_us: AtomicU64,
 }
 
-impl Counted {
+impl AtomicHistogram {
     /// Empty.
     pub const fn new(name: &'static str) -> Self {
         Self {
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn each_is_in_the_first_bucket_that_holds_it() {
-        let counted = Counted::new("kaiwa_message_delivery_seconds");
+        let counted = AtomicHistogram::new("kaiwa_message_delivery_seconds");
         for ms in [1, 1, 2, 60_000] {
             counted.record(Duration::from_millis(ms));
         }

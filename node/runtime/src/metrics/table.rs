@@ -18,7 +18,7 @@ pub enum Kind {
     /// Goes up and down.
     Gauge,
     /// The same, told again every few seconds; it ends with what it tells of.
-    Told,
+    ExpiringGauges,
     /// Distribution; with buckets of its own, if those of its unit do not suit.
     Histogram(Option<&'static [f64]>),
 }
@@ -29,7 +29,7 @@ pub const DURATION_BUCKETS_S: &[f64] = &[
     10.0, 30.0,
 ];
 /// Durations of people: half a second to two hours.
-const PEOPLE_BUCKETS_S: &[f64] = &[
+const HUMAN_BUCKETS_S: &[f64] = &[
     0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1_200.0, 2_400.0, 7_200.0,
 ];
 /// Decisions: a microsecond to a second.
@@ -56,10 +56,10 @@ const fn gauge(name: &'static str, help: &'static str) -> Metric {
     }
 }
 
-const fn told(name: &'static str, help: &'static str) -> Metric {
+const fn expiring_gauge(name: &'static str, help: &'static str) -> Metric {
     Metric {
         name,
-        kind: Kind::Told,
+        kind: Kind::ExpiringGauges,
         help,
     }
 }
@@ -74,60 +74,60 @@ const fn histogram(name: &'static str, buckets: Option<&'static [f64]>, help: &'
 
 /// Every metric. Those of the node first, then those that `cluster` reports.
 pub const METRICS: &[Metric] = &[
-    told("kaiwa_queue_depth", "Waiting conversations, by priority."),
-    told(
+    expiring_gauge("kaiwa_queue_depth", "Waiting conversations, by priority."),
+    expiring_gauge(
         "kaiwa_queue_oldest_wait_seconds",
         "Wait time of the oldest conversation in the queue.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_queue_eligible_free_slots",
         "Free capacity slots of agents who are currently eligible for the queue.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_queue_agents",
         "Agents in the queue, by state: available, away, draining, disconnected, offline.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_queue_slots",
         "Capacity slots of the queue's agents, by state: free, used.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_queue_longest_wait_seconds",
         "Wait time of the first conversation in the queue, by priority.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_service_level_ratio",
         "Service level over recent 15-minute intervals, by formula: abandon_ignored, answered_only, abandon_negative, abandon_positive.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_average_speed_of_answer_seconds",
         "Average speed of answer (ASA) over recent 15-minute intervals.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_abandonment_ratio",
         "Abandoned conversations as a fraction of those offered, over recent 15-minute intervals.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_estimate_coverage_ratio",
         "Fraction of answered conversations that waited no longer than the estimated percentile, over recent 15-minute intervals.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_batch_gain",
         "Improvement of batch matching over one-by-one matching, summed over recent 15-minute intervals.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_occupancy_ratio",
         "Handle time as a fraction of handle and idle time for the queue's agents, over recent 15-minute intervals.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_occupancy_jain_ratio",
         "Jain's fairness index of occupancy across the queue's agents. 1 means that all are equally busy.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_tenant_occupancy_ratio",
         "Handle time as a fraction of handle and idle time for the tenant's agents, over recent 15-minute intervals.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_tenant_occupancy_jain_ratio",
         "Jain's fairness index of occupancy across the tenant's agents. 1 means that all are equally busy.",
     ),
@@ -151,7 +151,7 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_webhook_attempts_total",
         "Webhook delivery attempts, by outcome: delivered, rejected, unavailable, gone.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_webhook_lag_seconds",
         "Age of the oldest undelivered event across the tenant's webhooks.",
     ),
@@ -178,17 +178,17 @@ pub const METRICS: &[Metric] = &[
     counter("kaiwa_conversations_closed_total", "Closed conversations, by outcome."),
     histogram(
         "kaiwa_wait_seconds",
-        Some(PEOPLE_BUCKETS_S),
+        Some(HUMAN_BUCKETS_S),
         "Time from entering a queue until assignment to the agent who first replied, or until abandonment, by outcome.",
     ),
     histogram(
         "kaiwa_handle_seconds",
-        Some(PEOPLE_BUCKETS_S),
+        Some(HUMAN_BUCKETS_S),
         "Handle time, from assignment to the end of wrap-up.",
     ),
     histogram(
         "kaiwa_first_response_seconds",
-        Some(PEOPLE_BUCKETS_S),
+        Some(HUMAN_BUCKETS_S),
         "Time from the customer's arrival to the first message from an agent.",
     ),
     counter(
@@ -311,7 +311,7 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_build_info",
         "Always 1. The labels hold the version and the commit, or a checksum of the binary if it was built without `KAIWA_COMMIT`.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_time_zones_info",
         "Always 1. The labels hold the release and source of the time zone database.",
     ),
@@ -326,26 +326,26 @@ pub const METRICS: &[Metric] = &[
         "Expiry of a TLS certificate, as Unix time.",
     ),
     // ---- reported by `cluster`
-    told("kaiwa_raft_is_leader", "1 if this node is the shard's leader."),
-    told(
+    expiring_gauge("kaiwa_raft_is_leader", "1 if this node is the shard's leader."),
+    expiring_gauge(
         "kaiwa_raft_has_leader",
         "1 if the shard has a leader that is confirmed by a quorum.",
     ),
-    told("kaiwa_raft_term", "Current Raft term of the shard."),
+    expiring_gauge("kaiwa_raft_term", "Current Raft term of the shard."),
     counter(
         "kaiwa_raft_leader_changes_total",
         "Leader changes of the shard observed by this node.",
     ),
-    told("kaiwa_raft_last_log_index", "Index of the last log entry."),
-    told("kaiwa_raft_commit_index", "Highest log index known to be committed."),
-    told(
+    expiring_gauge("kaiwa_raft_last_log_index", "Index of the last log entry."),
+    expiring_gauge("kaiwa_raft_commit_index", "Highest log index known to be committed."),
+    expiring_gauge(
         "kaiwa_raft_applied_index",
         "Highest log index applied to the state machine.",
     ),
-    told("kaiwa_raft_snapshot_index", "Log index of the latest snapshot."),
-    told("kaiwa_raft_purged_index", "Highest index purged from the log."),
+    expiring_gauge("kaiwa_raft_snapshot_index", "Log index of the latest snapshot."),
+    expiring_gauge("kaiwa_raft_purged_index", "Highest index purged from the log."),
     counter("kaiwa_raft_proposals_total", "Raft proposals, by result."),
-    told("kaiwa_raft_proposals_pending", "Commands queued in the proposer."),
+    expiring_gauge("kaiwa_raft_proposals_pending", "Commands queued in the proposer."),
     histogram(
         "kaiwa_raft_commit_duration_seconds",
         None,
@@ -357,7 +357,7 @@ pub const METRICS: &[Metric] = &[
         "Time to apply one log entry.",
     ),
     histogram("kaiwa_raft_batch_entries", None, "Commands per batch, by stage."),
-    told(
+    expiring_gauge(
         "kaiwa_raft_replication_lag_entries",
         "Log entries by which a peer lags, as seen by the leader.",
     ),
@@ -371,9 +371,9 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_raft_leadership_transfers_total",
         "Leadership transfers from this node, by reason: requested, drain, low_disk, slow_disk, clock_skew, diverged, rebalance.",
     ),
-    told("kaiwa_raft_voters", "Voting members of the shard."),
-    told("kaiwa_raft_learners", "Non-voting members of the shard."),
-    told(
+    expiring_gauge("kaiwa_raft_voters", "Voting members of the shard."),
+    expiring_gauge("kaiwa_raft_learners", "Non-voting members of the shard."),
+    expiring_gauge(
         "kaiwa_raft_version",
         "Version enabled in the shard. A build must support it to participate.",
     ),
@@ -401,7 +401,7 @@ pub const METRICS: &[Metric] = &[
         None,
         "Time from appending to the log until the entries are durable.",
     ),
-    told(
+    expiring_gauge(
         "kaiwa_storage_log_flush_seconds",
         "Median flush time of the shard's log over the last few seconds, or longer while a flush is stalled.",
     ),
@@ -434,7 +434,7 @@ pub const METRICS: &[Metric] = &[
 
 /// Counters of what an orderly day does not have, with the labels of their usual reasons. They are there from the start, at 0: who
 /// watches for growth must have seen the zero before it.
-pub const AT_START: &[(&str, &[(&str, &str)])] = &[
+pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_offer_timeouts_total", &[]),
     ("kaiwa_reassignments_total", &[("reason", "no_reply")]),
     ("kaiwa_reassignments_total", &[("reason", "lease_lost")]),
@@ -523,10 +523,10 @@ pub(super) fn document() -> String {
     for metric in METRICS {
         let kind = match metric.kind {
             Kind::Counter => "counter",
-            Kind::Gauge | Kind::Told => "gauge",
+            Kind::Gauge | Kind::ExpiringGauges => "gauge",
             Kind::Histogram(_) => "histogram",
         };
-        let from_the_start = AT_START.iter().any(|(name, _)| *name == metric.name);
+        let from_the_start = INITIAL_COUNTERS.iter().any(|(name, _)| *name == metric.name);
         let there = if from_the_start { "from the start" } else { "" };
         let help = metric.help.replace('|', "\\|");
         text += &format!("| `{}` | {kind} | {there} | {help} |\n", metric.name);

@@ -81,8 +81,8 @@ fn rendered() -> String {
         report_everything();
     });
     let mut text = recorder.others.handle().render();
-    recorder.told.render_into(&mut text, ENDS_AFTER);
-    render_the_rest_into(&mut text);
+    recorder.told.render_into(&mut text, SERIES_TTL);
+    render_custom_into(&mut text);
     text
 }
 
@@ -99,7 +99,7 @@ fn every_metric_of_the_table_has_a_function_and_is_rendered_as_its_kind() {
     for metric in own() {
         let kind = match metric.kind {
             Kind::Counter => "counter",
-            Kind::Gauge | Kind::Told => "gauge",
+            Kind::Gauge | Kind::ExpiringGauges => "gauge",
             Kind::Histogram(_) => "histogram",
         };
         assert!(
@@ -131,7 +131,7 @@ fn a_gauge_ends_with_what_it_tells_of() {
     let quoted = r#"kaiwa_queue_oldest_wait_seconds{tenant="acme",queue="a \"b\""} 1.5"#;
     let others = r#"kaiwa_queue_oldest_wait_seconds{tenant="other",queue="sales"} 0"#;
     let sales = r#"kaiwa_queue_oldest_wait_seconds{tenant="acme",queue="sales"} 1.5"#;
-    let all = series(ENDS_AFTER);
+    let all = series(SERIES_TTL);
     assert_eq!(
         all.len(),
         3,
@@ -144,14 +144,14 @@ fn a_gauge_ends_with_what_it_tells_of() {
         "{all:?}"
     );
     recorder.told.end(&[("tenant", "acme"), ("queue", "sales")]);
-    assert!(!series(ENDS_AFTER).iter().any(|line| line == sales));
+    assert!(!series(SERIES_TTL).iter().any(|line| line == sales));
     recorder.told.end(&[("tenant", "acme")]);
-    assert_eq!(series(ENDS_AFTER), [others]);
+    assert_eq!(series(SERIES_TTL), [others]);
     assert_eq!(series(Duration::ZERO), [""; 0], "nobody tells it any more");
     metrics::with_local_recorder(&recorder, || {
         queue_oldest_wait_seconds("other", "sales", Duration::ZERO)
     });
-    assert_eq!(series(ENDS_AFTER), [others], "it is told again");
+    assert_eq!(series(SERIES_TTL), [others], "it is told again");
 }
 
 #[test]
@@ -247,7 +247,7 @@ fn every_function_is_called_by_the_product() {
 
 #[test]
 fn what_is_there_from_the_start_is_a_counter_of_the_table() {
-    for (name, _) in table::AT_START {
+    for (name, _) in table::INITIAL_COUNTERS {
         let known = METRICS.iter().find(|metric| metric.name == *name);
         assert!(known.is_some_and(|metric| metric.kind == Kind::Counter), "{name}");
     }

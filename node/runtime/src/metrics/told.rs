@@ -14,17 +14,17 @@ use parking_lot::Mutex;
 use super::table::{Kind, METRICS};
 
 /// A series ends when it has not been told for so long: three times the longest pause between two reports.
-pub(super) const ENDS_AFTER: Duration = Duration::from_secs(30);
+pub(super) const SERIES_TTL: Duration = Duration::from_secs(30);
 
 /// The gauges. A cheap clone.
 #[derive(Clone, Default)]
-pub(super) struct Told(Arc<Mutex<BTreeMap<Key, Arc<Series>>>>);
+pub(super) struct ExpiringGauges(Arc<Mutex<BTreeMap<Key, Arc<Series>>>>);
 
 /// The value, and when it was told; NaN: there is nothing to tell.
 struct Series(Mutex<(f64, Instant)>);
 
 impl Series {
-    fn tell(&self, change: impl FnOnce(f64) -> f64) {
+    fn update(&self, change: impl FnOnce(f64) -> f64) {
         let mut told = self.0.lock();
         *told = (change(told.0), Instant::now());
     }
@@ -32,7 +32,7 @@ impl Series {
 
 impl GaugeFn for Series {
     fn increment(&self, value: f64) {
-        self.tell(|before| if before.is_nan() { value } else { before + value });
+        self.update(|before| if before.is_nan() { value } else { before + value });
     }
 
     fn decrement(&self, value: f64) {
@@ -40,11 +40,11 @@ impl GaugeFn for Series {
     }
 
     fn set(&self, value: f64) {
-        self.tell(|_| value);
+        self.update(|_| value);
     }
 }
 
-impl Told {
+impl ExpiringGauges {
     fn gauge(&self, key: &Key) -> Gauge {
         let mut all = self.0.lock();
         if let Some(series) = all.get(key) {
@@ -94,10 +94,10 @@ impl Told {
     }
 }
 
-/// The process' recorder: Prometheus', and for what the table calls [`Kind::Told`] the above.
+/// The process' recorder: Prometheus', and for what the table calls [`Kind::ExpiringGauges`] the above.
 pub(super) struct Recorders {
     pub(super) others: PrometheusRecorder,
-    pub(super) told: Told,
+    pub(super) told: ExpiringGauges,
 }
 
 impl Recorder for Recorders {
@@ -118,7 +118,8 @@ impl Recorder for Recorders {
     }
 
     fn register_gauge(&self, key: &Key, metadata: &Metadata<'_>) -> Gauge {
-        let is_told = |metric: &&crate::metrics::table::Metric| metric.kind == Kind::Told && metric.name == key.name();
+        let is_told =
+            |metric: &&crate::metrics::table::Metric| metric.kind == Kind::ExpiringGauges && metric.name == key.name();
         match METRICS.iter().find(is_told) {
             Some(_) => self.told.gauge(key),
             None => self.others.register_gauge(key, metadata),

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::metadata::ClusterMetadata;
 use protocol::frames::ClientFrame;
 use serde_json::{Value, json};
-use testing::{AIKO, API_KEY, BERT, Kept, QUEUE, TestNode, TestResponse, agent, customer};
+use testing::{AIKO, API_KEY, BERT, QUEUE, StoredState, TestNode, TestResponse, agent, customer};
 
 use self::cast::{Line, PHASES, people, scene, strangers};
 use super::authorization::body_for;
@@ -354,7 +354,7 @@ struct Tries<'a> {
     epoch: u64,
     token: &'a str,
     line: Line,
-    kept: &'a Kept,
+    kept: &'a StoredState,
     before: (u64, ClusterMetadata),
 }
 
@@ -395,7 +395,7 @@ impl Tries<'_> {
                     "{who}: {thing} was refused and changed something"
                 );
                 if changed {
-                    self.rig.node.put_back(self.kept);
+                    self.rig.node.restore_state(self.kept);
                 }
             }
         }
@@ -409,7 +409,7 @@ async fn everybody_at_every_conversation() {
     let mut done: BTreeMap<(usize, &str), [bool; 2]> = BTreeMap::new();
     for phase in PHASES {
         let (rig, conversation, epoch) = scene(phase).await;
-        let kept = rig.node.keep();
+        let kept = rig.node.save_state();
         for (who, token, sees) in people() {
             let line = Line::open(&rig, &token).await;
             let mut tries = Tries {
@@ -469,7 +469,7 @@ async fn everybody_at_every_conversation() {
 #[tokio::test]
 async fn everybody_at_everything_else() {
     let (rig, _, _) = scene("assigned").await;
-    let (kept, before) = (rig.node.keep(), rig.node.rows_hash());
+    let (kept, before) = (rig.node.save_state(), rig.node.rows_hash());
     let people = [
         ("customer", customer("bob")),
         ("agent", agent("dan")),
@@ -520,7 +520,7 @@ async fn everybody_at_everything_else() {
             }
             if rig.node.rows_hash() != before {
                 assert!(row.may[who], "{who}: {:?} changed something", row.route);
-                rig.node.put_back(&kept);
+                rig.node.restore_state(&kept);
             }
         }
     }

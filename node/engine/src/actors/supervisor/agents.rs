@@ -12,7 +12,7 @@ use routing::ids::{AgentId, TenantId};
 use runtime::workers::RestartPolicy;
 
 use super::shard_actors::ShardActors;
-use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
+use super::{ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready};
 use crate::actors::agent::AgentMessage;
 use crate::actors::mailbox::PostError;
 use crate::rpc::Followed;
@@ -43,7 +43,7 @@ impl ShardActors {
     }
 }
 
-impl Supervising {
+impl SupervisorState {
     /// Schedules the restart of a failed agent actor. Its closed mailbox stays registered until then, so that nothing starts it earlier.
     pub(super) fn agent_failed(&mut self, tenant: TenantId, agent: AgentId, failed: ActorId) {
         let Some(actors) = &mut self.actors else { return };
@@ -52,7 +52,7 @@ impl Supervising {
         let (delay, myself) = (history.policy.failed(uptime), self.myself.clone());
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;
-            post_when_room(&myself, SupervisorMessage::RestartAgent(tenant, agent, failed)).await;
+            post_when_ready(&myself, SupervisorMessage::RestartAgent(tenant, agent, failed)).await;
         });
     }
 }
@@ -64,7 +64,7 @@ impl ShardSupervisor {
         tenant: TenantId,
         agent: AgentId,
         failed: ActorId,
-        state: &mut Supervising,
+        state: &mut SupervisorState,
     ) {
         let key = (tenant, agent);
         let current = state.actors.as_ref().and_then(|actors| actors.agents.get(&key));

@@ -7,7 +7,7 @@ use routing::ids::{ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
 use super::shard_actors::ShardActors;
-use super::{ShardSupervisor, Supervising, SupervisorMessage, post_when_room};
+use super::{ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready};
 use crate::actors::conversation::ConversationMessage;
 use crate::actors::effect::Effect;
 use crate::actors::mailbox::Mailbox;
@@ -20,7 +20,7 @@ impl ShardSupervisor {
         tenant: TenantId,
         id: ConversationId,
         effect: Effect,
-        state: &mut Supervising,
+        state: &mut SupervisorState,
     ) {
         let followed = Followed::Conversation(id);
         if state
@@ -41,14 +41,14 @@ impl ShardSupervisor {
     }
 
     /// Restarts a failed actor if it has presence to track. Effects activate it by themselves.
-    pub(super) async fn restart_conversation(&self, tenant: TenantId, id: ConversationId, state: &mut Supervising) {
+    pub(super) async fn restart_conversation(&self, tenant: TenantId, id: ConversationId, state: &mut SupervisorState) {
         let followed = Followed::Conversation(id);
         let Some(actors) = &mut state.actors else { return };
         if actors.has_actor(tenant, followed) {
             return;
         }
         let seen = actors.customers_seen.get(&(tenant, id));
-        if actors.listened_to(tenant, followed) || seen.is_some_and(|seen| seen.load(Ordering::Relaxed)) {
+        if actors.followed_by_nodes(tenant, followed) || seen.is_some_and(|seen| seen.load(Ordering::Relaxed)) {
             self.start_followed(tenant, followed, state).await;
         } else {
             actors.remove_actor(tenant, followed);
@@ -83,7 +83,7 @@ impl ShardActors {
         let supervisor = supervisor.clone();
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;
-            post_when_room(&supervisor, SupervisorMessage::RestartConversation(tenant, id)).await;
+            post_when_ready(&supervisor, SupervisorMessage::RestartConversation(tenant, id)).await;
         });
     }
 }

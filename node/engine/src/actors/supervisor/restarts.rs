@@ -7,9 +7,9 @@ use ractor::{Actor, ActorCell, ActorProcessingErr};
 
 use super::shard_actors::Child;
 use super::{
-    ACTOR_TYPE, ShardSupervisor, Supervising, SupervisorMessage, post_when_room, pump_events, pump_leadership,
+    ACTOR_TYPE, ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready, pump_events, pump_leadership,
 };
-use crate::actors::applied_events::Fed;
+use crate::actors::applied_events::FeedItem;
 use crate::actors::conversation::{self, ConversationMessage};
 use crate::actors::mailbox::{Mailbox, Posted};
 use crate::actors::{agent, queue_manager};
@@ -20,7 +20,7 @@ const RESTARTS_MAX: usize = 10;
 /// See [`RESTARTS_MAX`].
 const RESTART_WINDOW: Duration = Duration::from_secs(60);
 /// Past [`RESTARTS_MAX`], and after a child that did not even start, so long goes by before the next start.
-const RESTART_PAUSE: Duration = Duration::from_secs(5);
+const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// Failures within [`RESTART_WINDOW`].
 #[derive(Default)]
@@ -65,12 +65,12 @@ impl ShardSupervisor {
             if !restarts.may_restart() {
                 tracing::error!(shard = %self.shard, "the supervisor fails again and again: another node shall lead");
                 self.hand_over();
-                tokio::time::sleep(RESTART_PAUSE).await;
+                tokio::time::sleep(RESTART_DELAY).await;
             }
         }
     }
 
-    pub(super) async fn child_failed(&self, cell: &ActorCell, error: &ActorProcessingErr, state: &mut Supervising) {
+    pub(super) async fn child_failed(&self, cell: &ActorCell, error: &ActorProcessingErr, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
         // By type, so that an actor that fails while it is being passivated does not count against the budget either.
         if cell.is_message_type_of::<Posted<ConversationMessage>>() == Some(true) {
@@ -97,7 +97,7 @@ impl ShardSupervisor {
             tracing::error!(shard = %self.shard, "actors fail again and again: another node shall lead");
             self.hand_over();
             // In case that nobody takes over.
-            self.start_again_later(&state.myself);
+            self.schedule_restart(&state.myself);
             return;
         }
         match child {
@@ -111,11 +111,11 @@ impl ShardSupervisor {
     }
 
     /// Begins the leadership anew after a pause, if it still lasts.
-    pub(super) fn start_again_later(&self, myself: &Mailbox<SupervisorMessage>) {
+    pub(super) fn schedule_restart(&self, myself: &Mailbox<SupervisorMessage>) {
         let myself = myself.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(RESTART_PAUSE).await;
-            post_when_room(&myself, SupervisorMessage::Fed(Fed::StartAgain)).await;
+            tokio::time::sleep(RESTART_DELAY).await;
+            post_when_ready(&myself, SupervisorMessage::FeedItem(FeedItem::StartAgain)).await;
         });
     }
 

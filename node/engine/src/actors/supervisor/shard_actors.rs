@@ -17,10 +17,10 @@ use super::agents::AgentHistory;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
-use crate::actors::fan_out::Gathering;
+use crate::actors::fan_out::PushBatch;
 use crate::actors::mailbox::{Mailbox, PostError};
 use crate::actors::queue_manager::QueueManagerMessage;
-use crate::actors::telemetry::Measures;
+use crate::actors::telemetry::EventMetrics;
 use crate::rpc::{Followed, Listeners, WirePushKind, WirePushRef};
 
 /// A child that can be started again.
@@ -54,7 +54,7 @@ pub(super) struct ShardActors {
     pub(super) nodes: BTreeMap<NodeId, ListeningNode>,
     /// Which of the nodes listen to what.
     pub(super) listening: HashMap<(TenantId, Followed), Vec<NodeId>>,
-    pub(super) measures: Measures,
+    pub(super) measures: EventMetrics,
 }
 
 impl Drop for ShardActors {
@@ -72,7 +72,7 @@ impl Drop for ShardActors {
 
 impl ShardActors {
     /// Without children.
-    pub(super) fn new(leader: Arc<LeaderContext>, consumer: Arc<Consumer>, measures: Measures) -> Self {
+    pub(super) fn new(leader: Arc<LeaderContext>, consumer: Arc<Consumer>, measures: EventMetrics) -> Self {
         Self {
             leader,
             consumer,
@@ -156,7 +156,7 @@ impl ShardActors {
         }
     }
 
-    pub(super) fn listened_to(&self, tenant: TenantId, followed: Followed) -> bool {
+    pub(super) fn followed_by_nodes(&self, tenant: TenantId, followed: Followed) -> bool {
         self.listening.contains_key(&(tenant, followed))
     }
 
@@ -171,7 +171,7 @@ impl ShardActors {
     }
 
     /// Gives what the log recorded to the nodes that listen to it.
-    pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut Gathering<'_>) {
+    pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut PushBatch<'_>) {
         fail::fail_point!("actors::fan_out");
         let what = match event {
             Event::Entry(entry) => {

@@ -9,7 +9,7 @@ use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId, Epoch};
 use runtime::problem::Problem;
 
-use super::no_command;
+use super::not_a_command;
 
 /// The epoch under which they act, where they name none: that of the assignment as it is. Harmless for who does not own the
 /// conversation (the state compares the agent too) and right for the repeat of an act that ended their ownership.
@@ -56,7 +56,7 @@ impl OnConversation<'_> {
             Frame::Snooze { .. } | Frame::Unsnooze { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {
                 self.later(frame)
             }
-            _ => Err(no_command()),
+            _ => Err(not_a_command()),
         }
     }
 
@@ -111,7 +111,7 @@ impl OnConversation<'_> {
                     seq,
                 }
             }
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -158,7 +158,7 @@ impl OnConversation<'_> {
                 epoch,
                 by_ms,
             },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -178,7 +178,7 @@ impl OnConversation<'_> {
                 reason,
             },
             ClientFrame::Pull { .. } => Command::Pull { conversation, agent },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -219,7 +219,7 @@ impl OnConversation<'_> {
                 conversation,
                 agent: own,
             },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -249,7 +249,7 @@ impl OnConversation<'_> {
                 rating,
                 comment,
             },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 }

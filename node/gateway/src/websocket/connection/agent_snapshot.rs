@@ -11,7 +11,7 @@ use routing::ids::ConversationId;
 use runtime::problem::Problem;
 use tokio::time::Instant;
 
-use super::subscriptions::ENDED_KEPT;
+use super::subscriptions::ENDED_FOLLOW_TTL;
 use super::{Connection, Done};
 use crate::websocket::outbound::Outbound;
 
@@ -35,7 +35,7 @@ impl Connection {
     }
 
     fn desk(&mut self, stream: &AgentStream, out: &mut Outbound) {
-        let mut parts = parts(stream.desk.iter().map(|view| self.shown(view)));
+        let mut parts = parts(stream.desk.iter().map(|view| self.render_conversation(view)));
         let last = parts.pop().unwrap_or_default();
         for conversations in parts {
             out.push(&ServerFrame::SnapshotPart { conversations });
@@ -52,7 +52,7 @@ impl Connection {
             owned || me.is_some_and(|me| role_in(me, view).is_some())
         };
         let mine: Vec<_> = stream.desk.iter().filter(held).collect();
-        let ends_at = Some(Instant::now() + ENDED_KEPT);
+        let ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL);
         for (conversation, followed) in &mut self.conversations {
             if followed.by_assignment && !mine.iter().any(|view| view.conversation == *conversation) {
                 followed.ends_at = followed.ends_at.or(ends_at);
@@ -66,7 +66,7 @@ impl Connection {
     pub(super) fn send_items(&mut self, items: &[Arc<AgentItem>], out: &mut Outbound) {
         for item in items {
             out.push(&ServerFrame::of_item(item));
-            let ends_at = Some(Instant::now() + ENDED_KEPT);
+            let ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL);
             match &item.kind {
                 AgentItemKind::Assigned { conversation, .. } => self.follow(*conversation, None, true, None),
                 AgentItemKind::WrapUp { conversation, .. } => self.follow(*conversation, None, true, None),
@@ -82,7 +82,7 @@ impl Connection {
                 }
                 AgentItemKind::Joined { conversation, .. } => self.follow(*conversation, None, true, None),
                 AgentItemKind::Left { conversation, .. } | AgentItemKind::InvitationEnded { conversation, .. } => {
-                    self.check_again(*conversation);
+                    self.recheck_visibility(*conversation);
                 }
                 AgentItemKind::Unassigned { conversation, .. } if !self.caller.identity.oversees() => {
                     self.drop_following(*conversation);
@@ -93,7 +93,7 @@ impl Connection {
     }
 
     /// A part in a followed conversation is over: may they still follow it (because it is theirs now, say)?
-    fn check_again(&mut self, conversation: ConversationId) {
+    fn recheck_visibility(&mut self, conversation: ConversationId) {
         if !self.conversations.contains_key(&conversation) {
             return;
         }
@@ -122,7 +122,7 @@ impl Connection {
             Some(view) if mine(view) => {}
             Some(view) if identity.may_see(view) && !followed.by_assignment => {}
             // Its last entries may still be on their way.
-            Some(view) if ended(view) => followed.ends_at = Some(Instant::now() + ENDED_KEPT),
+            Some(view) if ended(view) => followed.ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL),
             _ => self.drop_following(conversation),
         }
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use runtime::problem::Problem;
 
-use super::{Connection, Done, READ_AGAIN};
+use super::{Connection, Done, READ_RETRY_DELAY};
 use crate::websocket::backend::Caller;
 use crate::websocket::outbound::Outbound;
 
 /// What a connection knows of its right to be there.
-pub(super) struct Rights {
+pub(super) struct PermissionState {
     token: String,
     /// As of which version of the node's agents and keys. `None`: to be looked at.
     seen: Option<u64>,
@@ -18,7 +18,7 @@ pub(super) struct Rights {
     over: bool,
 }
 
-impl Rights {
+impl PermissionState {
     pub(super) fn of(token: String) -> Self {
         Self {
             token,
@@ -45,7 +45,7 @@ impl Connection {
         self.jobs.push(Box::pin(async move {
             let result = backend.identify(&token).await;
             if result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
-                tokio::time::sleep(READ_AGAIN).await;
+                tokio::time::sleep(READ_RETRY_DELAY).await;
             }
             Done::Identified(result)
         }));
@@ -67,7 +67,7 @@ impl Connection {
             }
             Ok(caller) => {
                 self.caller = Arc::new(caller);
-                self.see_less(out);
+                self.drop_invisible(out);
             }
             Err(problem) if problem.retry_after_ms.is_some() => self.rights.seen = None,
             Err(problem) => {
@@ -78,10 +78,12 @@ impl Connection {
     }
 
     /// With other settings: what they may no longer see is no longer followed.
-    fn see_less(&mut self, out: &mut Outbound) {
+    fn drop_invisible(&mut self, out: &mut Outbound) {
         let identity = &self.caller.identity;
         let views = self.conversations.values().filter_map(|followed| followed.view.clone());
         let hidden: Vec<_> = views.filter(|view| !identity.may_see(view)).collect();
-        hidden.iter().for_each(|view| self.lost_sight(view, (&[], false), out));
+        hidden
+            .iter()
+            .for_each(|view| self.revoke_visibility(view, (&[], false), out));
     }
 }

@@ -13,7 +13,7 @@ use crate::websocket::outbound::Outbound;
 impl Connection {
     fn other_end(&self, conversation: ConversationId, from: Reader) -> Option<Reader> {
         let followed = self.conversations.get(&conversation)?;
-        other_end(from, followed.view.as_deref()?).filter(|_| !followed.cursor.is_in_doubt())
+        other_end(from, followed.view.as_deref()?).filter(|_| !followed.cursor.is_visibility_stale())
     }
 
     pub(super) fn signal(&self, id: u64, conversation: ConversationId, signal: &str, out: &mut Outbound) {
@@ -34,7 +34,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn signalled(&self, conversation: ConversationId, from: Reader, signal: &str, out: &mut Outbound) {
+    pub(super) fn on_signal(&self, conversation: ConversationId, from: Reader, signal: &str, out: &mut Outbound) {
         let to = self.other_end(conversation, from);
         if to.is_some() && to == self.caller.identity.reader() {
             let signal = signal.to_owned();

@@ -19,13 +19,13 @@ use runtime::{metrics, traces};
 use tokio::time::Instant;
 
 use super::waiting::WaitStatusState;
-use super::{Connection, Done, PageRead, READ_AGAIN, fail};
-use crate::websocket::backend::{Backend, Guard};
+use super::{Connection, Done, PageRead, READ_RETRY_DELAY, fail};
+use crate::websocket::backend::{GatewayBackend, Guard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
 use crate::websocket::outbound::Outbound;
 
 /// How long an agent goes on following a conversation that has ended: its last entries may come after the word of its end.
-pub(super) const ENDED_KEPT: Duration = Duration::from_secs(10);
+pub(super) const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct Followed {
     pub(super) cursor: EntryCursor,
@@ -80,7 +80,7 @@ impl Connection {
         self.jobs.push(Box::pin(async move {
             let mut result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             if id.is_none() && result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
-                tokio::time::sleep(READ_AGAIN).await; // nobody else repeats what came with the hello
+                tokio::time::sleep(READ_RETRY_DELAY).await; // nobody else repeats what came with the hello
                 result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             }
             Done::Follow {
@@ -132,7 +132,7 @@ impl Connection {
                 tracing::debug!(%conversation, code = %problem.code, "a conversation of the hello is not followed");
                 // What is only out of reach for now is the connection's to lose: the client comes back with its cursors.
                 if problem.retry_after_ms.is_some() {
-                    out.give_up("unavailable");
+                    out.abort("unavailable");
                 }
             }
         }
@@ -246,7 +246,7 @@ impl Connection {
                     });
                 }
             }
-            Push::Signal(conversation, from, signal) => self.signalled(conversation, from, &signal, out),
+            Push::Signal(conversation, from, signal) => self.on_signal(conversation, from, &signal, out),
             Push::AgentItem(item) => {
                 let items = self
                     .agent
@@ -305,7 +305,7 @@ impl Connection {
                 let events = query::AgentEvents { agent: agent_id, after };
                 let result = backend.query(tenant, events).await.map_err(Problem::from);
                 if result.is_err() {
-                    tokio::time::sleep(READ_AGAIN).await;
+                    tokio::time::sleep(READ_RETRY_DELAY).await;
                 }
                 Done::Stream(result)
             }));
@@ -328,7 +328,7 @@ impl Connection {
             self.jobs.push(Box::pin(async move {
                 let result = read_page(&*backend, tenant, conversation, after, with_view).await;
                 if result.is_err() {
-                    tokio::time::sleep(READ_AGAIN).await;
+                    tokio::time::sleep(READ_RETRY_DELAY).await;
                 }
                 Done::Read {
                     conversation,
@@ -357,9 +357,9 @@ impl Connection {
                 if let Some(view) = &view {
                     if !self.caller.identity.may_see(view) {
                         followed.cursor.read_failed();
-                        return self.lost_sight(view, (&page.entries, page.more), out);
+                        return self.revoke_visibility(view, (&page.entries, page.more), out);
                     }
-                    followed.cursor.seen_until(view.last_seq, &mut frames);
+                    followed.cursor.set_visible_until(view.last_seq, &mut frames);
                 }
                 followed.cursor.read(&page.entries, page.more, &mut frames);
                 self.send_entries(frames, out);
@@ -389,7 +389,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn mine_done(&mut self, result: Result<Vec<ConversationView>, Problem>) {
+    pub(super) fn open_conversations_done(&mut self, result: Result<Vec<ConversationView>, Problem>) {
         match result {
             Ok(open) => {
                 for view in open {
@@ -404,7 +404,7 @@ impl Connection {
 }
 
 async fn read_page(
-    backend: &dyn Backend,
+    backend: &dyn GatewayBackend,
     tenant: routing::ids::TenantId,
     conversation: ConversationId,
     after: Seq,
@@ -431,13 +431,13 @@ async fn read_page(
 }
 
 /// For a customer it has ended when the agent still writes down how.
-fn goes_on(view: &ConversationView) -> bool {
+fn is_ongoing(view: &ConversationView) -> bool {
     !matches!(view.phase, Phase::Closed | Phase::WrapUp)
 }
 
 /// The customer's conversations that are not closed; asked again until there is an answer.
 async fn open_conversations(
-    backend: &dyn Backend,
+    backend: &dyn GatewayBackend,
     tenant: routing::ids::TenantId,
     customer: routing::ids::CustomerId,
 ) -> Result<Vec<ConversationView>, Problem> {
@@ -458,13 +458,13 @@ async fn open_conversations(
             Ok(page) => {
                 let full = is_full(&page, PAGE_MAX);
                 after = page.last().map(|view| view.conversation);
-                open.extend(page.into_iter().filter(goes_on));
+                open.extend(page.into_iter().filter(is_ongoing));
                 if !full || open.len() >= FOLLOWED_MAX {
                     return Ok(open);
                 }
             }
             Err(EngineError::NoLeader | EngineError::OutcomeUnknown | EngineError::Overloaded { .. }) => {
-                tokio::time::sleep(READ_AGAIN).await;
+                tokio::time::sleep(READ_RETRY_DELAY).await;
             }
             Err(error) => return Err(error.into()),
         }

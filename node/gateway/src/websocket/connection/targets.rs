@@ -11,7 +11,7 @@ use routing::limits::NAME_MAX_BYTES;
 use runtime::problem::Problem;
 
 use super::{Connection, Done, fail};
-use crate::websocket::backend::Backend;
+use crate::websocket::backend::GatewayBackend;
 use crate::websocket::outbound::Outbound;
 
 impl Connection {
@@ -34,7 +34,7 @@ impl Connection {
 
 /// Queues first, then agents, each by id.
 async fn page(
-    backend: &dyn Backend,
+    backend: &dyn GatewayBackend,
     tenant: TenantId,
     wanted: WantedTargets,
     limit: usize,
@@ -74,7 +74,7 @@ async fn page(
 }
 
 async fn queues(
-    backend: &dyn Backend,
+    backend: &dyn GatewayBackend,
     tenant: TenantId,
     search: &str,
     after: Option<QueueId>,

@@ -15,7 +15,7 @@ use crate::websocket::outbound::Outbound;
 
 impl Connection {
     /// The conversation as they may see it.
-    pub(super) fn shown(&self, view: &ConversationView) -> Conversation {
+    pub(super) fn render_conversation(&self, view: &ConversationView) -> Conversation {
         let settings_of = |agent| self.backend.agent_settings(self.caller.identity.tenant, agent);
         Conversation::of(view, self.caller.identity.eyes()).with_agent(settings_of)
     }
@@ -29,7 +29,7 @@ impl Connection {
         let view = self
             .conversations
             .get(&conversation)
-            .filter(|followed| !followed.cursor.is_in_doubt())
+            .filter(|followed| !followed.cursor.is_visibility_stale())
             .map(|followed| followed.view.as_deref());
         match (view, self.caller.identity.eyes()) {
             (Some(Some(view)), eyes) => eyes.notice(who, view),
@@ -40,7 +40,7 @@ impl Connection {
 
     /// They may no longer see it, as REST would say: nothing of it goes out any more, and they are told so. Who had it until it closed
     /// sees it close.
-    pub(super) fn lost_sight(&mut self, view: &ConversationView, page: (&[Entry], bool), out: &mut Outbound) {
+    pub(super) fn revoke_visibility(&mut self, view: &ConversationView, page: (&[Entry], bool), out: &mut Outbound) {
         let conversation = view.conversation;
         let me = self.caller.identity.agent();
         let Some(followed) = self.conversations.get_mut(&conversation) else {
@@ -59,7 +59,7 @@ impl Connection {
             }
             // With more in it than they were sent, it ended as somebody else's, or went on after it had ended as theirs.
             if have >= view.last_seq {
-                out.push(&ServerFrame::Conversation(self.shown(view)));
+                out.push(&ServerFrame::Conversation(self.render_conversation(view)));
             }
         }
         self.drop_following(conversation);
@@ -68,7 +68,7 @@ impl Connection {
 
     /// Once a second: a view that should have come with an entry, and did not, is asked for.
     pub(in crate::websocket) fn ask_lost_views(&mut self) {
-        let waits = |followed: &Followed| followed.cursor.waits_for_a_look();
+        let waits = |followed: &Followed| followed.cursor.needs_visibility_check();
         let waiting: Vec<_> = (self.conversations.iter())
             .filter(|(_, followed)| waits(followed))
             .map(|(id, _)| *id)
@@ -86,9 +86,9 @@ impl Connection {
             return;
         }
         followed.view_pushed = true;
-        if followed.cursor.is_in_doubt() || !self.caller.identity.may_see(&view) {
+        if followed.cursor.is_visibility_stale() || !self.caller.identity.may_see(&view) {
             // Who got it a moment ago may be told of the time before. A read says how it is; until then nothing goes out.
-            followed.cursor.doubt();
+            followed.cursor.invalidate_visibility();
             return self.resync(view.conversation);
         }
         self.view_changed(view, out);
@@ -100,13 +100,13 @@ impl Connection {
             return;
         };
         let mut frames = Vec::new();
-        followed.cursor.seen_until(view.last_seq, &mut frames);
+        followed.cursor.set_visible_until(view.last_seq, &mut frames);
         self.send_entries(frames, out);
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;
         };
         let followed_until_now = followed.view.replace(Arc::clone(&view));
-        out.push(&ServerFrame::Conversation(self.shown(&view)));
+        out.push(&ServerFrame::Conversation(self.render_conversation(&view)));
         let waited = followed_until_now.is_some_and(|before| before.phase == Phase::Waiting);
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;

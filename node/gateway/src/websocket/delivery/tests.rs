@@ -175,8 +175,11 @@ fn who_may_lose_sight_of_it_gets_nothing_past_a_change_of_hands_before_a_look() 
     cursor.read(&[], false, &mut out);
     (all[..3].iter()).for_each(|entry| cursor.pushed(Arc::new(entry.clone()), &mut out));
     assert_eq!(seqs(&out), [1]);
-    assert!(cursor.waits_for_a_look() && !cursor.wants_read(), "nothing is missing");
-    cursor.seen_until(2, &mut out);
+    assert!(
+        cursor.needs_visibility_check() && !cursor.wants_read(),
+        "nothing is missing"
+    );
+    cursor.set_visible_until(2, &mut out);
     assert_eq!(seqs(&out), [1, 2, 3]);
 
     // A page is no way around it, either.
@@ -187,7 +190,7 @@ fn who_may_lose_sight_of_it_gets_nothing_past_a_change_of_hands_before_a_look() 
     assert!(cursor.wants_read(), "with a newer look");
 
     // Who had it sees it close, whether that was pushed or read, and not what came after.
-    cursor.seen_until(2, &mut out);
+    cursor.set_visible_until(2, &mut out);
     let me = AgentId(1);
     assert!(cursor.until_closed(me, (&all, false), 5, &mut out));
     assert_eq!(seqs(&out), [1, 2, 3, 4]);

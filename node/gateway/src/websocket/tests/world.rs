@@ -31,7 +31,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::listener::{self, ListenerLimits};
-use crate::websocket::backend::{Backend, Caller, Guard};
+use crate::websocket::backend::{Caller, GatewayBackend, Guard};
 use crate::websocket::{GatewaySettings, router};
 
 pub(super) const TENANT: TenantId = TenantId(7);
@@ -428,7 +428,7 @@ impl CommandExecutor for Node {
 }
 
 #[async_trait]
-impl Backend for Node {
+impl GatewayBackend for Node {
     /// Tokens of this world: `customer:<name>`, `agent:<number or name>`, `supervisor:<the same>`, and `…@<when it ends>` or `… from <origin>`.
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
         if self.world.no_key.load(Ordering::Relaxed) {

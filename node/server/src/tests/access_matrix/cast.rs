@@ -10,7 +10,7 @@ use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use futures::StreamExt;
-use gateway::websocket::backend::{Backend, Caller, Guard};
+use gateway::websocket::backend::{Caller, GatewayBackend, Guard};
 use gateway::websocket::connection::Connection;
 use gateway::websocket::node::caller_of;
 use gateway::websocket::outbound::Outbound;
@@ -177,7 +177,7 @@ impl CommandExecutor for Sockets {
 }
 
 #[async_trait]
-impl Backend for Sockets {
+impl GatewayBackend for Sockets {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
         caller_of(&*self.authority, &*self.node, token).await
     }
@@ -239,7 +239,7 @@ pub(super) struct Line {
 
 impl Line {
     pub(super) async fn open(rig: &TestNode, token: &str) -> Self {
-        let backend: Arc<dyn Backend> = Arc::new(Sockets {
+        let backend: Arc<dyn GatewayBackend> = Arc::new(Sockets {
             node: Arc::clone(&rig.node),
             authority: Arc::clone(&rig.authority),
         });

@@ -71,7 +71,7 @@ pub struct DrainBody {}
 
 /// A drain that has begun.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Draining {
+pub struct DrainResponse {
     /// `true`.
     pub draining: bool,
 }
@@ -79,21 +79,21 @@ pub struct Draining {
 /// Drains this node: not ready any more, leaderships handed over, clients told to go elsewhere. Returns at once.
 #[utoipa::path(
     post, path = "/v1/admin/node/drain", tag = "cluster", request_body = DrainBody,
-    responses((status = 202, body = Draining))
+    responses((status = 202, body = DrainResponse))
 )]
 pub async fn drain(
     State(state): State<AppState>,
     _: Administrator,
     JsonBody(DrainBody {}): JsonBody<DrainBody>,
-) -> Result<(StatusCode, axum::Json<Draining>), Problem> {
+) -> Result<(StatusCode, axum::Json<DrainResponse>), Problem> {
     (state.extension::<NodeControl>().drain)();
-    Ok((StatusCode::ACCEPTED, axum::Json(Draining { draining: true })))
+    Ok((StatusCode::ACCEPTED, axum::Json(DrainResponse { draining: true })))
 }
 
 /// How the configuration is read again.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct ReloadAsked {
+pub struct ReloadRequest {
     /// Only shows what has changed.
     pub dry_run: bool,
 }
@@ -101,13 +101,13 @@ pub struct ReloadAsked {
 /// Reads this node's configuration again, as SIGHUP does, and shows what has changed. Refused (`invalid_configuration`) when anything is
 /// wrong with it: the node goes on as it was.
 #[utoipa::path(
-    post, path = "/v1/admin/node/reload", tag = "cluster", request_body = ReloadAsked,
+    post, path = "/v1/admin/node/reload", tag = "cluster", request_body = ReloadRequest,
     responses((status = 200, body = ReloadBody))
 )]
 pub async fn reload(
     State(state): State<AppState>,
     _: Administrator,
-    JsonBody(ReloadAsked { dry_run }): JsonBody<ReloadAsked>,
+    JsonBody(ReloadRequest { dry_run }): JsonBody<ReloadRequest>,
 ) -> Reply<ReloadBody> {
     match (state.extension::<NodeControl>().reload)(dry_run) {
         Ok(changes) => Ok(axum::Json(ReloadBody { changes })),

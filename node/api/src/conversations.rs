@@ -27,7 +27,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::model::explanation::WhyBody;
+use crate::model::explanation::ExplanationResponse;
 use crate::tags;
 
 /// The routes of this file.
@@ -84,7 +84,7 @@ pub struct StartBody {
 
 /// A conversation that has begun.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Started {
+pub struct StartConversationResponse {
     /// The acknowledgement; `receipt.conversation` is the id.
     pub receipt: ReceiptBody,
     /// The conversation, when it could be read and the caller may see it.
@@ -100,8 +100,8 @@ pub struct Started {
 #[utoipa::path(
     post, path = "/v1/conversations", tag = "conversations", request_body = StartBody,
     responses(
-        (status = 201, body = Started, headers(("Location" = String))),
-        (status = 200, description = "Nothing began: the customer goes on with the one that is open.", body = Started,
+        (status = 201, body = StartConversationResponse, headers(("Location" = String))),
+        (status = 200, description = "Nothing began: the customer goes on with the one that is open.", body = StartConversationResponse,
             headers(("Location" = String)))
     )
 )]
@@ -168,7 +168,12 @@ pub async fn start(
         .filter(|view| identity.may_see(view));
     let conversation = view.map(|view| state.render_conversation(&identity, &view));
     let location = [(header::LOCATION, format!("/v1/conversations/{id}"))];
-    Ok((status, location, axum::Json(Started { receipt, conversation })).into_response())
+    Ok((
+        status,
+        location,
+        axum::Json(StartConversationResponse { receipt, conversation }),
+    )
+        .into_response())
 }
 
 fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId, Problem> {
@@ -196,7 +201,7 @@ fn only_staff(given: bool, pointer: &str) -> Result<(), Problem> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Intent {
+pub struct AvailabilityParams {
     /// By which channel; `web_chat` unless given.
     pub channel: Option<String>,
     /// What the rules look at, as a JSON object: `{"language": "ja"}`.
@@ -205,13 +210,13 @@ pub struct Intent {
 
 /// Whether anybody is there for the caller, before a conversation begins.
 #[utoipa::path(
-    get, path = "/v1/availability", tag = "conversations", params(Intent),
+    get, path = "/v1/availability", tag = "conversations", params(AvailabilityParams),
     responses((status = 200, body = Availability))
 )]
 pub async fn availability(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    QueryParams(intent): QueryParams<Intent>,
+    QueryParams(intent): QueryParams<AvailabilityParams>,
 ) -> Reply<Availability> {
     let attributes: Attributes = match &intent.attributes {
         Some(given) => serde_json::from_str(given)
@@ -226,7 +231,7 @@ pub async fn availability(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Wanted {
+pub struct ConversationListParams {
     /// Waiting or offered in this queue. For agents of the queue, and supervisors.
     pub queue: Option<QueueId>,
     /// Of this agent. For supervisors.
@@ -240,7 +245,7 @@ pub struct Wanted {
     pub limit: Option<usize>,
 }
 
-impl Wanted {
+impl ConversationListParams {
     /// The one filter that is given.
     pub fn filter(&self) -> Result<Option<ConversationFilter>, Problem> {
         match (self.queue, self.agent, &self.customer) {
@@ -261,7 +266,7 @@ pub async fn page(
     state: &AppState,
     identity: &Identity,
     filter: ConversationFilter,
-    wanted: &Wanted,
+    wanted: &ConversationListParams,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor;
@@ -286,13 +291,13 @@ pub fn shown(state: &AppState, views: &[ConversationView], identity: &Identity) 
 
 /// Conversations: a customer's own; an agent's desk, or what waits in one of their queues; for supervisors any.
 #[utoipa::path(
-    get, path = "/v1/conversations", tag = "conversations", params(Wanted),
+    get, path = "/v1/conversations", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    QueryParams(wanted): QueryParams<Wanted>,
+    QueryParams(wanted): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
     let filter = match (&identity.who, wanted.filter()?) {
         (Who::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
@@ -347,7 +352,7 @@ pub async fn shown_whole(state: &AppState, identity: &Identity, conversation: Co
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct WhyNot {
+pub struct ExplanationParams {
     /// Why not this agent?
     pub agent: Option<AgentId>,
 }
@@ -355,15 +360,15 @@ pub struct WhyNot {
 /// Why it went to whom it went, or why it still waits. For staff.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/why", tag = "conversations",
-    params(("conversation" = String, Path, description = "`conv_…`"), WhyNot),
-    responses((status = 200, body = WhyBody))
+    params(("conversation" = String, Path, description = "`conv_…`"), ExplanationParams),
+    responses((status = 200, body = ExplanationResponse))
 )]
 pub async fn why(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(WhyNot { agent }): QueryParams<WhyNot>,
-) -> Reply<WhyBody> {
+    QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
+) -> Reply<ExplanationResponse> {
     answer_why(&state, &identity, conversation, agent).await
 }
 
@@ -373,7 +378,7 @@ pub async fn answer_why(
     identity: &Identity,
     conversation: ConversationId,
     agent: Option<AgentId>,
-) -> Reply<WhyBody> {
+) -> Reply<ExplanationResponse> {
     state.authorize(identity, Action::Why, conversation).await?;
     let why = state
         .query(identity.tenant, query::Explain { conversation, agent })

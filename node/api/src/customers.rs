@@ -79,7 +79,7 @@ pub struct CustomerPage {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct CustomersAsked {
+pub struct ContactListParams {
     /// Whoever is reached at this address of `channel`.
     pub address: Option<String>,
     /// Goes with `address`; `email` unless given.
@@ -94,7 +94,7 @@ pub struct CustomersAsked {
 /// What else is known of a customer.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct CustomerNews {
+pub struct ContactUpdateRequest {
     /// Fields that the tenant has set up (resources of the kind `customer_field`); `null`: not known any more. Others stay.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
@@ -109,7 +109,7 @@ pub struct CustomerNews {
 /// Another id.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OtherCustomer {
+pub struct MergeContactRequest {
     /// Which.
     #[schema(min_length = 1, max_length = 128)]
     pub other: String,
@@ -118,7 +118,7 @@ pub struct OtherCustomer {
 /// Who somebody was until now.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Visitor {
+pub struct IdentifyVisitorRequest {
     /// The token that they have had: it proves that what it began is theirs.
     pub visitor: String,
 }
@@ -127,7 +127,7 @@ pub struct Visitor {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct HistoryAsked {
+pub struct ContactHistoryParams {
     /// `next_cursor` of the page before.
     pub cursor: Option<ConversationId>,
     /// Rows, 1–500; 100 unless given.
@@ -156,7 +156,7 @@ impl From<Profile> for Customer {
 }
 
 /// A page of customers.
-pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: CustomersAsked) -> Reply<CustomerPage> {
+pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactListParams) -> Reply<CustomerPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let (found, next) = match wanted.address {
         Some(address) => {
@@ -192,13 +192,13 @@ pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String
 }
 
 /// The tenant's contact fields and channel accounts, against which contact updates are validated.
-pub(super) struct Fields {
+pub(super) struct ContactValidator {
     fields: BTreeMap<String, CustomerField>,
     accounts: Vec<ChannelAccount>,
     drivers: Arc<dyn ChannelDrivers>,
 }
 
-impl Fields {
+impl ContactValidator {
     pub(super) async fn of(state: &AppState, tenant: TenantId) -> Result<Self, Problem> {
         let fields = resources_of(&*state.backend, tenant, CustomerField::KIND)
             .await?
@@ -230,7 +230,7 @@ impl Fields {
     }
 
     /// As facts; what is wrong is told with its place below `at`.
-    pub(super) fn read(&self, news: CustomerNews, at: &str) -> Result<Vec<ContactUpdate>, Problem> {
+    pub(super) fn read(&self, news: ContactUpdateRequest, at: &str) -> Result<Vec<ContactUpdate>, Problem> {
         let mut all = Vec::new();
         let mut fields = BTreeMap::new();
         for (name, value) in news.fields {
@@ -272,13 +272,13 @@ impl Fields {
 
 /// Customers of whom something is known, or who have begun something; or the one with an address.
 #[utoipa::path(
-    get, path = "/v1/customers", tag = "customers", params(CustomersAsked),
+    get, path = "/v1/customers", tag = "customers", params(ContactListParams),
     responses((status = 200, body = CustomerPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    QueryParams(wanted): QueryParams<CustomersAsked>,
+    QueryParams(wanted): QueryParams<ContactListParams>,
 ) -> Reply<CustomerPage> {
     page(&state, identity.tenant, wanted).await
 }
@@ -300,7 +300,7 @@ pub async fn get(
 
 /// Notes what else is known of a customer; nothing has to be known of them before.
 #[utoipa::path(
-    patch, path = "/v1/customers/{customer}", tag = "customers", request_body = CustomerNews,
+    patch, path = "/v1/customers/{customer}", tag = "customers", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -309,9 +309,9 @@ pub async fn patch(
     Staff(identity): Staff,
     key: RequestKey,
     PathParams(customer): PathParams<String>,
-    JsonBody(news): JsonBody<CustomerNews>,
+    JsonBody(news): JsonBody<ContactUpdateRequest>,
 ) -> Reply<ReceiptBody> {
-    let known = Fields::of(&state, identity.tenant).await?.read(news, "")?;
+    let known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
     learn(
         &state,
@@ -337,14 +337,14 @@ pub(super) async fn learn(
 /// theirs, and all of a customer whom they serve now.
 #[utoipa::path(
     get, path = "/v1/customers/{customer}/conversations", tag = "customers",
-    params(("customer" = String, Path, description = "Their id"), HistoryAsked),
+    params(("customer" = String, Path, description = "Their id"), ContactHistoryParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn history(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(customer): PathParams<String>,
-    QueryParams(wanted): QueryParams<HistoryAsked>,
+    QueryParams(wanted): QueryParams<ContactHistoryParams>,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let profile = profile(&state, identity.tenant, customer).await?;
@@ -370,7 +370,7 @@ pub async fn history(
 async fn same(
     (state, identity, key): (AppState, Identity, RequestKey),
     customer: String,
-    OtherCustomer { other }: OtherCustomer,
+    MergeContactRequest { other }: MergeContactRequest,
     merged: bool,
 ) -> Reply<ReceiptBody> {
     let other = CustomerId(other);
@@ -394,7 +394,7 @@ async fn same(
 
 /// Another id has stood for the same person: what is known of it, and what it began, is this customer's from now on.
 #[utoipa::path(
-    post, path = "/v1/customers/{customer}/merge", tag = "customers", request_body = OtherCustomer,
+    post, path = "/v1/customers/{customer}/merge", tag = "customers", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The id that stands for them from now on")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -403,14 +403,14 @@ pub async fn merge(
     Staff(identity): Staff,
     key: RequestKey,
     PathParams(customer): PathParams<String>,
-    JsonBody(other): JsonBody<OtherCustomer>,
+    JsonBody(other): JsonBody<MergeContactRequest>,
 ) -> Reply<ReceiptBody> {
     same((state, identity, key), customer, other, true).await
 }
 
 /// They were two after all: each has again what was theirs.
 #[utoipa::path(
-    post, path = "/v1/customers/{customer}/unmerge", tag = "customers", request_body = OtherCustomer,
+    post, path = "/v1/customers/{customer}/unmerge", tag = "customers", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The id that stood for both")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -419,7 +419,7 @@ pub async fn unmerge(
     Staff(identity): Staff,
     key: RequestKey,
     PathParams(customer): PathParams<String>,
-    JsonBody(other): JsonBody<OtherCustomer>,
+    JsonBody(other): JsonBody<MergeContactRequest>,
 ) -> Reply<ReceiptBody> {
     same((state, identity, key), customer, other, false).await
 }
@@ -427,14 +427,14 @@ pub async fn unmerge(
 /// For a visitor who has signed in: with the token of who they are now, and in the body the one that they had until then. What they have
 /// begun, also what is still open, goes on as theirs.
 #[utoipa::path(
-    post, path = "/v1/me/identify", tag = "me", request_body = Visitor,
+    post, path = "/v1/me/identify", tag = "me", request_body = IdentifyVisitorRequest,
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn identify(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    JsonBody(Visitor { visitor }): JsonBody<Visitor>,
+    JsonBody(IdentifyVisitorRequest { visitor }): JsonBody<IdentifyVisitorRequest>,
 ) -> Reply<ReceiptBody> {
     let Some(customer) = identity.customer().cloned() else {
         return Err(Problem::forbidden("this is for customers"));

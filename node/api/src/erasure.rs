@@ -28,7 +28,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// What nobody can read any more.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Forgotten {
+pub struct ErasureResponse {
     /// How many conversations.
     pub conversations: usize,
     /// Ids that stood for the customer.
@@ -41,23 +41,23 @@ pub struct Forgotten {
 #[utoipa::path(
     delete, path = "/v1/customers/{customer}", tag = "customers",
     params(("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = Forgotten))
+    responses((status = 200, body = ErasureResponse))
 )]
 pub async fn forget_customer(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(customer): PathParams<String>,
-) -> Reply<Forgotten> {
+) -> Reply<ErasureResponse> {
     supervisor(&identity)?;
     of_customer(&state, &identity, customer).await
 }
 
 /// With all that is theirs.
-pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer: String) -> Reply<Forgotten> {
+pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer: String) -> Reply<ErasureResponse> {
     let known = profile(state, identity.tenant, customer).await?;
     let customers = [vec![known.customer], known.others].concat();
     let conversations = begun(state, identity.tenant, &customers).await?;
-    let forgotten = Forgotten {
+    let forgotten = ErasureResponse {
         conversations: conversations.len(),
         customers: customers.iter().map(|customer| customer.0.clone()).collect(),
     };
@@ -73,17 +73,17 @@ pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer:
 #[utoipa::path(
     delete, path = "/v1/conversations/{conversation}", tag = "conversations",
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = Forgotten))
+    responses((status = 200, body = ErasureResponse))
 )]
 pub async fn forget_conversation(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-) -> Reply<Forgotten> {
+) -> Reply<ErasureResponse> {
     supervisor(&identity)?;
     closed(&state.authorize(&identity, Action::Read, conversation).await?)?;
     forget(&state, &identity, vec![conversation], Vec::new()).await?;
-    Ok(axum::Json(Forgotten {
+    Ok(axum::Json(ErasureResponse {
         conversations: 1,
         customers: Vec::new(),
     }))

@@ -6,7 +6,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::health::{self, NodeControl};
-use crate::reports::wallboard::Boards;
+use crate::reports::wallboard::WallboardCache;
 use crate::{
     admin, conversations, customers, erasure, handling, me, mentions, messages, openapi, participants, reports,
     resources, search, snooze, tags,
@@ -28,7 +28,7 @@ fn on_both_listeners() -> OpenApiRouter<AppState> {
 impl Feature for ApiFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(self.node.clone());
-        extensions.insert(Boards::default());
+        extensions.insert(WallboardCache::default());
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

@@ -32,7 +32,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Nothing to say.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Nothing {}
+pub struct EmptyRequest {}
 
 /// As whom the caller acts.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -218,11 +218,11 @@ pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<Ov
 
 /// Takes a waiting conversation. For agents who may.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/pull", tag = "handling", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/pull", tag = "handling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn pull(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pull {
         number: on.number(),
         conversation: on.conversation,

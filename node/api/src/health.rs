@@ -15,9 +15,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 /// How long a shard may take to confirm that its quorum is there.
-const PROBE_DEADLINE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an answer is good, so that many who ask cost no more than one.
-const PROBE_KEPT: Duration = Duration::from_millis(500);
+const PROBE_TTL: Duration = Duration::from_millis(500);
 
 /// The operations on the node itself that the admin API exposes.
 #[derive(Clone)]
@@ -29,7 +29,7 @@ pub struct NodeControl {
     /// Starts draining the node and returns immediately.
     pub drain: Arc<dyn Fn() + Send + Sync>,
     /// Reloads the configuration.
-    pub reload: Reload,
+    pub reload: ReloadFn,
     /// The default number of shards of a cluster that is initialized on this node.
     pub shard_count: u32,
 }
@@ -44,7 +44,7 @@ pub struct Readiness {
 /// Checks whether this node is ready. See [`probe`].
 pub type ReadinessProbe = Arc<dyn Fn() -> BoxFuture<'static, Readiness> + Send + Sync>;
 /// Rereads the configuration and returns the changes. If the argument is `true`, nothing is applied.
-pub type Reload = Arc<dyn Fn(bool) -> Result<Vec<ChangeBody>, String> + Send + Sync>;
+pub type ReloadFn = Arc<dyn Fn(bool) -> Result<Vec<ChangeBody>, String> + Send + Sync>;
 
 /// A node that is well.
 #[derive(Debug, Serialize, ToSchema)]
@@ -120,7 +120,7 @@ pub async fn probe(engine: &Engine) -> Readiness {
     }
     let asked = local.into_iter().map(|shard| async move {
         shards
-            .read_barrier(shard, PROBE_DEADLINE)
+            .read_barrier(shard, PROBE_TIMEOUT)
             .await
             .err()
             .map(|why| format!("shard {shard}: {why}"))
@@ -131,7 +131,7 @@ pub async fn probe(engine: &Engine) -> Readiness {
 
 /// [`probe`] for [`NodeControl::readiness`], asked at most every half second.
 pub fn readiness_of(engine: Engine) -> ReadinessProbe {
-    let cache: Cache<(), Readiness> = Cache::builder().time_to_live(PROBE_KEPT).build();
+    let cache: Cache<(), Readiness> = Cache::builder().time_to_live(PROBE_TTL).build();
     Arc::new(move || {
         let (engine, cache) = (engine.clone(), cache.clone());
         Box::pin(async move { cache.get_with((), probe(&engine)).await })

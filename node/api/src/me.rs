@@ -18,7 +18,7 @@ use crate::conversations::shown;
 use crate::model::agent::{Agent, Me, RoleName};
 
 /// Conversations of a customer that `/v1/me` shows; `/v1/conversations` gives all, by pages.
-const CUSTOMERS_FIRST: usize = 100;
+const CUSTOMER_CONVERSATIONS_MAX: usize = 100;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -53,13 +53,13 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
             let question = query::Conversations {
                 filter: ConversationFilter::Customer(customer.clone()),
                 after: None,
-                limit: CUSTOMERS_FIRST,
+                limit: CUSTOMER_CONVERSATIONS_MAX,
             };
             (None, state.query(identity.tenant, question).await?)
         }
         (None, None) => return Err(Problem::internal()),
     };
-    let is_page = identity.customer().is_some() && is_full(&views, CUSTOMERS_FIRST);
+    let is_page = identity.customer().is_some() && is_full(&views, CUSTOMER_CONVERSATIONS_MAX);
     let next = views.last().filter(|_| is_page);
     Ok(axum::Json(Me {
         role,
@@ -83,7 +83,7 @@ pub struct SignInBody {
 /// A presence.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PresenceGiven {
+pub struct SetPresenceRequest {
     /// Which.
     pub presence: WantedPresence,
 }
@@ -127,14 +127,14 @@ pub async fn sign_out(
 
 /// Sets the agent's presence.
 #[utoipa::path(
-    put, path = "/v1/me/presence", tag = "me", request_body = PresenceGiven,
+    put, path = "/v1/me/presence", tag = "me", request_body = SetPresenceRequest,
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn set_presence(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    JsonBody(PresenceGiven { presence }): JsonBody<PresenceGiven>,
+    JsonBody(SetPresenceRequest { presence }): JsonBody<SetPresenceRequest>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
     state

@@ -25,7 +25,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// A note in which the caller is mentioned, or a delivery failure in one of their conversations.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct MentionShown {
+pub struct MentionResponse {
     /// Give it as `until` when it has been seen.
     pub agent_seq: u64,
     /// When.
@@ -42,15 +42,15 @@ pub struct MentionShown {
 
 /// Mentions that have not been seen yet.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Mentions {
+pub struct MentionList {
     /// Oldest first; the last hundred.
-    pub mentions: Vec<MentionShown>,
+    pub mentions: Vec<MentionResponse>,
 }
 
 /// Up to where they have been seen.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SeenUntil {
+pub struct MarkMentionsSeenRequest {
     /// `agent_seq` of the last.
     pub until: u64,
 }
@@ -61,15 +61,15 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 }
 
 /// Notes that ask the caller to look at a conversation, until they have seen them.
-#[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = Mentions)))]
-pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Mentions> {
+#[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = MentionList)))]
+pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MentionList> {
     let agent = of(&identity)?;
     let all = state.query(identity.tenant, query::Mentions(agent)).await?;
     let mentions = try_join_all(all.into_iter().map(|mention| shown(&state, &identity, mention))).await?;
-    Ok(axum::Json(Mentions { mentions }))
+    Ok(axum::Json(MentionList { mentions }))
 }
 
-async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Result<MentionShown, Problem> {
+async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Result<MentionResponse, Problem> {
     let Mention {
         agent_seq,
         at_ms,
@@ -89,7 +89,7 @@ async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Resul
         .query(identity.tenant, query::Conversation(conversation))
         .await?
         .filter(|view| identity.may_see(view));
-    Ok(MentionShown {
+    Ok(MentionResponse {
         agent_seq,
         at_ms,
         by,
@@ -101,14 +101,14 @@ async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Resul
 
 /// Takes those from the list that the caller has seen.
 #[utoipa::path(
-    post, path = "/v1/me/mentions/seen", tag = "me", request_body = SeenUntil,
+    post, path = "/v1/me/mentions/seen", tag = "me", request_body = MarkMentionsSeenRequest,
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn see(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    JsonBody(SeenUntil { until }): JsonBody<SeenUntil>,
+    JsonBody(MarkMentionsSeenRequest { until }): JsonBody<MarkMentionsSeenRequest>,
 ) -> Reply<ReceiptBody> {
     let agent = of(&identity)?;
     state

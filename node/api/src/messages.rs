@@ -35,7 +35,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Since {
+pub struct EntryListParams {
     /// Those after this seq; from the first unless given.
     pub after: Option<u64>,
     /// Rows, 1–500; 100 unless given.
@@ -46,14 +46,14 @@ pub struct Since {
 /// The transcript, in order. Customers see neither notes nor moves; `prev` tells each caller of gaps.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/entries", tag = "messages",
-    params(("conversation" = String, Path, description = "`conv_…`"), Since),
+    params(("conversation" = String, Path, description = "`conv_…`"), EntryListParams),
     responses((status = 200, body = EntryPage))
 )]
 pub async fn entries(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(since): QueryParams<Since>,
+    QueryParams(since): QueryParams<EntryListParams>,
 ) -> Reply<EntryPage> {
     let limit = page_limit(since.limit, ENTRIES_PAGE_MAX)?;
     state.authorize_read(&identity, conversation).await?;
@@ -121,18 +121,20 @@ pub async fn post_note(ActionRequest(on, NoteBody { body, mentions }): ActionReq
 /// Up to where the caller has read.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ReadUpTo {
+pub struct MarkReadRequest {
     /// The last entry read.
     pub seq: u64,
 }
 
 /// Moves the caller's read cursor; it never goes back.
 #[utoipa::path(
-    put, path = "/v1/conversations/{conversation}/read", tag = "messages", request_body = ReadUpTo,
+    put, path = "/v1/conversations/{conversation}/read", tag = "messages", request_body = MarkReadRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn mark_read(ActionRequest(on, ReadUpTo { seq }): ActionRequest<ReadUpTo>) -> Reply<ReceiptBody> {
+pub async fn mark_read(
+    ActionRequest(on, MarkReadRequest { seq }): ActionRequest<MarkReadRequest>,
+) -> Reply<ReceiptBody> {
     let conversation = on.conversation;
     on.execute(ClientFrame::Read { conversation, seq }).await
 }

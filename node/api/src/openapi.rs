@@ -22,7 +22,7 @@ use utoipa::openapi::{
 
 use crate::admin;
 
-const ABOUT: &str = "Routing cluster for live chat. Names are snake_case; times are Unix milliseconds (`_ms`); ids are \
+const API_OVERVIEW: &str = "Routing cluster for live chat. Names are snake_case; times are Unix milliseconds (`_ms`); ids are \
 texts (`conv_…`, `agt_…`, `que_…`, `ten_…`). Unknown fields are refused. Every error is a problem document (RFC 9457) with a \
 stable `code`; after any of them but `outcome_unknown` nothing has changed. Changes of the cluster itself (`/v1/admin/cluster/…`) are \
 made shard by shard, and may be half done after an error (`not_finished`, above all): asked for again, they go on where they stopped. A \
@@ -30,7 +30,7 @@ command with an `Idempotency-Key` may be repeated on any node: the repeat gets t
 
 /// What is no single command to a tenant's log, though it looks like one: it changes the directory, or nothing, and repeats do no harm; or it
 /// brings a file, which has ways of its own to go on; or it forgets, and what is forgotten stays so. A path, or one method of it.
-const WITHOUT_KEY: &[&str] = &[
+const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/surveys/{token}",
     "/v1/me/orders",
     "/v1/admin/tenants/{tenant}/customers/{customer}/orders",
@@ -66,12 +66,12 @@ const WITHOUT_KEY: &[&str] = &[
 ];
 
 /// The OpenAPI document of a set of features. It is built on first use, to keep startup fast.
-pub struct Description {
+pub struct OpenApiSpec {
     features: Vec<Arc<dyn Feature>>,
     document: OnceLock<(Value, Bytes)>,
 }
 
-impl Description {
+impl OpenApiSpec {
     /// Describes the public and admin routes of `features`.
     pub fn new(features: Vec<Arc<dyn Feature>>) -> Self {
         Self {
@@ -108,7 +108,7 @@ impl Description {
     get, path = "/openapi.json", tag = "health",
     responses((status = 200, description = "OpenAPI 3.1", body = Value))
 )]
-pub async fn document_json(Extension(description): Extension<Arc<Description>>) -> Response {
+pub async fn document_json(Extension(description): Extension<Arc<OpenApiSpec>>) -> Response {
     (
         [(header::CONTENT_TYPE, "application/json")],
         description.built().1.clone(),
@@ -149,7 +149,7 @@ fn build(features: &[Arc<dyn Feature>]) -> OpenApi {
         )
         .build();
     let mut info = Info::new("kaiwa", env!("CARGO_PKG_VERSION"));
-    info.description = Some(ABOUT.to_owned());
+    info.description = Some(API_OVERVIEW.to_owned());
     let mut document = OpenApiBuilder::new().info(info).components(Some(components)).build();
     for feature in features {
         document.merge(feature.public_routes().into_openapi());
@@ -213,7 +213,9 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
         };
     }
     let route = format!("{method} {path}");
-    let has_key = !WITHOUT_KEY.iter().any(|without| [path, &route].contains(without));
+    let has_key = !WITHOUT_IDEMPOTENCY_KEY
+        .iter()
+        .any(|without| [path, &route].contains(without));
     let to_a_tenant = path.starts_with("/v1/") && (!admin || path.starts_with("/v1/admin/tenants/"));
     if to_a_tenant && !["GET", "HEAD"].contains(&method) && has_key {
         let key = ParameterBuilder::new()

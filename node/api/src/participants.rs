@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::handling::Nothing;
+use crate::handling::EmptyRequest;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -31,7 +31,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// What an agent is asked in for.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum InvitedAs {
+pub enum InviteRole {
     /// Reads all, writes to agents only; the customer does not see them.
     Consult,
     /// Reads all, writes to everybody.
@@ -41,7 +41,7 @@ pub enum InvitedAs {
 /// What a supervisor joins as.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum JoinedAs {
+pub enum JoinRole {
     /// Reads all, writes nothing; the customer does not see them.
     Monitor,
     /// Reads all, writes to agents only; the customer does not see them.
@@ -50,21 +50,21 @@ pub enum JoinedAs {
     Barge,
 }
 
-impl From<InvitedAs> for Role {
-    fn from(role: InvitedAs) -> Self {
+impl From<InviteRole> for Role {
+    fn from(role: InviteRole) -> Self {
         match role {
-            InvitedAs::Consult => Self::Consult,
-            InvitedAs::Conference => Self::Conference,
+            InviteRole::Consult => Self::Consult,
+            InviteRole::Conference => Self::Conference,
         }
     }
 }
 
-impl From<JoinedAs> for Role {
-    fn from(role: JoinedAs) -> Self {
+impl From<JoinRole> for Role {
+    fn from(role: JoinRole) -> Self {
         match role {
-            JoinedAs::Monitor => Self::Monitor,
-            JoinedAs::Whisper => Self::Whisper,
-            JoinedAs::Barge => Self::Barge,
+            JoinRole::Monitor => Self::Monitor,
+            JoinRole::Whisper => Self::Whisper,
+            JoinRole::Barge => Self::Barge,
         }
     }
 }
@@ -78,7 +78,7 @@ pub struct InviteBody {
     /// Whom.
     pub agent: AgentId,
     /// As what.
-    pub role: InvitedAs,
+    pub role: InviteRole,
 }
 
 /// As what.
@@ -86,7 +86,7 @@ pub struct InviteBody {
 #[serde(deny_unknown_fields)]
 pub struct JoinBody {
     /// As what.
-    pub role: JoinedAs,
+    pub role: JoinRole,
 }
 
 /// Who goes.
@@ -136,11 +136,11 @@ pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply
 
 /// Takes an invitation.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/invitation/accept", tag = "participants", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/invitation/accept", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn accept(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
         number: on.number(),
         conversation: on.conversation,
@@ -151,11 +151,11 @@ pub async fn accept(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Re
 
 /// Turns an invitation down.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/invitation/decline", tag = "participants", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/invitation/decline", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn decline(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
         number: on.number(),
         conversation: on.conversation,
@@ -181,11 +181,11 @@ pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>)
 
 /// A participant goes.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/leave", tag = "participants", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/leave", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn leave(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Leave {
         number: on.number(),
         conversation: on.conversation,

@@ -28,11 +28,11 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::feedback::{FeedbackBody, FeedbackWanted};
-use self::intraday::{DayBody, DayWanted};
-use self::replay::{ReplayBody, ReplayWanted};
-use self::wallboard::BoardBody;
-use crate::admin::policy::{PolicyView, VersionList, in_force, last_versions};
+use self::feedback::{FeedbackReport, FeedbackReportParams};
+use self::intraday::{IntradayParams, IntradayReport};
+use self::replay::{ReplayRequest, ReplayResponse};
+use self::wallboard::Wallboard;
+use crate::admin::policy::{PolicyVersionList, PolicyView, in_force, last_versions};
 use crate::model::report::{LiveBody, Report, ReportRow};
 
 /// The routes of this file.
@@ -52,7 +52,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Wanted {
+pub struct ReportParams {
     /// From the quarter hour (UTC) that this moment is in, Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -99,7 +99,7 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
     Ok(grouping)
 }
 
-impl Wanted {
+impl ReportParams {
     fn question(&self) -> Result<ReportQuery, Problem> {
         let no = |detail: &str| Err(Problem::bad_request("bad_parameter", detail));
         if self.from_ms >= self.until_ms {
@@ -136,7 +136,7 @@ impl Wanted {
 }
 
 /// Supervisors, and agents who ask for their own.
-fn may_read(identity: &Identity, wanted: &Wanted) -> Result<(), Problem> {
+fn may_read(identity: &Identity, wanted: &ReportParams) -> Result<(), Problem> {
     match identity.agent() {
         Some(own) if wanted.agent == Some(own) => Ok(()),
         _ => require_supervisor(identity),
@@ -158,7 +158,7 @@ fn in_steps(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<Report
 pub(crate) async fn answer(
     state: &AppState,
     tenant: TenantId,
-    wanted: &Wanted,
+    wanted: &ReportParams,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
     let (question, csv) = (wanted.question()?, wanted.wants_csv(headers)?);
@@ -226,7 +226,7 @@ pub(crate) async fn now(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
 /// KPIs of a period: exact sums per quarter hour, and the formulas over them. The current quarter hour is told of as far as it has come. Agents
 /// read their own (`agent`).
 #[utoipa::path(
-    get, path = "/v1/reports", tag = "reports", params(Wanted),
+    get, path = "/v1/reports", tag = "reports", params(ReportParams),
     responses((status = 200, description = "JSON, or CSV with the same names as headings",
         content((Report = "application/json"), (String = "text/csv"))))
 )]
@@ -234,7 +234,7 @@ pub async fn report(
     State(state): State<AppState>,
     Caller(identity): Caller,
     headers: HeaderMap,
-    QueryParams(wanted): QueryParams<Wanted>,
+    QueryParams(wanted): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
     may_read(&identity, &wanted)?;
     answer(&state, identity.tenant, &wanted, &headers).await
@@ -249,7 +249,7 @@ pub async fn live(State(state): State<AppState>, Supervisor(identity): Superviso
 /// What a wallboard shows: queues, agents, offers and the longest waits, at most a second old. Cheap to ask for every second.
 #[utoipa::path(
     get, path = "/v1/reports/wallboard", tag = "reports",
-    responses((status = 200, body = BoardBody))
+    responses((status = 200, body = Wallboard))
 )]
 pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Result<Response, Problem> {
     wallboard::answer(&state, identity.tenant).await
@@ -257,40 +257,40 @@ pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supe
 
 /// A day again, minute by minute: how many waited, were served, and were available; and its longest waits.
 #[utoipa::path(
-    get, path = "/v1/reports/day", tag = "reports", params(DayWanted),
-    responses((status = 200, body = DayBody))
+    get, path = "/v1/reports/day", tag = "reports", params(IntradayParams),
+    responses((status = 200, body = IntradayReport))
 )]
 pub async fn own_day(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    QueryParams(wanted): QueryParams<DayWanted>,
-) -> Reply<DayBody> {
+    QueryParams(wanted): QueryParams<IntradayParams>,
+) -> Reply<IntradayReport> {
     intraday::answer(&state, identity.tenant, wanted).await
 }
 
 /// What customers said of the conversations of a period, and bought after them: satisfaction, NPS, their words, conversion.
 #[utoipa::path(
-    get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackWanted),
-    responses((status = 200, body = FeedbackBody))
+    get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackReportParams),
+    responses((status = 200, body = FeedbackReport))
 )]
 pub async fn own_feedback(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    QueryParams(wanted): QueryParams<FeedbackWanted>,
-) -> Reply<FeedbackBody> {
+    QueryParams(wanted): QueryParams<FeedbackReportParams>,
+) -> Reply<FeedbackReport> {
     feedback::answer(&state, identity.tenant, wanted).await
 }
 
 /// Runs a period again under other policies, with the same customers and shifts. Changes nothing.
 #[utoipa::path(
-    post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayWanted,
-    responses((status = 200, body = ReplayBody))
+    post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayRequest,
+    responses((status = 200, body = ReplayResponse))
 )]
 pub async fn own_replay(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    JsonBody(wanted): JsonBody<ReplayWanted, POLICY_MAX_BYTES>,
-) -> Reply<ReplayBody> {
+    JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
+) -> Reply<ReplayResponse> {
     replay::answer(&state, identity.tenant, wanted).await
 }
 
@@ -301,8 +301,8 @@ pub async fn own_policy(State(state): State<AppState>, Supervisor(identity): Sup
 }
 
 /// Its last versions, newest first.
-#[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = VersionList)))]
-pub async fn own_versions(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<VersionList> {
+#[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)))]
+pub async fn own_versions(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyVersionList> {
     last_versions(&state, identity.tenant).await
 }
 

@@ -14,7 +14,7 @@ use runtime::metrics;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::openapi::Description;
+use crate::openapi::OpenApiSpec;
 
 /// The REST routers of a node.
 pub struct Routers {
@@ -27,7 +27,7 @@ pub struct Routers {
 impl Routers {
     /// Mounts the public and admin routes of `features`.
     pub fn new(features: &[Arc<dyn Feature>], state: &AppState) -> Self {
-        let description = Arc::new(Description::new(features.to_vec()));
+        let description = Arc::new(OpenApiSpec::new(features.to_vec()));
         let router = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>| {
             let routes = features.iter().map(|feature| routes_of(&**feature));
             let routes = routes.fold(OpenApiRouter::new(), OpenApiRouter::merge);
@@ -54,7 +54,7 @@ async fn no_such_route(uri: Uri) -> Problem {
     )
 }
 
-async fn no_such_method(Extension(description): Extension<Arc<Description>>, method: Method, uri: Uri) -> Response {
+async fn no_such_method(Extension(description): Extension<Arc<OpenApiSpec>>, method: Method, uri: Uri) -> Response {
     let allowed = description.methods_of(uri.path());
     let detail = format!("{method} is not possible here; possible: {allowed}");
     let mut response = Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", detail).into_response();

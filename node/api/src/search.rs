@@ -28,7 +28,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct SearchAsked {
+pub struct SearchParams {
     /// Words that are all in the conversation: in what was said, in names of files, in its attributes and tags. Capitals and the width of letters do not
     /// matter. Needed, unless `mine` is given.
     #[serde(default)]
@@ -46,16 +46,16 @@ pub struct SearchAsked {
 
 /// A conversation in which it is.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct FoundConversation {
+pub struct ConversationMatch {
     /// Which.
     pub conversation: Conversation,
     /// Where; none when only the attributes have it.
-    pub excerpts: Vec<FoundEntry>,
+    pub excerpts: Vec<EntryMatch>,
 }
 
 /// An entry in which it is.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct FoundEntry {
+pub struct EntryMatch {
     /// Its place.
     pub seq: Seq,
     /// When it was said.
@@ -68,7 +68,7 @@ pub struct FoundEntry {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SearchPage {
     /// The newest first.
-    pub found: Vec<FoundConversation>,
+    pub found: Vec<ConversationMatch>,
     /// Give this as `cursor` to look further back; absent: that was all. A search takes at most some seconds: a page may have few rows, or none, and
     /// more behind it.
     pub next_cursor: Option<String>,
@@ -76,7 +76,7 @@ pub struct SearchPage {
     pub until_ms: Option<Millis>,
 }
 
-impl From<Excerpt> for FoundEntry {
+impl From<Excerpt> for EntryMatch {
     fn from(Excerpt { seq, at_ms, text }: Excerpt) -> Self {
         Self { seq, at_ms, text }
     }
@@ -85,15 +85,15 @@ impl From<Excerpt> for FoundEntry {
 /// Looks for words in conversations, the newest first. Supervisors find all; agents what is or was theirs, and what the customers whom they serve
 /// now have begun before.
 #[utoipa::path(
-    get, path = "/v1/search", tag = "conversations", params(SearchAsked),
+    get, path = "/v1/search", tag = "conversations", params(SearchParams),
     responses((status = 200, body = SearchPage))
 )]
 pub async fn search(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    QueryParams(asked): QueryParams<SearchAsked>,
+    QueryParams(asked): QueryParams<SearchParams>,
 ) -> Reply<SearchPage> {
-    let SearchAsked {
+    let SearchParams {
         text,
         mine,
         cursor,
@@ -130,7 +130,7 @@ pub async fn search(
             .map(|found| audit_view(&*state.backend, &identity, &found.view)),
     )
     .await?;
-    let found = all.into_iter().map(|found| FoundConversation {
+    let found = all.into_iter().map(|found| ConversationMatch {
         conversation: state.render_conversation(&identity, &found.view),
         excerpts: found.excerpts.into_iter().map(Into::into).collect(),
     });

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::handling::Nothing;
+use crate::handling::EmptyRequest;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -25,7 +25,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Until when.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PutOffBody {
+pub struct SnoozeRequest {
     /// Of an agent's assignment: refused when it is another one by now. Left out: as it is.
     pub epoch: Option<u64>,
     /// Until when.
@@ -55,11 +55,11 @@ pub struct RatingBody {
 
 /// Puts an open conversation off until a time, or until an agent is available again.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = PutOffBody,
+    post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = SnoozeRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn snooze(ActionRequest(on, body): ActionRequest<PutOffBody>) -> Reply<ReceiptBody> {
+pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Snooze {
         number: on.number(),
         conversation: on.conversation,
@@ -71,11 +71,11 @@ pub async fn snooze(ActionRequest(on, body): ActionRequest<PutOffBody>) -> Reply
 
 /// What was put off waits now. For its customer, the agent who had it last or is waited for, and supervisors.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn unsnooze(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Unsnooze {
         number: on.number(),
         conversation: on.conversation,
@@ -100,11 +100,11 @@ pub async fn call_back(ActionRequest(on, CallbackBody { contact }): ActionReques
 
 /// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn request_human(ActionRequest(on, Nothing {}): ActionRequest<Nothing>) -> Reply<ReceiptBody> {
+pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::RequestHuman {
         number: on.number(),
         conversation: on.conversation,

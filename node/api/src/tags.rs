@@ -18,7 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 /// Of those that are named to who asks for one that is not there.
-const NAMED_MAX: usize = 50;
+const SUGGESTED_TAGS_MAX: usize = 50;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -55,8 +55,12 @@ pub(super) async fn known(
     let set = |(at, tag): (usize, String)| match offered.contains(&tag) {
         true => Ok(tag),
         false => {
-            let more = if offered.len() > NAMED_MAX { ", …" } else { "" };
-            let names = offered[..offered.len().min(NAMED_MAX)].join(", ");
+            let more = if offered.len() > SUGGESTED_TAGS_MAX {
+                ", …"
+            } else {
+                ""
+            };
+            let names = offered[..offered.len().min(SUGGESTED_TAGS_MAX)].join(", ");
             let there = if names.is_empty() {
                 "none".to_owned()
             } else {

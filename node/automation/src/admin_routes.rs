@@ -24,14 +24,14 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::bots::flow;
-use crate::bots::turn::{Talk, attribute, language_of, wants_person};
+use crate::bots::turn::{BotTurn, attribute, language_of, wants_person};
 use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
-use crate::routes::{ArticleQuestion, FoundArticles, Translation, TranslationAsked};
+use crate::routes::{ArticleSearchRequest, ArticleSearchResponse, Translation, TranslationRequest};
 
 /// For the look-ups of a flow that is tried.
-const TRIAL_MAX: Duration = Duration::from_secs(20);
+const FLOW_TEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The newest conversations in which questions are looked for, and the questions that are listed.
-const LOOKED_AT_MAX: usize = 10_000;
+const SCANNED_CONVERSATIONS_MAX: usize = 10_000;
 const QUESTIONS_MAX: usize = 100;
 
 /// The routes of this file.
@@ -47,7 +47,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// One turn of a flow, which need not be saved.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FlowTrial {
+pub struct FlowTestRequest {
     /// It.
     pub flow: Flow,
     /// What the customer says.
@@ -66,7 +66,7 @@ pub struct FlowTrial {
 
 /// What the bot would do.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct FlowTried {
+pub struct FlowTestResponse {
     /// Its messages.
     pub say: Vec<String>,
     /// Answers to the last one.
@@ -83,15 +83,15 @@ pub struct FlowTried {
 
 /// Runs one turn of a flow without a conversation. Its look-ups are really made.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTrial,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTried))
+    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTestRequest,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse))
 )]
 pub async fn try_flow(
     State(state): State<AppState>,
     by: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(trial): JsonBody<FlowTrial>,
-) -> Reply<FlowTried> {
+    JsonBody(trial): JsonBody<FlowTestRequest>,
+) -> Reply<FlowTestResponse> {
     if let Some((field, why)) = trial.flow.mistake() {
         return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
     }
@@ -107,7 +107,7 @@ pub async fn try_flow(
     if let Some(language) = detect(&trial.text).filter(|_| trial.flow_state.is_none()) {
         attributes.insert("language".to_owned(), attribute(language));
     }
-    let mut talk = Talk {
+    let mut talk = BotTurn {
         tenant,
         channel: web_chat().0,
         language: language_of(&attributes).to_owned(),
@@ -124,7 +124,7 @@ pub async fn try_flow(
                 &state,
                 &trial.flow,
                 (!trial.closed, !trial.closed),
-                (trial.flow_state, TRIAL_MAX),
+                (trial.flow_state, FLOW_TEST_TIMEOUT),
                 &mut talk,
             )
             .await?
@@ -138,7 +138,7 @@ pub async fn try_flow(
         })
     });
     let (say, mut choices): (Vec<_>, Vec<_>) = said.unzip();
-    Ok(axum::Json(FlowTried {
+    Ok(axum::Json(FlowTestResponse {
         say,
         choices: choices.pop().unwrap_or_default(),
         then: match talk.moves.then {
@@ -154,15 +154,15 @@ pub async fn try_flow(
 
 /// What staff would find, in the articles as they are at this moment.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "automation", request_body = ArticleQuestion,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FoundArticles))
+    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "automation", request_body = ArticleSearchRequest,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleSearchResponse))
 )]
 pub async fn find(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(question): JsonBody<ArticleQuestion>,
-) -> Reply<FoundArticles> {
+    JsonBody(question): JsonBody<ArticleSearchRequest>,
+) -> Reply<ArticleSearchResponse> {
     knowledge_base::refresh(&state, tenant).await?;
     question.ask(&state, tenant, true).await
 }
@@ -171,7 +171,7 @@ pub async fn find(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct VotesAsked {
+pub struct ArticleVotesParams {
     /// Its name.
     pub article: String,
 }
@@ -179,13 +179,13 @@ pub struct VotesAsked {
 /// How often an article has helped, and how often not.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "automation",
-    params(("tenant" = String, Path, description = "`ten_…`"), VotesAsked), responses((status = 200, body = ArticleVotes))
+    params(("tenant" = String, Path, description = "`ten_…`"), ArticleVotesParams), responses((status = 200, body = ArticleVotes))
 )]
 pub async fn votes(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(VotesAsked { article }): QueryParams<VotesAsked>,
+    QueryParams(ArticleVotesParams { article }): QueryParams<ArticleVotesParams>,
 ) -> Reply<ArticleVotes> {
     Ok(axum::Json(
         counters::read(&*state.backend, tenant, &id_of::<Article>(&article))
@@ -243,7 +243,7 @@ pub async fn unanswered(
             }
         }
         (conversations, before) = (conversations + page.found.len(), page.before);
-        if before.is_none() || conversations >= LOOKED_AT_MAX || began.elapsed() > SEARCH_RESPONSE_BUDGET {
+        if before.is_none() || conversations >= SCANNED_CONVERSATIONS_MAX || began.elapsed() > SEARCH_RESPONSE_BUDGET {
             break;
         }
     }
@@ -258,14 +258,14 @@ pub async fn unanswered(
 
 /// Has the tenant's model translate a text, of an article say.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationAsked,
+    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation))
 )]
 pub async fn translate(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(asked): JsonBody<TranslationAsked>,
+    JsonBody(asked): JsonBody<TranslationRequest>,
 ) -> Reply<Translation> {
     asked.ask(&state, tenant).await
 }

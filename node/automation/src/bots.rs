@@ -35,12 +35,12 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const CONCURRENT_TURNS_MAX: usize = 256;
 
 /// The sink for bots.
-pub struct Bots {
+pub struct BotSink {
     state: AppState,
     permits: PerTenant<Semaphore>,
 }
 
-impl Bots {
+impl BotSink {
     pub(crate) fn new(state: AppState) -> Self {
         let permits = PerTenant::default();
         Self { state, permits }
@@ -48,7 +48,7 @@ impl Bots {
 }
 
 #[async_trait]
-impl Sink for Bots {
+impl Sink for BotSink {
     fn kind(&self) -> &'static str {
         Bot::KIND
     }

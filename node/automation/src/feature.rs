@@ -8,10 +8,10 @@ use engine::service::classify::Labeler;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::bots::Bots;
-use crate::knowledge_base::Articles;
-use crate::llm::labels::ModelLabeler;
-use crate::llm::watch::Assistants;
+use crate::bots::BotSink;
+use crate::knowledge_base::KnowledgeBase;
+use crate::llm::labels::LlmLabeler;
+use crate::llm::watch::AssistantSink;
 use crate::{admin_routes, routes};
 
 /// Bots, language models and the knowledge base.
@@ -19,8 +19,8 @@ pub struct AutomationFeature;
 
 impl Feature for AutomationFeature {
     fn install(&self, extensions: &mut Extensions) {
-        extensions.insert(Articles::default());
-        extensions.insert::<Arc<dyn Labeler>>(Arc::new(ModelLabeler));
+        extensions.insert(KnowledgeBase::default());
+        extensions.insert::<Arc<dyn Labeler>>(Arc::new(LlmLabeler));
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
@@ -33,8 +33,8 @@ impl Feature for AutomationFeature {
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
-            Arc::new(Bots::new(state.clone())),
-            Arc::new(Assistants {
+            Arc::new(BotSink::new(state.clone())),
+            Arc::new(AssistantSink {
                 core: state.backend.clone(),
             }),
         ]

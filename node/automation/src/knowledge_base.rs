@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 /// The attribute with a question that no article answered. It is the conversation's, and so is sealed and forgotten with it.
 pub const UNANSWERED: &str = "unanswered";
 /// Articles that a search gives.
-const FOUND_MAX: usize = 3;
+const RESULTS_MAX: usize = 3;
 /// How long an unused index stays in memory.
 const INDEX_TTL: Duration = Duration::from_secs(3_600);
 
@@ -26,14 +26,14 @@ type VersionedIndex = (Arc<[u64]>, Arc<Index>);
 
 /// A cache of each tenant's article index. Clones share their entries.
 #[derive(Clone)]
-pub struct Articles {
+pub struct KnowledgeBase {
     /// Indexes that were recently checked against the articles.
     current: TtlCache<TenantId, Arc<Index>>,
     /// The last index that was built, which is reused while the versions are the same.
     built: TtlCache<TenantId, VersionedIndex>,
 }
 
-impl Default for Articles {
+impl Default for KnowledgeBase {
     fn default() -> Self {
         Self {
             current: TtlCache::default(),
@@ -54,7 +54,7 @@ pub struct ArticleVotes {
 /// Makes the next search on this node see the latest articles.
 pub(crate) async fn refresh(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
     let index = load(state, tenant).await?;
-    state.extension::<Articles>().current.insert(tenant, index).await;
+    state.extension::<KnowledgeBase>().current.insert(tenant, index).await;
     Ok(())
 }
 
@@ -62,7 +62,7 @@ pub(crate) async fn refresh(state: &AppState, tenant: TenantId) -> Result<(), Pr
 async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
     let all = resources_of(&*state.backend, tenant, Article::KIND).await?;
     let versions: Arc<[u64]> = all.iter().map(|one| one.version).collect();
-    let built = state.extension::<Articles>().built.get(&tenant).await;
+    let built = state.extension::<KnowledgeBase>().built.get(&tenant).await;
     let index = match built.filter(|(built_from, _)| *built_from == versions) {
         Some((_, index)) => index,
         None => {
@@ -77,7 +77,7 @@ async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem>
         }
     };
     state
-        .extension::<Articles>()
+        .extension::<KnowledgeBase>()
         .built
         .insert(tenant, (versions, Arc::clone(&index)))
         .await;
@@ -92,12 +92,12 @@ pub(crate) async fn search(
     internal: bool,
 ) -> Result<Vec<FoundArticle>, Problem> {
     let index = state
-        .extension::<Articles>()
+        .extension::<KnowledgeBase>()
         .current
         .get_or_load(tenant, load(state, tenant))
         .await?;
     let (question, language) = (question.to_owned(), language.to_owned());
-    let found = spawn_blocking(move || index.search(&question, &language, internal, FOUND_MAX));
+    let found = spawn_blocking(move || index.search(&question, &language, internal, RESULTS_MAX));
     found.await.map_err(|_| Problem::internal())
 }
 

@@ -1,4 +1,4 @@
-//! Language models, over the OpenAI-compatible API. Every call goes through [`Helper::query`], which hides what must not leave the cluster, counts it
+//! Language models, over the OpenAI-compatible API. Every call goes through [`LlmClient::query`], which hides what must not leave the cluster, counts it
 //! against the tenant's budget, and keeps the deadline.
 //!
 //! What a model says is a label out of a fixed list, or a text for staff to read. Nothing of it reaches a customer unless an agent sends it, and
@@ -31,10 +31,10 @@ use crate::bots::turn::spoken;
 
 /// Of what a model is given to read. With the tokens of its answer this bounds the price of a call, so that a budget can count calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;
-const ANSWER_MAX_BYTES: usize = 256 << 10;
+const RESPONSE_MAX_BYTES: usize = 256 << 10;
 /// In a day, at one node.
-const CALLS_OF_CUSTOMER_MAX: u32 = 50;
-const CUSTOMERS_COUNTED_MAX: u64 = 50_000;
+const CALLS_PER_CUSTOMER_MAX: u32 = 50;
+const TRACKED_CUSTOMERS_MAX: u64 = 50_000;
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// A day since the Unix epoch, and a customer.
@@ -43,7 +43,7 @@ type CustomerDay = (u64, TenantId, CustomerId);
 /// The number of model calls that each customer has caused on this node.
 static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::new(|| {
     Cache::builder()
-        .max_capacity(CUSTOMERS_COUNTED_MAX)
+        .max_capacity(TRACKED_CUSTOMERS_MAX)
         .eviction_policy(EvictionPolicy::lru())
         .time_to_live(Duration::from_millis(DAY_MS))
         .build()
@@ -51,7 +51,7 @@ static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::
 
 /// The checkpoint of an `assistant`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Used {
+struct DailyUsage {
     day: u64,
     calls: u32,
     /// Of the feed.
@@ -59,7 +59,7 @@ struct Used {
 }
 
 /// A tenant's assistant, ready to be asked.
-pub(crate) struct Helper<'a> {
+pub(crate) struct LlmClient<'a> {
     core: &'a dyn CommandExecutor,
     tenant: TenantId,
     id: ResourceId,
@@ -79,7 +79,7 @@ pub(crate) struct Prompt {
 }
 
 /// What it said.
-pub(crate) struct Said {
+pub(crate) struct Completion {
     pub text: String,
     /// Its name at its API.
     pub model: String,
@@ -126,7 +126,7 @@ pub(crate) fn language_name(code: &str) -> String {
     )
 }
 
-impl<'a> Helper<'a> {
+impl<'a> LlmClient<'a> {
     pub(crate) fn of(core: &'a dyn CommandExecutor, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
         Some(Self {
             core,
@@ -179,18 +179,18 @@ impl<'a> Helper<'a> {
     /// Before a call that a customer has caused: one who begins conversations without end must not use up the budget of all.
     fn allow(&self, customer: &CustomerId) -> Result<(), Problem> {
         let calls = CUSTOMER_CALLS.get_with((now_ms() / DAY_MS, self.tenant, customer.clone()), Arc::default);
-        if calls.fetch_add(1, Ordering::Relaxed) < CALLS_OF_CUSTOMER_MAX {
+        if calls.fetch_add(1, Ordering::Relaxed) < CALLS_PER_CUSTOMER_MAX {
             return Ok(());
         }
         metrics::model_call("over_budget");
-        let detail = format!("this customer has caused {CALLS_OF_CUSTOMER_MAX} calls of the model today");
+        let detail = format!("this customer has caused {CALLS_PER_CUSTOMER_MAX} calls of the model today");
         Err(Problem::unprocessable("budget_exhausted", detail))
     }
 
     /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
     async fn spend(&self) -> Result<(), Problem> {
         let (today, most) = (now_ms() / DAY_MS, self.set.requests_per_day);
-        let count = |used: &mut Used| {
+        let count = |used: &mut DailyUsage| {
             if used.day < today {
                 (used.day, used.calls) = (today, 0);
             }
@@ -216,7 +216,7 @@ impl<'a> Helper<'a> {
             tokens_max,
             schema,
         }: Prompt,
-    ) -> Result<Said, Problem> {
+    ) -> Result<Completion, Problem> {
         let model: LlmProvider = self
             .resource(self.set.llm_provider.as_ref())
             .await?
@@ -238,7 +238,7 @@ impl<'a> Helper<'a> {
     }
 
     /// Whole, or not at all.
-    pub(crate) async fn translate(&self, text: String, into: &str) -> Result<Said, Problem> {
+    pub(crate) async fn translate(&self, text: String, into: &str) -> Result<Completion, Problem> {
         let task = format!(
             "Translate the user's text into {}. Do not answer it. Write only the translation.",
             language_name(into)
@@ -260,7 +260,7 @@ impl<'a> Helper<'a> {
     }
 }
 
-async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Said, String> {
+async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Completion, String> {
     let mut request = client()?.post(model.endpoint("chat/completions")).json(body);
     if let Some(key) = key {
         request = request.bearer_auth(key.value);
@@ -274,13 +274,13 @@ async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<
     if !answer.status().is_success() {
         return Err(answer.status().to_string());
     }
-    let answer: Value = serde_json::from_slice(&at_most(answer, ANSWER_MAX_BYTES).await?).unwrap_or_default();
+    let answer: Value = serde_json::from_slice(&at_most(answer, RESPONSE_MAX_BYTES).await?).unwrap_or_default();
     let choice = &answer["choices"][0];
     let text = choice["message"]["content"]
         .as_str()
         .map(str::trim)
         .filter(|text| !text.is_empty());
-    Ok(Said {
+    Ok(Completion {
         text: text
             .ok_or("there is no text in `choices[0].message.content`")?
             .to_owned(),

@@ -17,7 +17,7 @@ use utoipa_axum::routes;
 
 use crate::bots::turn::{language_of, recent, spoken};
 use crate::knowledge_base;
-use crate::llm::{Helper, Prompt, TEXT_MAX_BYTES, language_name, transcript};
+use crate::llm::{LlmClient, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 
 /// So many of the customer's last messages are tried as the question: the very last may be "yes".
 const QUESTIONS_MAX: usize = 5;
@@ -34,7 +34,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// A question. It is sent as a body, so that what customers write is in no proxy's log.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ArticleQuestion {
+pub struct ArticleSearchRequest {
     /// In the customer's words.
     #[schema(max_length = 8000)]
     pub text: String,
@@ -45,26 +45,26 @@ pub struct ArticleQuestion {
 
 /// What answers it.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct FoundArticles {
+pub struct ArticleSearchResponse {
     /// At most three, the best first.
     pub articles: Vec<FoundArticle>,
 }
 
-impl ArticleQuestion {
-    pub(super) async fn ask(&self, state: &AppState, tenant: TenantId, internal: bool) -> Reply<FoundArticles> {
+impl ArticleSearchRequest {
+    pub(super) async fn ask(&self, state: &AppState, tenant: TenantId, internal: bool) -> Reply<ArticleSearchResponse> {
         let question = (self.text.as_str(), self.language.as_deref().unwrap_or("en"));
         let articles = knowledge_base::search(state, tenant, question, internal).await?;
-        Ok(axum::Json(FoundArticles { articles }))
+        Ok(axum::Json(ArticleSearchResponse { articles }))
     }
 }
 
 /// Articles that answer a question. Customers find none that is internal.
-#[utoipa::path(post, path = "/v1/articles/search", tag = "automation", request_body = ArticleQuestion, responses((status = 200, body = FoundArticles)))]
+#[utoipa::path(post, path = "/v1/articles/search", tag = "automation", request_body = ArticleSearchRequest, responses((status = 200, body = ArticleSearchResponse)))]
 pub async fn find(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    JsonBody(question): JsonBody<ArticleQuestion>,
-) -> Reply<FoundArticles> {
+    JsonBody(question): JsonBody<ArticleSearchRequest>,
+) -> Reply<ArticleSearchResponse> {
     question
         .ask(&state, identity.tenant, identity.customer().is_none())
         .await
@@ -103,7 +103,7 @@ pub async fn vote(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct SuggestionAsked {
+pub struct SuggestionParams {
     /// No model is asked, and nothing of the budget is spent.
     pub articles_only: bool,
 }
@@ -124,14 +124,14 @@ pub struct Suggestion {
 /// Suggests a reply out of the articles. Nothing is sent.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/suggestion", tag = "automation",
-    params(("conversation" = String, Path, description = "`conv_…`"), SuggestionAsked),
+    params(("conversation" = String, Path, description = "`conv_…`"), SuggestionParams),
     responses((status = 200, body = Suggestion))
 )]
 pub async fn suggest(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(SuggestionAsked { articles_only }): QueryParams<SuggestionAsked>,
+    QueryParams(SuggestionParams { articles_only }): QueryParams<SuggestionParams>,
 ) -> Reply<Suggestion> {
     let (core, tenant) = (&*state.backend, identity.tenant);
     let view = state.authorize_read(&identity, conversation).await?;
@@ -154,7 +154,7 @@ pub async fn suggest(
     // Without a source a model would make something up.
     if text.is_some()
         && !articles_only
-        && let Some(helper) = Helper::find(core, tenant)
+        && let Some(helper) = LlmClient::find(core, tenant)
             .await?
             .filter(|helper| helper.set.suggestions)
     {
@@ -192,7 +192,7 @@ pub async fn suggest(
 /// What is to be translated.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct TranslationAsked {
+pub struct TranslationRequest {
     /// It.
     #[schema(min_length = 1, max_length = 3000)]
     pub text: String,
@@ -210,10 +210,10 @@ pub struct Translation {
     pub model: Option<String>,
 }
 
-impl TranslationAsked {
+impl TranslationRequest {
     pub(super) async fn ask(self, state: &AppState, tenant: TenantId) -> Reply<Translation> {
         let Self { text, into } = self;
-        let helper = Helper::find(&*state.backend, tenant)
+        let helper = LlmClient::find(&*state.backend, tenant)
             .await?
             .filter(|helper| helper.set.translation);
         let right = "nothing is translated here: it needs a resource of the kind `assistant` with `translation = true`";
@@ -230,11 +230,11 @@ impl TranslationAsked {
 }
 
 /// Has the tenant's model translate a text. 502 `llm_unavailable` when it does not answer, 422 `budget_exhausted` when it may not be asked any more today.
-#[utoipa::path(post, path = "/v1/translations", tag = "automation", request_body = TranslationAsked, responses((status = 200, body = Translation)))]
+#[utoipa::path(post, path = "/v1/translations", tag = "automation", request_body = TranslationRequest, responses((status = 200, body = Translation)))]
 pub async fn translate(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    JsonBody(asked): JsonBody<TranslationAsked>,
+    JsonBody(asked): JsonBody<TranslationRequest>,
 ) -> Reply<Translation> {
     asked.ask(&state, identity.tenant).await
 }

@@ -8,15 +8,15 @@ use async_trait::async_trait;
 use engine::actors::effect::Effects;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
 use policy::resources::{ChannelAccount, Resource, Secret};
-use webhooks::pages::Pages;
-use webhooks::{Destination, Event, Outcome, deliver};
+use webhooks::pages::FeedCache;
+use webhooks::{DeliveryOutcome, Destination, OutboundEvent, deliver};
 
-use crate::outbound::Sender;
+use crate::outbound::ChannelSender;
 
 /// Sends messages through channel accounts.
 pub struct OutboundChannels {
     /// The feed cache, shared with webhooks.
-    pub pages: Arc<PerTenant<Pages>>,
+    pub pages: Arc<PerTenant<FeedCache>>,
 }
 
 #[async_trait]
@@ -32,7 +32,7 @@ impl Sink for OutboundChannels {
 
     async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
         let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);
-        let pages = self.pages.get_or_create(tenant, || Pages::new(&leader, tenant));
+        let pages = self.pages.get_or_create(tenant, || FeedCache::new(&leader, tenant));
         let name = &subscription.resource.name;
         let Some(account) = pages
             .resource::<ChannelAccount>(name)?
@@ -41,7 +41,7 @@ impl Sink for OutboundChannels {
             return Ok(());
         };
         let destination = AccountDestination {
-            sender: Arc::new(Sender::new(leader, pages.clone(), tenant, name, account)?),
+            sender: Arc::new(ChannelSender::new(leader, pages.clone(), tenant, name, account)?),
             effects: subscription.effects.clone(),
         };
         deliver(subscription, &pages, &destination).await
@@ -49,17 +49,17 @@ impl Sink for OutboundChannels {
 }
 
 struct AccountDestination {
-    sender: Arc<Sender>,
+    sender: Arc<ChannelSender>,
     effects: Effects,
 }
 
 #[async_trait]
 impl Destination for AccountDestination {
-    fn wants(&self, event: &Event) -> bool {
+    fn wants(&self, event: &OutboundEvent) -> bool {
         !self.sender.going(event).is_empty()
     }
 
-    fn wants_if_customer_leaves(&self, event: &Event) -> bool {
+    fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
         self.sender.may_yet_want(event)
     }
 
@@ -67,9 +67,9 @@ impl Destination for AccountDestination {
         self.sender.repeats()
     }
 
-    async fn send(&self, event: Arc<Event>, may_have_left: bool) -> Outcome {
+    async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome {
         let Ok(conversation) = event.subject.parse() else {
-            return Outcome::Refused("the event belongs to no conversation".to_owned());
+            return DeliveryOutcome::Refused("the event belongs to no conversation".to_owned());
         };
         let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
         let attempt = move || {
@@ -79,13 +79,13 @@ impl Destination for AccountDestination {
             async move {
                 if is_uncertain {
                     sender.unknown(&event).await;
-                    return Outcome::Delivered;
+                    return DeliveryOutcome::Delivered;
                 }
                 sender.send(event).await.1
             }
         };
         let result = self.effects.perform(conversation, attempt).await;
         // A refusal delays only this conversation.
-        result.unwrap_or_else(|error| Outcome::Refused(error.to_string()))
+        result.unwrap_or_else(|error| DeliveryOutcome::Refused(error.to_string()))
     }
 }

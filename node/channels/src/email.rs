@@ -33,7 +33,7 @@ use crate::message::{InboundMessage, OutboundMessage};
 /// Attribute with what the last mail calls itself.
 const MAIL_ID: &str = "mail_id";
 /// What stands before the subject of an answer, or of a mail passed on, by the language of the program.
-const ANSWERS: [&str; 14] = [
+const REPLY_PREFIXES: [&str; 14] = [
     "re", "fw", "fwd", "aw", "wg", "sv", "vs", "antw", "tr", "rv", "res", "enc", "返信", "転送",
 ];
 /// Parts of a mail that become files.
@@ -160,7 +160,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
 fn topic(subject: &str) -> &str {
     let mut rest = subject.trim();
     while let Some((before, after)) = rest.split_once([':', '：']) {
-        if !ANSWERS.contains(&before.trim().to_lowercase().as_str()) {
+        if !REPLY_PREFIXES.contains(&before.trim().to_lowercase().as_str()) {
             break;
         }
         rest = after.trim_start();

@@ -9,14 +9,14 @@ use engine::{AppState, Engine, Feature};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use utoipa_axum::router::OpenApiRouter;
-use webhooks::pages::SharedPages;
+use webhooks::pages::FeedCaches;
 
 use crate::delivery::OutboundChannels;
 use crate::email::inbound::MailboxCache;
 use crate::email::{imap, lmtp};
 use crate::recipient::RegisteredDrivers;
-use crate::widget::{self, Widgets};
-use crate::{Channels, routes};
+use crate::widget::{self, WidgetCache};
+use crate::{ChannelCache, routes};
 
 /// Asynchronous channels and the widget. Needs the files and webhooks features.
 #[derive(Default)]
@@ -35,8 +35,8 @@ pub struct Lmtp {
 
 impl Feature for ChannelsFeature {
     fn install(&self, extensions: &mut Extensions) {
-        extensions.insert(Channels::default());
-        extensions.insert(Widgets::default());
+        extensions.insert(ChannelCache::default());
+        extensions.insert(WidgetCache::default());
         extensions.insert::<Arc<dyn ChannelDrivers>>(Arc::new(RegisteredDrivers));
     }
 
@@ -46,7 +46,7 @@ impl Feature for ChannelsFeature {
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![Arc::new(OutboundChannels {
-            pages: state.extension::<SharedPages>().clone(),
+            pages: state.extension::<FeedCaches>().clone(),
         })]
     }
 

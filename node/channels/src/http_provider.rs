@@ -76,7 +76,7 @@ fn remote_files(given: &Value) -> Vec<RemoteFile> {
     all.iter().filter_map(one).take(FILES_MAX).collect()
 }
 
-struct Receiving {
+struct InboundMapping {
     events: Vec<Mapping>,
     when: Option<Mapping>,
     id: Mapping,
@@ -87,7 +87,7 @@ struct Receiving {
     file_download_url: Option<Mapping>,
 }
 
-struct Receipts {
+struct ReceiptMapping {
     events: Vec<Mapping>,
     when: Option<Mapping>,
     id: Mapping,
@@ -107,14 +107,14 @@ struct HttpChannel {
     signature: Signature,
     before: Option<Mapping>,
     hello: Option<Mapping>,
-    receives: Receiving,
-    receipts: Option<Receipts>,
+    receives: InboundMapping,
+    receipts: Option<ReceiptMapping>,
     request: Request,
     taken: Option<Mapping>,
     id: Option<Mapping>,
 }
 
-type Item = (Value, Vec<Value>);
+type PayloadItem = (Value, Vec<Value>);
 
 impl HttpChannel {
     fn new(config: &HttpService, account: &Account) -> Result<Self, String> {
@@ -134,7 +134,7 @@ impl HttpChannel {
         let known = |(name, resource): (&String, &String)| (name.clone(), json!(account.secrets.get(resource)));
         let request = Request::new((&send.url, Some(&send.body)), &send.headers, send.encoding, &SEND)?;
         let receipts = receipts.as_ref().map(|receipts| {
-            Ok::<_, String>(Receipts {
+            Ok::<_, String>(ReceiptMapping {
                 events: all(&receipts.events, &ITEM)?,
                 when: some(&receipts.when, &EVENT)?,
                 id: of(&receipts.id, &EVENT)?,
@@ -166,7 +166,7 @@ impl HttpChannel {
             signature: signature.clone(),
             before: some(&signature.signed_prefix, &CALL)?,
             hello: some(verification, &CALL)?,
-            receives: Receiving {
+            receives: InboundMapping {
                 events: all(&receive.events, &ITEM)?,
                 when: some(&receive.when, &EVENT)?,
                 id: of(&receive.id, &EVENT)?,
@@ -420,7 +420,7 @@ impl Channel for HttpChannel {
     }
 }
 
-fn receipt(receipts: &Receipts, event: &Value, outer: &Value, body: &Value) -> Option<DeliveryReceipt> {
+fn receipt(receipts: &ReceiptMapping, event: &Value, outer: &Value, body: &Value) -> Option<DeliveryReceipt> {
     let over = [("event", event), ("outer", outer), ("body", body)];
     let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
     is(receipts.when.as_ref(), &over).then_some(())?;
@@ -441,10 +441,10 @@ fn is(when: Option<&Mapping>, over: &[(&str, &Value)]) -> bool {
 }
 
 /// The last items, each with those around it.
-fn events(steps: &[Mapping], body: &Value) -> Vec<Item> {
-    let mut items: Vec<Item> = vec![(body.clone(), Vec::new())];
+fn events(steps: &[Mapping], body: &Value) -> Vec<PayloadItem> {
+    let mut items: Vec<PayloadItem> = vec![(body.clone(), Vec::new())];
     for step in steps {
-        let inner = |(item, outer): Item| {
+        let inner = |(item, outer): PayloadItem| {
             let around = Value::Array(outer.clone());
             let found = step.of(&[("body", body), ("item", &item), ("outer", &around)]);
             let found = match found {
@@ -469,7 +469,7 @@ fn form(body: &[u8]) -> Value {
     .unwrap_or_else(|| map(fields.into_iter()))
 }
 
-fn map(pairs: impl Iterator<Item = (String, String)>) -> Value {
+fn map(pairs: impl Iterator<PayloadItem = (String, String)>) -> Value {
     Value::Object(
         pairs
             .map(|(name, value)| (name, Value::String(value)))

@@ -207,10 +207,10 @@ pub(crate) fn is_hopeless(problem: &Problem) -> bool {
 /// Whether somebody asks for no more messages, in the words that networks tell their customers. Of a mail, its subject or first line says so: below stands
 /// what it answers.
 fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
-    const WORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
+    const OPT_OUT_KEYWORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
     let is_stop = |text: &str| {
         let said = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();
-        WORDS.contains(&said.as_str())
+        OPT_OUT_KEYWORDS.contains(&said.as_str())
     };
     match attributes.get(SUBJECT) {
         Some(routing::command::Value::Text(subject)) => {
@@ -288,14 +288,14 @@ async fn files_in(state: &AppState, tenant: TenantId, conversation: Conversation
 /// Rich content that only some channels can show.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Extras {
+pub struct RichContent {
     /// Latitude and longitude, with a comma between them.
     pub place: Option<String>,
     /// The providers' IDs of a sticker, by channel name.
     pub sticker: BTreeMap<String, String>,
 }
 
-impl Extras {
+impl RichContent {
     fn of(body: &Text) -> Self {
         let said = (body.media_type == RICH).then(|| serde_json::from_str(&body.text).ok());
         said.flatten().unwrap_or_default()
@@ -357,7 +357,7 @@ impl Account {
 }
 
 /// A cache of the channels that have received webhook requests, by tenant and account name.
-pub type Channels = ResourceCache<ActiveChannel>;
+pub type ChannelCache = ResourceCache<ActiveChannel>;
 
 #[cfg(test)]
 mod tests {

@@ -9,7 +9,7 @@ use routing::features::PushSubscription;
 use routing::ids::{ConversationId, FileId, Seq};
 use text::sms;
 
-use crate::Extras;
+use crate::RichContent;
 use crate::channel::{ContentSupport, FileDelivery};
 
 /// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
@@ -52,7 +52,7 @@ pub struct OutboundMessage {
     /// Quick replies.
     pub choices: Vec<String>,
     /// A location or a sticker.
-    pub extras: Extras,
+    pub extras: RichContent,
     /// An attachment.
     pub file: Option<OutboundFile>,
     /// Whether a bot or the system wrote the message.
@@ -127,7 +127,7 @@ impl OutboundMessage {
         let shows_sticker = support.stickers && is_brief && self.extras.place.is_none();
         self.extras.sticker.retain(|name, _| shows_sticker && name == channel);
         let has_text = !self.text.trim().is_empty() || !self.choices.is_empty();
-        if !has_text && self.file.is_none() && self.extras == Extras::default() {
+        if !has_text && self.file.is_none() && self.extras == RichContent::default() {
             return Err(NO_CONTENT.to_owned());
         }
         let shows_location = support.locations && is_brief && self.extras.coordinates().is_some();
@@ -207,7 +207,7 @@ impl OutboundMessage {
             },
             text: text.to_owned(),
             choices: Vec::new(),
-            extras: Extras::default(),
+            extras: RichContent::default(),
             file: None,
             is_automatic: false,
             is_unsolicited: false,

@@ -21,51 +21,51 @@ use routing::state::Tenant;
 use runtime::http_client::{at_most, client, short};
 use runtime::metrics;
 use serde::Deserialize;
-use webhooks::pages::Pages;
-use webhooks::{Event, Outcome};
+use webhooks::pages::FeedCache;
+use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use crate::channel::{Capabilities, FileDelivery, SendResult};
 use crate::message::{MessagePart, OutboundFile, OutboundMessage};
 use crate::registry::{self, ActiveChannel};
-use crate::{Account, Extras};
+use crate::{Account, RichContent};
 
 /// The timeout of one attempt to record a delivery result in the log.
-const NOTED_WITHIN: Duration = Duration::from_secs(10);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two such attempts.
-const NOTE_RETRY: Duration = Duration::from_millis(100);
+const RECORD_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How long customers can open a file that was sent to them, in seconds.
-const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
+const FILE_LINK_TTL_S: u64 = 7 * 24 * 3_600;
 
 /// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
-const EXTERNAL_TRIED_FOR: Duration = Duration::from_secs(600);
+const EXTERNAL_RETRY_WINDOW: Duration = Duration::from_secs(600);
 /// Who speaks to somebody by a channel when nobody knows the name.
-const NAMELESS: &str = "Customer";
+const FALLBACK_SENDER_NAME: &str = "Customer";
 
 /// The sending side of one channel account.
-pub struct Sender {
+pub struct ChannelSender {
     leader: Arc<LeaderContext>,
-    pages: Arc<Pages>,
+    pages: Arc<FeedCache>,
     tenant: TenantId,
     name: String,
     capabilities: Capabilities,
     /// An error if the account's settings or secrets are invalid. Every message then fails with this reason.
     active: Result<ActiveChannel, String>,
     /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
-    tried: Mutex<HashMap<(u64, ChannelAddress), Tried>>,
+    tried: Mutex<HashMap<(u64, ChannelAddress), SendAttempt>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tried {
+enum SendAttempt {
     Done,
     Since(Instant),
 }
 
-impl Sender {
+impl ChannelSender {
     /// # Errors
     /// The resources cannot be read.
     pub(crate) fn new(
         leader: Arc<LeaderContext>,
-        pages: Arc<Pages>,
+        pages: Arc<FeedCache>,
         tenant: TenantId,
         name: &str,
         said: ChannelAccount,
@@ -110,31 +110,31 @@ impl Sender {
     }
 
     /// The message of an event, for each of this account's people who are to have it: the customer first.
-    pub fn going(&self, event: &Event) -> Vec<OutboundMessage> {
+    pub fn going(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
         self.going_when(event, false)
     }
 
     /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
-    pub fn may_yet_want(&self, event: &Event) -> bool {
+    pub fn may_yet_want(&self, event: &OutboundEvent) -> bool {
         let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
         follows_chats && !self.going_when(event, true).is_empty()
     }
 
-    fn going_when(&self, event: &Event, leaves: bool) -> Vec<OutboundMessage> {
+    fn going_when(&self, event: &OutboundEvent, leaves: bool) -> Vec<OutboundMessage> {
         #[derive(Deserialize)]
-        struct Told {
+        struct EventPayload {
             data: TranscriptEntry,
         }
         if !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
             return Vec::new();
         }
-        let Ok(Told { data: entry }) = serde_json::from_slice(&event.body) else {
+        let Ok(EventPayload { data: entry }) = serde_json::from_slice(&event.body) else {
             return Vec::new();
         };
         let (author, text, choices, extras, file) = match entry.content {
             EntryContent::Message { author, body } => {
                 let (text, choices) = text_and_choices(&body);
-                let mut extras = Extras::of(&body);
+                let mut extras = RichContent::of(&body);
                 if author == Party::Customer {
                     // It would go without their name, as if the house had sent it.
                     extras.sticker.clear();
@@ -155,7 +155,7 @@ impl Sender {
                     url: String::new(),
                     content: Bytes::new(),
                 };
-                (author, String::new(), Vec::new(), Extras::default(), Some(file))
+                (author, String::new(), Vec::new(), RichContent::default(), Some(file))
             }
             _ => return Vec::new(),
         };
@@ -226,7 +226,7 @@ impl Sender {
             is_number || name.contains('@') || reach.is_some_and(|reach| *reach.address == **name)
         };
         let name = word(view, "name").filter(|name| !is_address(name));
-        name.unwrap_or_else(|| NAMELESS.to_owned())
+        name.unwrap_or_else(|| FALLBACK_SENDER_NAME.to_owned())
     }
 
     /// Where the customer has what is said: where they last wrote, or, when they have left the page of their chat, where they wanted to be told.
@@ -265,7 +265,7 @@ impl Sender {
     }
 
     /// Sends it to all who are to have it, and has the log note what became of it.
-    pub async fn send(&self, event: Arc<Event>) -> (u64, Outcome) {
+    pub async fn send(&self, event: Arc<OutboundEvent>) -> (u64, DeliveryOutcome) {
         let number = event.number;
         let all = self.going(&event);
         let mut held = None;
@@ -274,33 +274,33 @@ impl Sender {
             let tried = self.tried.lock().get(&this).copied();
             // Another node may have sent it, and died before it told the others.
             let has_it = all.len() > 1 && going.external.is_none() && self.is_taken(going);
-            if tried == Some(Tried::Done) || has_it {
+            if tried == Some(SendAttempt::Done) || has_it {
                 continue;
             }
             let since = match tried {
-                Some(Tried::Since(since)) => since,
+                Some(SendAttempt::Since(since)) => since,
                 _ => Instant::now(),
             };
             let now = match self.send_to(going).await {
-                Ok(()) => Tried::Done,
-                Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_TRIED_FOR => {
+                Ok(()) => SendAttempt::Done,
+                Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_RETRY_WINDOW => {
                     self.note(going, DeliveryStatus::Failed(why)).await;
-                    Tried::Done
+                    SendAttempt::Done
                 }
                 // It says nothing of the account: others have another browser, another number.
                 Err((why, _)) if going.external.is_some() || self.capabilities.is_notification_only() => {
                     held = Some(why);
-                    Tried::Since(since)
+                    SendAttempt::Since(since)
                 }
-                Err((why, retry_after_ms)) => return (number, Outcome::Silent(why, retry_after_ms)),
+                Err((why, retry_after_ms)) => return (number, DeliveryOutcome::Silent(why, retry_after_ms)),
             };
             self.tried.lock().insert(this, now);
         }
         if let Some(why) = held {
-            return (number, Outcome::Refused(why));
+            return (number, DeliveryOutcome::Refused(why));
         }
         self.tried.lock().retain(|(done, _), _| *done != number);
-        (number, Outcome::Delivered)
+        (number, DeliveryOutcome::Delivered)
     }
 
     /// Sends a message to one recipient and records the result. An error asks for a retry, with the reason and the minimum delay in
@@ -417,12 +417,12 @@ impl Sender {
     fn file_url(&self, file: &OutboundFile) -> Result<String, String> {
         let directory = self.leader.directory.read().clone();
         let near = (&*directory, self.leader.shards.node().0);
-        let url = files::routes::address(near, self.tenant, file.file, SENT_LINK_FOR_S);
+        let url = files::routes::address(near, self.tenant, file.file, FILE_LINK_TTL_S);
         url.ok_or_else(|| format!("{} has no address yet", file.name))
     }
 
     /// It was on its way when a server died.
-    pub async fn unknown(&self, event: &Event) {
+    pub async fn unknown(&self, event: &OutboundEvent) {
         for going in self.going(event) {
             if going.external.is_some() || !self.is_taken(&going) {
                 let why = "it may have been sent: a server died in that moment".to_owned();
@@ -453,14 +453,14 @@ impl Sender {
         while !self.leader.ended.is_cancelled() {
             let noted = self
                 .leader
-                .try_propose(self.tenant, Lane::Decision, &command, NOTED_WITHIN);
+                .try_propose(self.tenant, Lane::Decision, &command, RECORD_TIMEOUT);
             match noted.await {
                 Ok(Ok(_)) => return,
                 Ok(Err(why)) => {
                     tracing::warn!(%conversation, seq, code = why.code(), "a delivery result was rejected");
                     return;
                 }
-                Err(_) => tokio::time::sleep(NOTE_RETRY).await,
+                Err(_) => tokio::time::sleep(RECORD_RETRY_INTERVAL).await,
             }
         }
     }

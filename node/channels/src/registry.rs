@@ -19,13 +19,13 @@ static DRIVERS: LazyLock<RwLock<Vec<Driver>>> = LazyLock::new(|| {
     ])
 });
 
-type Parsed = Result<Box<dyn ChannelConfig>, String>;
+type ParseResult = Result<Box<dyn ChannelConfig>, String>;
 
 /// A named channel implementation.
 #[derive(Clone, Copy)]
 pub struct Driver {
     name: &'static str,
-    parse: fn(Value) -> Parsed,
+    parse: fn(Value) -> ParseResult,
 }
 
 impl Driver {
@@ -38,7 +38,7 @@ impl Driver {
     }
 }
 
-fn parse<C: ChannelConfig + DeserializeOwned + 'static>(options: Value) -> Parsed {
+fn parse<C: ChannelConfig + DeserializeOwned + 'static>(options: Value) -> ParseResult {
     let config: C = serde_path_to_error::deserialize(options).map_err(|error| error.to_string())?;
     Ok(Box::new(config))
 }

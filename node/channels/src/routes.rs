@@ -24,10 +24,10 @@ use utoipa_axum::routes;
 
 use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFile, WebhookError, WebhookRequest};
 use crate::registry::ActiveChannel;
-use crate::{Account, Channels, is_hopeless, note_fate, receive};
+use crate::{Account, ChannelCache, is_hopeless, note_fate, receive};
 
 /// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
-const ANSWER_UNTIL: &str = "answer_until_ms";
+const REPLY_DEADLINE: &str = "answer_until_ms";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -96,7 +96,7 @@ async fn take(
 ) -> Result<Response, Problem> {
     let key = (tenant, name.clone());
     let active = state
-        .extension::<Channels>()
+        .extension::<ChannelCache>()
         .get_or_load(key, load(state, tenant, &name))
         .await?;
     let query = parameters(&query.unwrap_or_default());
@@ -131,7 +131,7 @@ async fn take(
             let until_ms = i64::try_from(now_ms()).unwrap_or_default() + window_ms;
             message
                 .attributes
-                .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
+                .insert(REPLY_DEADLINE.to_owned(), Attribute::Number(until_ms));
         }
         for RemoteFile { url, name: given } in files {
             match active.channel.download(&url).await {

@@ -25,11 +25,11 @@ use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentS
 use crate::message::OutboundMessage;
 
 /// A browser that is off for longer is not told any more; the message is in the chat.
-const KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
+const NOTIFICATION_TTL: Duration = Duration::from_secs(24 * 3_600);
 /// Makers of browsers refuse signatures that hold for longer than a day.
-const SIGNED_FOR_S: u64 = 12 * 3_600;
+const SIGNATURE_TTL_S: u64 = 12 * 3_600;
 /// Of what was said. The whole has to fit into four kilobytes.
-const SHOWN_CHARS: usize = 200;
+const PREVIEW_CHARS: usize = 200;
 
 impl ChannelConfig for PushService {
     fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
@@ -54,7 +54,7 @@ struct WebPushChannel {
 }
 
 #[derive(Serialize)]
-struct Claims<'a> {
+struct VapidClaims<'a> {
     aud: &'a str,
     exp: u64,
     sub: &'a str,
@@ -113,11 +113,11 @@ impl WebPushChannel {
             .endpoint
             .parse()
             .map_err(|_| "their browser has given no usable address")?;
-        let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(KEPT_FOR);
+        let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(NOTIFICATION_TTL);
         let request = builder.build(said.as_bytes()).map_err(|error| error.to_string())?;
-        let claims = Claims {
+        let claims = VapidClaims {
             aud: &url.origin().ascii_serialization(),
-            exp: unix_now_s() + SIGNED_FOR_S,
+            exp: unix_now_s() + SIGNATURE_TTL_S,
             sub: &self.config.contact,
         };
         let signed = encode(&Header::new(Algorithm::ES256), &claims, &self.key).map_err(|error| error.to_string())?;
@@ -156,7 +156,7 @@ impl Channel for WebPushChannel {
             Some(file) => &file.name,
             None => &message.text,
         };
-        let shown: String = text.chars().take(SHOWN_CHARS).collect();
+        let shown: String = text.chars().take(PREVIEW_CHARS).collect();
         let said =
             json!({ "title": self.config.title, "body": shown, "url": page, "tag": message.conversation.to_string() });
         let request = match self.request(to, &said.to_string()) {

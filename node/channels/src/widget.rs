@@ -34,9 +34,9 @@ use utoipa_axum::routes;
 use crate::{registry, web_push};
 
 /// A visitor's token.
-const TOKEN_S: u64 = 3_600;
+const TOKEN_TTL_S: u64 = 3_600;
 /// For so long after its end it still gets them another, as the same visitor.
-const COMES_BACK_S: u64 = 30 * 24 * 3_600;
+const RENEWAL_WINDOW_S: u64 = 30 * 24 * 3_600;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -47,19 +47,19 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// What a page shows of a widget before anybody has opened it.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct WidgetNow {
+pub struct WidgetResponse {
     /// As the tenant has set it up.
     pub widget: Widget,
     /// Whether anybody is there.
     pub availability: Availability,
     /// What a browser needs to be told of answers.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub notifications: Option<Notifications>,
+    pub notifications: Option<WebPushConfig>,
 }
 
 /// What a browser needs to be told of answers when the page is closed.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Notifications {
+pub struct WebPushConfig {
     /// The account that sends them.
     pub account: String,
     /// Its public key, as `applicationServerKey` wants it, in Base64 for URLs.
@@ -71,7 +71,7 @@ pub struct Notifications {
 /// Who comes back.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct WidgetVisitor {
+pub struct VisitorTokenRequest {
     /// An earlier token of theirs. It may have ended, up to thirty days ago: they are the same customer again.
     pub token: Option<String>,
 }
@@ -86,7 +86,7 @@ pub struct VisitorToken {
 }
 
 /// A cache of widgets and their availability.
-pub type Widgets = ResourceCache<WidgetNow>;
+pub type WidgetCache = ResourceCache<WidgetResponse>;
 
 /// Id of the key that signs the tokens of a tenant's visitors.
 fn kid(tenant: TenantId) -> String {
@@ -98,14 +98,14 @@ fn unknown(name: &str) -> Problem {
     Problem::not_found("unknown_widget", detail)
 }
 
-async fn find(state: &AppState, tenant: TenantId, name: String) -> Result<Arc<WidgetNow>, Problem> {
+async fn find(state: &AppState, tenant: TenantId, name: String) -> Result<Arc<WidgetResponse>, Problem> {
     state
-        .extension::<Widgets>()
+        .extension::<WidgetCache>()
         .get_or_load((tenant, name.clone()), load(state, tenant, &name))
         .await
 }
 
-async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<WidgetNow>, Problem> {
+async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<WidgetResponse>, Problem> {
     if !state.backend.metadata().tenants.contains_key(&tenant) {
         return Err(unknown(name));
     }
@@ -120,7 +120,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
         Some(account) => notifications(state, tenant, account).await?,
         None => None,
     };
-    let now = WidgetNow {
+    let now = WidgetResponse {
         widget,
         availability,
         notifications,
@@ -129,7 +129,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
 }
 
 /// What a browser needs for those of an account; `None`: they cannot be had as it is set.
-async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Result<Option<Notifications>, Problem> {
+async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Result<Option<WebPushConfig>, Problem> {
     let said: Option<ChannelAccount> = state.resource(tenant, account).await?;
     let Some(said) = said.and_then(|said| said.push) else {
         return Ok(None);
@@ -137,7 +137,7 @@ async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Res
     let secrets = secrets_of(state, tenant, [said.key.as_str()].into_iter()).await?;
     let key = secrets.get(&said.key).map(|secret| web_push::public_key(&secret.value));
     Ok(match key {
-        Some(Ok(key)) => Some(Notifications {
+        Some(Ok(key)) => Some(WebPushConfig {
             account: account.to_owned(),
             key,
             worker: said.service_worker,
@@ -167,21 +167,21 @@ fn page(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem>
 #[utoipa::path(
     get, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()),
     params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
-    responses((status = 200, body = WidgetNow))
+    responses((status = 200, body = WidgetResponse))
 )]
 pub async fn get(
     State(state): State<AppState>,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     headers: HeaderMap,
-) -> Reply<WidgetNow> {
+) -> Reply<WidgetResponse> {
     let widget = find(&state, tenant, name).await?;
     page(&headers, &widget.widget)?;
-    Ok(axum::Json(WidgetNow::clone(&widget)))
+    Ok(axum::Json(WidgetResponse::clone(&widget)))
 }
 
 /// A token for a visitor of a page with the widget: a customer whom nobody knows yet. Pages of the same origin alone can use it.
 #[utoipa::path(
-    post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = WidgetVisitor,
+    post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = VisitorTokenRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
     responses((status = 200, body = VisitorToken))
 )]
@@ -190,7 +190,7 @@ pub async fn visit(
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     comes_from: Option<Extension<ClientAddress>>,
     headers: HeaderMap,
-    JsonBody(WidgetVisitor { token }): JsonBody<WidgetVisitor>,
+    JsonBody(VisitorTokenRequest { token }): JsonBody<VisitorTokenRequest>,
 ) -> Reply<VisitorToken> {
     let origin = page(&headers, &find(&state, tenant, name).await?.widget)?;
     limited(&state, tenant, comes_from)?;
@@ -208,7 +208,7 @@ pub async fn visit(
         origin,
         attributes: Attributes::new(),
         not_before_s: now_s,
-        expires_at_s: now_s + TOKEN_S,
+        expires_at_s: now_s + TOKEN_TTL_S,
     };
     let token = issue_token(&key.kid, &SigningKey::Hs256(key.material), &grant);
     Ok(axum::Json(VisitorToken {
@@ -237,7 +237,7 @@ fn limited(state: &AppState, tenant: TenantId, comes_from: Option<Extension<Clie
 }
 
 #[derive(Deserialize)]
-struct Was {
+struct PreviousVisitorClaims {
     sub: String,
     exp: u64,
 }
@@ -247,9 +247,9 @@ fn who_was(token: &str, key: &TenantKey) -> Option<String> {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_aud = false;
     validation.validate_exp = false;
-    let was = decode::<Was>(token, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
-    let Was { sub, exp } = was.ok()?.claims;
-    (unix_now_s() < exp + COMES_BACK_S).then_some(sub)
+    let was = decode::<PreviousVisitorClaims>(token, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
+    let PreviousVisitorClaims { sub, exp } = was.ok()?.claims;
+    (unix_now_s() < exp + RENEWAL_WINDOW_S).then_some(sub)
 }
 
 /// A change of the customer's Web Push subscription.

@@ -30,9 +30,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 /// How long an agent has a conversation, as long as nothing has been observed.
-const HANDLE_MS: u64 = 300_000;
+const DEFAULT_HANDLE_TIME_MS: u64 = 300_000;
 /// When agents who are all busy are asked for again.
-const BUSY_MS: u64 = 5_000;
+const BUSY_RETRY_MS: u64 = 5_000;
 const MINUTE_MS: u64 = 60_000;
 
 /// The routes of this file, for API keys.
@@ -43,7 +43,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Who gets the message of a campaign.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Recipient {
+pub struct CampaignRecipient {
     /// Where they are reached by the campaign's account.
     #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
     pub address: String,
@@ -76,7 +76,7 @@ fn unknown(name: &str) -> Problem {
 /// (`outside_hours`), the queue that has the answers is closed (`queue_closed`) or has no room for them (`agents_busy`), or the last message left a moment
 /// ago (`too_fast`).
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = Recipient,
+    post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = CampaignRecipient,
     params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -85,7 +85,7 @@ pub async fn send(
     admin: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    JsonBody(to): JsonBody<Recipient>,
+    JsonBody(to): JsonBody<CampaignRecipient>,
 ) -> Reply<ReceiptBody> {
     let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
     write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
@@ -97,7 +97,7 @@ pub(crate) async fn write_to(
     identity: &Identity,
     (name, campaign): (String, Campaign),
     key: RequestKey,
-    to: Recipient,
+    to: CampaignRecipient,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let message = campaign
@@ -182,9 +182,13 @@ fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     }
     if room.waiting > 0 || room.free == 0 {
         let detail = "customers wait for the agents who would have the answers";
-        return Err(later("agents_busy", detail, BUSY_MS));
+        return Err(later("agents_busy", detail, BUSY_RETRY_MS));
     }
-    let handle_ms = if room.handle_ms == 0 { HANDLE_MS } else { room.handle_ms };
+    let handle_ms = if room.handle_ms == 0 {
+        DEFAULT_HANDLE_TIME_MS
+    } else {
+        room.handle_ms
+    };
     let answers = u64::from(campaign.expected_reply_percent);
     let by_agents = handle_ms * answers / (100 * u64::from(room.free));
     Ok(by_agents.max(MINUTE_MS / u64::from(campaign.per_minute_max)))

@@ -31,7 +31,7 @@ pub fn admin_routes() -> OpenApiRouter<AppState> {
 /// Something that a customer has just bought.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OrderPlaced {
+pub struct ConversionRequest {
     /// Its number in the shop. The same again counts once, with the last total.
     #[schema(min_length = 1, max_length = 64, example = "A-1007")]
     pub id: String,
@@ -45,21 +45,21 @@ pub struct OrderPlaced {
 
 /// What an order counts for.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct OrderCounted {
+pub struct ConversionResponse {
     /// `null`: they have met nobody in the last seven days.
     pub conversation: Option<ConversationId>,
 }
 
 /// The caller has ordered something, as their browser says: the widget's `order` calls this.
 #[utoipa::path(
-    post, path = "/v1/me/orders", tag = "feedback", request_body = OrderPlaced,
-    responses((status = 200, body = OrderCounted))
+    post, path = "/v1/me/orders", tag = "feedback", request_body = ConversionRequest,
+    responses((status = 200, body = ConversionResponse))
 )]
 pub async fn own_order(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    JsonBody(order): JsonBody<OrderPlaced>,
-) -> Reply<OrderCounted> {
+    JsonBody(order): JsonBody<ConversionRequest>,
+) -> Reply<ConversionResponse> {
     let customer = identity.customer().cloned();
     let customer = customer.ok_or_else(|| Problem::forbidden("this is for customers"))?;
     count(&state, &identity, customer, order).await
@@ -67,21 +67,26 @@ pub async fn own_order(
 
 /// A customer has ordered something, as the shop's server says.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/customers/{customer}/orders", tag = "feedback", request_body = OrderPlaced,
+    post, path = "/v1/admin/tenants/{tenant}/customers/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = OrderCounted))
+    responses((status = 200, body = ConversionResponse))
 )]
 pub async fn order(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
-    JsonBody(order): JsonBody<OrderPlaced>,
-) -> Reply<OrderCounted> {
+    JsonBody(order): JsonBody<ConversionRequest>,
+) -> Reply<ConversionResponse> {
     count(&state, &admin.within(tenant), CustomerId(customer), order).await
 }
 
-async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: OrderPlaced) -> Reply<OrderCounted> {
-    let OrderPlaced { id, total, currency } = order;
+async fn count(
+    state: &AppState,
+    by: &Identity,
+    customer: CustomerId,
+    order: ConversionRequest,
+) -> Reply<ConversionResponse> {
+    let ConversionRequest { id, total, currency } = order;
     if !(0.0..=ORDER_TOTAL_MAX).contains(&total) {
         return Err(Problem::invalid(
             "invalid_value",
@@ -101,7 +106,7 @@ async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: Ord
         chosen.get_or_insert((view, orders.len()));
     }
     let Some((view, others)) = chosen else {
-        return Ok(axum::Json(OrderCounted { conversation: None }));
+        return Ok(axum::Json(ConversionResponse { conversation: None }));
     };
     if others >= ORDERS_MAX {
         let why = format!("at most {ORDERS_MAX} orders count for one conversation");
@@ -115,7 +120,7 @@ async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: Ord
     };
     surveys::record(state, by, &view, verdict).await.map(drop)?;
     let conversation = Some(view.conversation);
-    Ok(axum::Json(OrderCounted { conversation }))
+    Ok(axum::Json(ConversionResponse { conversation }))
 }
 
 /// Under all of their ids, the newest first.

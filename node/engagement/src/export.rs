@@ -52,7 +52,7 @@ pub enum ExportFormat {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Wanted {
+pub struct ExportParams {
     /// `json` unless given.
     #[param(inline)]
     pub format: ExportFormat,
@@ -60,7 +60,7 @@ pub struct Wanted {
 
 /// A conversation with all its entries.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Export {
+pub struct ConversationExport {
     /// As it is.
     pub conversation: Conversation,
     /// From the first on.
@@ -71,18 +71,18 @@ pub struct Export {
 /// pages. Customers get what they have seen; staff gets notes and whispers, too.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/export", tag = "messages",
-    params(("conversation" = String, Path, description = "`conv_…`"), Wanted),
+    params(("conversation" = String, Path, description = "`conv_…`"), ExportParams),
     responses((status = 200, description = "In the format that was asked for",
-        content((Export = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
+        content((ConversationExport = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
 )]
 pub async fn export(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(Wanted { format }): QueryParams<Wanted>,
+    QueryParams(ExportParams { format }): QueryParams<ExportParams>,
 ) -> Result<Response, Problem> {
     let view = state.authorize_read(&identity, conversation).await?;
-    let export = Export {
+    let export = ConversationExport {
         conversation: state.render_conversation(&identity, &view),
         entries: all_entries(&state, &identity, conversation).await?,
     };
@@ -100,19 +100,19 @@ pub async fn export(
 /// To whom a conversation is mailed.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct MailedTo {
+pub struct EmailTranscriptRequest {
     /// Their address; without it, the one that is known of them.
     #[schema(max_length = 254, example = "hana@example.org")]
     pub address: Option<String>,
 }
 
 /// How long an answer to a mailed conversation goes on with that mail, and waits in the same queue.
-const ANSWERS_MS: u64 = 7 * 24 * 3_600_000;
+const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Mails the customer what they have seen of a conversation, from the tenant's first mailbox; of more than 32 KiB the end. For staff: customers can save it
 /// themselves, and nobody can have others' mailboxes filled.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = MailedTo,
+    post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = EmailTranscriptRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -121,7 +121,7 @@ pub async fn mail(
     Staff(identity): Staff,
     key: RequestKey,
     PathParams(conversation): PathParams<ConversationId>,
-    JsonBody(MailedTo { address }): JsonBody<MailedTo>,
+    JsonBody(EmailTranscriptRequest { address }): JsonBody<EmailTranscriptRequest>,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let view = state.authorize(&identity, Action::PostNote, conversation).await?;
@@ -155,7 +155,7 @@ pub async fn mail(
         who: Who::Customer(view.customer.clone()),
         signed: Default::default(),
     };
-    let export = Export {
+    let export = ConversationExport {
         conversation: state.render_conversation(&customer, &view),
         entries: all_entries(&state, &customer, conversation).await?,
     };
@@ -180,7 +180,7 @@ pub async fn mail(
         attributes: [(SUBJECT.to_owned(), AttributeValue::Text(name))].into(),
         queue,
         body: Text::plain(text).into(),
-        answers_ms: ANSWERS_MS,
+        answers_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
     state.submit(&identity, key, command).await
@@ -220,7 +220,7 @@ fn said(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
     }
 }
 
-impl Export {
+impl ConversationExport {
     fn name(&self, party: &Party, name_of: impl Fn(AgentId) -> Option<String>) -> String {
         match party {
             Party::Customer => self.conversation.customer.clone(),

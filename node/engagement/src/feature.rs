@@ -7,7 +7,7 @@ use engine::actors::sink::Sink;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::integrations::Systems;
+use crate::integrations::Integrations;
 use crate::surveys::scheduler::DelayedSurveys;
 use crate::{campaigns, conversions, export, sidebar, surveys};
 
@@ -16,7 +16,7 @@ pub struct EngagementFeature;
 
 impl Feature for EngagementFeature {
     fn install(&self, extensions: &mut Extensions) {
-        extensions.insert(Systems::default());
+        extensions.insert(Integrations::default());
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 /// Questions that one system has from this node at a time. Who comes when it is slow is told so, and does not wait in a line behind others.
-const AT_ONCE: usize = 16;
+const CONCURRENT_REQUESTS_MAX: usize = 16;
 /// Cards that are shown.
 const CARDS_MAX: usize = 50;
 /// How long an unused integration keeps its concurrency limit. Must be longer than any request.
@@ -30,13 +30,13 @@ const PERMITS_TTL: Duration = Duration::from_secs(600);
 
 /// A cache of integrations. Clones share their entries.
 #[derive(Clone)]
-pub struct Systems {
-    loaded: ResourceCache<System>,
+pub struct Integrations {
+    loaded: ResourceCache<IntegrationClient>,
     /// Outlives `loaded`, so that requests in flight still count after a reload.
     permits: ResourceCache<Semaphore>,
 }
 
-impl Default for Systems {
+impl Default for Integrations {
     fn default() -> Self {
         Self {
             loaded: ResourceCache::default(),
@@ -46,7 +46,7 @@ impl Default for Systems {
 }
 
 /// A system, ready to be asked.
-pub struct System {
+pub struct IntegrationClient {
     name: String,
     secrets: Value,
     shows: Request,
@@ -57,7 +57,7 @@ pub struct System {
 
 /// Something that a system knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Card {
+pub struct IntegrationCard {
     /// What it is: the number of an order.
     pub title: String,
     /// More of it.
@@ -72,16 +72,16 @@ pub struct Card {
 ///
 /// # Errors
 /// There is none of this name, or it cannot be used as it is set.
-pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
+pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<IntegrationClient>, Problem> {
     let key = (tenant, name.to_owned());
     state
-        .extension::<Systems>()
+        .extension::<Integrations>()
         .loaded
         .get_or_load(key, load(state, tenant, name))
         .await
 }
 
-async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
+async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<IntegrationClient>, Problem> {
     let said: Option<policy::resources::Integration> = state.resource(tenant, name).await?;
     let said = said.ok_or_else(|| {
         let kind = policy::resources::Integration::KIND;
@@ -95,14 +95,14 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Syst
         .secrets
         .iter()
         .map(|(name, resource)| (name.clone(), json!(secrets.get(resource).map(|secret| &secret.value))));
-    let system = System::new(name, &said, Value::Object(secrets.collect()));
+    let system = IntegrationClient::new(name, &said, Value::Object(secrets.collect()));
     let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
-    if let Some(permits) = state.extension::<Systems>().permits.get(&key).await {
+    if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
         system.turns = permits;
     }
     state
-        .extension::<Systems>()
+        .extension::<Integrations>()
         .permits
         .insert(key, Arc::clone(&system.turns))
         .await;
@@ -156,7 +156,7 @@ pub(crate) async fn customer(
     Ok((customer, is_their_word))
 }
 
-impl System {
+impl IntegrationClient {
     fn new(name: &str, said: &policy::resources::Integration, secrets: Value) -> Result<Self, String> {
         let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
@@ -180,7 +180,7 @@ impl System {
             )?,
             cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,
-            turns: Arc::new(Semaphore::new(AT_ONCE)),
+            turns: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
         })
     }
 
@@ -219,7 +219,7 @@ impl System {
     ///
     /// # Errors
     /// It does not answer, or something else than its resource says.
-    pub async fn cards(&self, customer: &Value) -> Result<Vec<Card>, Problem> {
+    pub async fn cards(&self, customer: &Value) -> Result<Vec<IntegrationCard>, Problem> {
         let Some(answer) = self.ask(customer).await? else {
             return Ok(Vec::new());
         };

@@ -23,7 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use webhooks::routes::{WebhookState, statuses};
 
-use crate::integrations::{self, Card};
+use crate::integrations::{self, IntegrationCard};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -37,7 +37,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// An account by which people can be written to.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ChannelName {
+pub struct ChannelAccountSummary {
     /// Its name.
     pub name: String,
     /// What rules, capacities and reports call its channel.
@@ -54,21 +54,21 @@ pub struct ChannelName {
 
 /// Accounts of channels.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ChannelNames {
+pub struct ChannelAccountList {
     /// By name.
-    pub channels: Vec<ChannelName>,
+    pub channels: Vec<ChannelAccountSummary>,
 }
 
 /// The accounts by which staff can write to people who are not connected, and whether answers go out.
-#[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelNames)))]
-pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelNames> {
+#[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)))]
+pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelAccountList> {
     let all = resources_of(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
     let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
     let channels = all.into_iter().filter_map(|resource| {
         let goes = go.iter().find(|one| one.name == resource.resource.name)?;
         let said: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
         let capabilities = registry::capabilities(&said);
-        (!capabilities.is_notification_only()).then(|| ChannelName {
+        (!capabilities.is_notification_only()).then(|| ChannelAccountSummary {
             name: resource.resource.name,
             email: capabilities.address_kind == AddressKind::Email,
             sms: capabilities.sms,
@@ -78,7 +78,7 @@ pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> 
         })
     });
     let channels = channels.collect();
-    Ok(axum::Json(ChannelNames { channels }))
+    Ok(axum::Json(ChannelAccountList { channels }))
 }
 
 /// An external participant to add or remove.
@@ -154,16 +154,16 @@ pub async fn set_external_participant(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct SystemAsked {
+pub struct IntegrationParams {
     /// A resource of the kind `integration`.
     pub name: String,
 }
 
 /// What another system shows of a customer.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SystemShown {
+pub struct IntegrationResponse {
     /// As it has them; none: it does not know the customer.
-    pub cards: Vec<Card>,
+    pub cards: Vec<IntegrationCard>,
     /// Notes can be written into it.
     pub takes_notes: bool,
     /// Who the customer is rests on what they typed themselves: anybody can give anybody's address.
@@ -173,7 +173,7 @@ pub struct SystemShown {
 /// A note for another system.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SystemNote {
+pub struct IntegrationNoteRequest {
     /// A resource of the kind `integration`.
     #[schema(min_length = 1, max_length = 64, example = "shop")]
     pub integration: String,
@@ -185,19 +185,19 @@ pub struct SystemNote {
 /// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `integration_unavailable` when it does not answer: nothing else waits for it.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/integration", tag = "customers",
-    params(("conversation" = String, Path, description = "`conv_…`"), SystemAsked),
-    responses((status = 200, body = SystemShown))
+    params(("conversation" = String, Path, description = "`conv_…`"), IntegrationParams),
+    responses((status = 200, body = IntegrationResponse))
 )]
 pub async fn integration_lookup(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(SystemAsked { name }): QueryParams<SystemAsked>,
-) -> Reply<SystemShown> {
+    QueryParams(IntegrationParams { name }): QueryParams<IntegrationParams>,
+) -> Reply<IntegrationResponse> {
     let view = state.authorize_read(&identity, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &name).await?;
     let (customer, unconfirmed) = integrations::customer(&state, identity.tenant, &view).await?;
-    Ok(axum::Json(SystemShown {
+    Ok(axum::Json(IntegrationResponse {
         cards: system.cards(&customer).await?,
         takes_notes: system.takes_notes(),
         unconfirmed,
@@ -206,7 +206,7 @@ pub async fn integration_lookup(
 
 /// Writes a note on a conversation's customer into another system.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/integration/notes", tag = "customers", request_body = SystemNote,
+    post, path = "/v1/conversations/{conversation}/integration/notes", tag = "customers", request_body = IntegrationNoteRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = Empty))
 )]
@@ -214,7 +214,7 @@ pub async fn note(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(conversation): PathParams<ConversationId>,
-    JsonBody(SystemNote { integration, text }): JsonBody<SystemNote>,
+    JsonBody(IntegrationNoteRequest { integration, text }): JsonBody<IntegrationNoteRequest>,
 ) -> Reply<Empty> {
     let view = state.authorize(&identity, Action::PostNote, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &integration).await?;
@@ -230,7 +230,7 @@ pub async fn note(
 /// A text that somebody writes.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct TextBody {
+pub struct SmsSegmentsRequest {
     /// It.
     #[schema(max_length = 8000)]
     pub text: String,
@@ -238,7 +238,7 @@ pub struct TextBody {
 
 /// How it goes.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Parts {
+pub struct SmsSegmentsResponse {
     /// Text messages that the network counts.
     pub segments: usize,
     /// Characters that the last one still has room for.
@@ -247,9 +247,12 @@ pub struct Parts {
 
 /// In how many text messages a text goes, before it is sent.
 #[utoipa::path(
-    post, path = "/v1/sms/segments", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
+    post, path = "/v1/sms/segments", tag = "channels", request_body = SmsSegmentsRequest, responses((status = 200, body = SmsSegmentsResponse))
 )]
-pub async fn parts(_: Caller, JsonBody(TextBody { text }): JsonBody<TextBody>) -> Reply<Parts> {
+pub async fn parts(
+    _: Caller,
+    JsonBody(SmsSegmentsRequest { text }): JsonBody<SmsSegmentsRequest>,
+) -> Reply<SmsSegmentsResponse> {
     let (segments, remaining) = sms::measure(&text);
-    Ok(axum::Json(Parts { segments, remaining }))
+    Ok(axum::Json(SmsSegmentsResponse { segments, remaining }))
 }

@@ -27,7 +27,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::token::{Ticket, unknown};
+use self::token::{SurveyToken, unknown};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -36,7 +36,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// A survey about one conversation.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SurveyAsked {
+pub struct SurveyPrompt {
     /// Whoever has it may answer, at `/v1/surveys/{token}`, or on the page `/survey#TOKEN`.
     pub token: String,
     /// In order.
@@ -47,9 +47,9 @@ pub struct SurveyAsked {
 
 /// What is asked in a chat that has ended.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SurveyAfter {
+pub struct PostChatSurvey {
     /// `null`: nothing.
-    pub survey: Option<SurveyAsked>,
+    pub survey: Option<SurveyPrompt>,
 }
 
 /// What a customer answers.
@@ -66,13 +66,13 @@ pub struct SurveyAnswers {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/survey", tag = "feedback",
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = SurveyAfter))
+    responses((status = 200, body = PostChatSurvey))
 )]
 pub async fn after(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-) -> Reply<SurveyAfter> {
+) -> Reply<PostChatSurvey> {
     let tenant = identity.tenant;
     let view = state.authorize(&identity, Action::Rate, conversation).await?;
     let all = resources_of(&*state.backend, tenant, Survey::KIND).await?;
@@ -85,7 +85,7 @@ pub async fn after(
         Some((survey, said)) => Some(
             asked(
                 &state,
-                &Ticket {
+                &SurveyToken {
                     tenant,
                     conversation,
                     survey,
@@ -96,16 +96,16 @@ pub async fn after(
         ),
         None => None,
     };
-    Ok(axum::Json(SurveyAfter { survey }))
+    Ok(axum::Json(PostChatSurvey { survey }))
 }
 
 /// The questions that a ticket is for. It holds for 30 days from the end of its conversation.
 #[utoipa::path(
     get, path = "/v1/surveys/{token}", tag = "feedback", security(()),
     params(("token" = String, Path, description = "What the link has behind `#`")),
-    responses((status = 200, body = SurveyAsked))
+    responses((status = 200, body = SurveyPrompt))
 )]
-pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyAsked> {
+pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
     let (ticket, survey, _) = opened(&state, &ticket).await?;
     asked(&state, &ticket, survey).await.map(axum::Json)
 }
@@ -131,8 +131,8 @@ pub async fn answer(
     record(&state, &customer, &view, opinion(ticket.survey, &survey, answers)?).await
 }
 
-async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, ConversationView), Problem> {
-    let ticket = Ticket::verified(state, ticket).await?;
+async fn opened(state: &AppState, ticket: &str) -> Result<(SurveyToken, Survey, ConversationView), Problem> {
+    let ticket = SurveyToken::verified(state, ticket).await?;
     let survey = state
         .resource(ticket.tenant, &ticket.survey)
         .await?
@@ -147,9 +147,9 @@ async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, Conve
     }
 }
 
-async fn asked(state: &AppState, ticket: &Ticket, survey: Survey) -> Result<SurveyAsked, Problem> {
+async fn asked(state: &AppState, ticket: &SurveyToken, survey: Survey) -> Result<SurveyPrompt, Problem> {
     let verdicts = feedback::of(state, ticket.tenant, ticket.conversation).await?;
-    Ok(SurveyAsked {
+    Ok(SurveyPrompt {
         token: ticket.signed(state).await?,
         questions: survey.questions,
         answered: verdicts.iter().any(|verdict| verdict.answers(&ticket.survey)),

@@ -7,11 +7,11 @@ use engine::{AppState, Engine, Feature};
 use runtime::config::FileSettings;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::{Files, orphans, routes};
+use crate::{FileService, orphans, routes};
 
 /// Attachments.
 pub struct FilesFeature {
-    files: Arc<Files>,
+    files: Arc<FileService>,
 }
 
 impl FilesFeature {
@@ -20,7 +20,7 @@ impl FilesFeature {
     /// # Errors
     /// The object store's address is invalid.
     pub fn new(settings: &FileSettings) -> anyhow::Result<Self> {
-        let files = Arc::new(Files::new(settings)?);
+        let files = Arc::new(FileService::new(settings)?);
         Ok(Self { files })
     }
 }

@@ -30,10 +30,10 @@ use crate::scanner::Scanner;
 use crate::store::FileStore;
 
 /// Whoever waits longer for others' files is told to come back.
-const TURN_WITHIN: Duration = Duration::from_secs(20);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Where files of this node go.
-pub struct Files {
+pub struct FileService {
     /// Looks at each before anybody gets it.
     pub scanner: Option<Scanner>,
     /// Has their bytes instead of the cluster.
@@ -41,7 +41,7 @@ pub struct Files {
     turns: Semaphore,
 }
 
-impl Files {
+impl FileService {
     /// As the configuration has it.
     ///
     /// # Errors
@@ -62,8 +62,8 @@ impl Files {
         if self.scanner.is_none() && self.store.is_none() {
             return Ok(None);
         }
-        let turn = timeout(TURN_WITHIN, self.turns.acquire()).await;
-        let retry_after_ms = TURN_WITHIN.as_millis() as u64;
+        let turn = timeout(PERMIT_TIMEOUT, self.turns.acquire()).await;
+        let retry_after_ms = PERMIT_TIMEOUT.as_millis() as u64;
         let turn = turn.map_err(|_| EngineError::Overloaded { retry_after_ms })?;
         Ok(turn.ok())
     }

@@ -10,27 +10,27 @@ use engine::service::commands::CommandExecutor;
 use engine::store::tables::FileRef;
 use engine::{Engine, query};
 
-use crate::Files;
+use crate::FileService;
 
 /// Between two looks. Uploads that are finished as they should be are seldom seen.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Looks for ever, if there is a store.
-pub async fn keep(engine: Engine, files: Arc<Files>) {
-    let mut left_behind = LeftBehind::default();
+pub async fn keep(engine: Engine, files: Arc<FileService>) {
+    let mut left_behind = OrphanedUploads::default();
     while files.store.is_some() {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(SWEEP_INTERVAL).await;
         left_behind.look(&engine, &files, engine.unfinished_files()).await;
     }
 }
 
 /// Uploads that were whole and not finished at the last look, and what could not be removed then.
 #[derive(Default)]
-pub struct LeftBehind(Vec<FileRef>);
+pub struct OrphanedUploads(Vec<FileRef>);
 
-impl LeftBehind {
+impl OrphanedUploads {
     /// Removes what the store has of those that are not among them any more, and are no file now.
-    pub async fn look(&mut self, core: &dyn CommandExecutor, files: &Files, unfinished: Vec<FileRef>) {
+    pub async fn look(&mut self, core: &dyn CommandExecutor, files: &FileService, unfinished: Vec<FileRef>) {
         let before = std::mem::replace(&mut self.0, unfinished);
         for whose in before {
             if !self.0.contains(&whose) && !is_settled(core, files, &whose).await {
@@ -40,7 +40,7 @@ impl LeftBehind {
     }
 }
 
-async fn is_settled(core: &dyn CommandExecutor, files: &Files, whose: &FileRef) -> bool {
+async fn is_settled(core: &dyn CommandExecutor, files: &FileService, whose: &FileRef) -> bool {
     match (core.query(whose.tenant, query::File(whose.file)).await, &files.store) {
         (Ok(None), Some(store)) => store.remove(whose).await.is_ok(),
         (answer, _) => answer.is_ok(),

@@ -34,20 +34,20 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::Files;
-use crate::scanner::Verdict;
-use crate::store::Stored;
+use crate::FileService;
+use crate::scanner::ScanResult;
+use crate::store::StoredFileReader;
 
 /// The version of tus that is spoken here.
-const TUS: &str = "1.0.0";
+const TUS_VERSION: &str = "1.0.0";
 const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
 const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const UPLOAD_METADATA: HeaderName = HeaderName::from_static("upload-metadata");
 /// The next bytes of an upload have to come in this time; what has come by then is kept.
-const NEXT_BYTES: Duration = Duration::from_secs(30);
+const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a link can be used.
-const LINK_FOR_S: u64 = 3_600;
+const LINK_TTL_S: u64 = 3_600;
 /// Code of the refusal of a file that could not be scanned.
 const SCANNER_UNAVAILABLE: &str = "scanner_unavailable";
 
@@ -63,14 +63,14 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct FileNamed {
+pub struct UploadParams {
     /// Its name, at most 64 bytes; `file` unless given.
     pub name: Option<String>,
 }
 
 /// A file that is there.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SentFile {
+pub struct UploadResponse {
     /// Which.
     pub file: FileId,
     /// The acknowledgement of its entry in the conversation.
@@ -92,19 +92,19 @@ pub struct FileLink {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct FileAsked {
+pub struct DownloadParams {
     /// Of a link; otherwise a token is needed.
     pub link: Option<String>,
 }
 
 /// What a link says.
 #[derive(Debug, Serialize, Deserialize)]
-struct Link {
+struct LinkClaims {
     file: FileId,
     exp: u64,
 }
 
-impl SignedToken for Link {}
+impl SignedToken for LinkClaims {}
 
 fn key_of(tenant: TenantId) -> String {
     format!("files.{tenant}")
@@ -156,7 +156,7 @@ fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, Str
     let mut response = status.into_response();
     response
         .headers_mut()
-        .insert(TUS_RESUMABLE, HeaderValue::from_static(TUS));
+        .insert(TUS_RESUMABLE, HeaderValue::from_static(TUS_VERSION));
     for (name, value) in headers {
         response
             .headers_mut()
@@ -169,15 +169,15 @@ fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, Str
 /// begins: the answer's `Location` takes the bytes.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/files", tag = "files",
-    params(("conversation" = String, Path, description = "`conv_…`"), FileNamed),
+    params(("conversation" = String, Path, description = "`conv_…`"), UploadParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 201, description = "All of it is there, or the upload has begun", body = SentFile, headers(("Location" = String))))
+    responses((status = 201, description = "All of it is there, or the upload has begun", body = UploadResponse, headers(("Location" = String))))
 )]
 pub async fn begin(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(FileNamed { name }): QueryParams<FileNamed>,
+    QueryParams(UploadParams { name }): QueryParams<UploadParams>,
     request: Request,
 ) -> Result<Response, Problem> {
     state.authorize(&identity, Action::PostMessage, conversation).await?;
@@ -279,7 +279,7 @@ async fn take(
             received += wanted as u64;
             continue;
         }
-        match timeout(NEXT_BYTES, body.next()).await {
+        match timeout(UPLOAD_IDLE_TIMEOUT, body.next()).await {
             Ok(Some(Ok(some))) => part.extend_from_slice(&some),
             // What is whole is kept: the rest may come with another request.
             Ok(Some(Err(_)) | None) | Err(_) => return Ok(received),
@@ -288,11 +288,11 @@ async fn take(
 }
 
 /// Looks at a file that has come, brings it to where it is to be, and has it said in its conversation. May be done again.
-async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<SentFile, Problem> {
+async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<UploadResponse, Problem> {
     let FileState::Uploading(upload) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
-    let turn = state.extension::<Arc<Files>>().turn().await?;
+    let turn = state.extension::<Arc<FileService>>().turn().await?;
     let (mut sum, mut kept) = (Sha256::new(), Vec::new());
     for offset in parts(upload.bytes) {
         let part = part(state, identity.tenant, file, offset).await?;
@@ -307,7 +307,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
         file,
     };
     scan(state, identity, &whose, &kept).await?;
-    let elsewhere = match &state.extension::<Arc<Files>>().store {
+    let elsewhere = match &state.extension::<Arc<FileService>>().store {
         Some(store) => store.keep(&whose, &key(state, &whose).await?, &kept).await,
         None => false,
     };
@@ -320,7 +320,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
         elsewhere,
     };
     let axum::Json(receipt) = state.submit(identity, RequestKey::own(), command).await?;
-    Ok(SentFile {
+    Ok(UploadResponse {
         file,
         receipt,
         media_type: media_type.to_owned(),
@@ -329,19 +329,19 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
 
 /// Refuses what must not come to anybody. It is gone then.
 async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[Blob]) -> Result<(), Problem> {
-    let Some(scanner) = &state.extension::<Arc<Files>>().scanner else {
+    let Some(scanner) = &state.extension::<Arc<FileService>>().scanner else {
         return Ok(());
     };
     let FileRef { tenant, file, .. } = whose;
     match scanner.scan(parts).await {
-        Verdict::Clean => Ok(()),
-        Verdict::Infected(found) => {
+        ScanResult::Clean => Ok(()),
+        ScanResult::Infected(found) => {
             tracing::warn!(%tenant, conversation = %whose.conversation, %file, found, "a file was refused: the scanner has found something");
             give_up(state, identity, *file).await;
             let detail = format!("the file is not safe: the scanner has found {found}");
             Err(Problem::unprocessable("file_infected", detail))
         }
-        Verdict::Away(why) => {
+        ScanResult::Away(why) => {
             let taken = scanner.clamd_fail_open;
             tracing::warn!(%tenant, %file, why, taken, "a file was not scanned");
             let detail = "files cannot be scanned at the moment: try again";
@@ -444,8 +444,8 @@ pub async fn link(
 ) -> Reply<FileLink> {
     seen(&state, &identity, file).await?;
     let key = state.signing_key(identity.tenant, key_of(identity.tenant)).await?;
-    let exp = unix_now_s() + LINK_FOR_S;
-    let signed = Link { file, exp }.sign(identity.tenant, &key);
+    let exp = unix_now_s() + LINK_TTL_S;
+    let signed = LinkClaims { file, exp }.sign(identity.tenant, &key);
     let signed = signed.map_err(|_| Problem::internal())?;
     Ok(axum::Json(FileLink {
         url: format!("/v1/files/{file}?link={signed}"),
@@ -471,7 +471,7 @@ pub fn address(
     let first = staying.clone().next();
     let (_, node) = staying.find(|(node, _)| **node == near).or(first)?;
     let exp = unix_now_s() + for_s;
-    let signed = Link { file, exp }.sign(tenant, key).ok()?;
+    let signed = LinkClaims { file, exp }.sign(tenant, key).ok()?;
     Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
 }
 
@@ -488,7 +488,7 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
 /// A file, or a part of it (`Range`). What browsers can show without harm is shown; everything else is saved.
 #[utoipa::path(
     get, path = "/v1/files/{file}", tag = "files",
-    params(("file" = String, Path, description = "`file_…`"), FileAsked),
+    params(("file" = String, Path, description = "`file_…`"), DownloadParams),
     responses(
         (status = 200, description = "All of it", content_type = "application/octet-stream", body = Vec<u8>),
         (status = 206, description = "What `Range` asks for", content_type = "application/octet-stream", body = Vec<u8>)
@@ -497,7 +497,7 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
 pub async fn download(
     State(state): State<AppState>,
     PathParams(file): PathParams<FileId>,
-    QueryParams(FileAsked { link }): QueryParams<FileAsked>,
+    QueryParams(DownloadParams { link }): QueryParams<DownloadParams>,
     request: Request,
 ) -> Result<Response, Problem> {
     let (mut parts, _) = request.into_parts();
@@ -511,7 +511,7 @@ pub async fn download(
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
             let key = state.backend.metadata().keys.get(&key_of(tenant)).cloned();
-            let said = key.and_then(|(_, key)| Link::read(signed, &key));
+            let said = key.and_then(|(_, key)| LinkClaims::read(signed, &key));
             said.filter(|said| said.file == file).ok_or_else(wrong)?;
             match find(&state, tenant, file).await? {
                 FileState::Whole(head) => (tenant, head),
@@ -586,9 +586,9 @@ fn range(wanted: &str, bytes: u64) -> Option<Option<(u64, u64)>> {
 
 /// Whatever may hold a program is saved, and not shown in our name.
 fn disposition(head: &FileHead) -> String {
-    const SHOWN: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
+    const INLINE_MEDIA_TYPES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
     let kind = head.media_type.as_str();
-    let shown = SHOWN.contains(&kind) || kind.starts_with("audio/") || kind.starts_with("video/");
+    let shown = INLINE_MEDIA_TYPES.contains(&kind) || kind.starts_with("audio/") || kind.starts_with("video/");
     let how = if shown { "inline" } else { "attachment" };
     let name: String = head
         .name
@@ -606,7 +606,7 @@ fn stream(
     state: AppState,
     tenant: TenantId,
     file: FileId,
-    stored: Option<Stored>,
+    stored: Option<StoredFileReader>,
     (from, until): (u64, u64),
 ) -> impl futures::Stream<Item = Result<Bytes, std::io::Error>> {
     let part_of = FILE_PART_MAX_BYTES as u64;
@@ -639,8 +639,17 @@ fn no_store() -> Problem {
 }
 
 /// The bytes of a file that are not in the cluster.
-async fn open(state: &AppState, tenant: TenantId, head: &FileHead, range: (u64, u64)) -> Result<Stored, Problem> {
-    let store = state.extension::<Arc<Files>>().store.as_ref().ok_or_else(no_store)?;
+async fn open(
+    state: &AppState,
+    tenant: TenantId,
+    head: &FileHead,
+    range: (u64, u64),
+) -> Result<StoredFileReader, Problem> {
+    let store = state
+        .extension::<Arc<FileService>>()
+        .store
+        .as_ref()
+        .ok_or_else(no_store)?;
     let whose = whose(tenant, head);
     let key = key(state, &whose).await?;
     let opened = store.open((whose, key), range, head.bytes).await;
@@ -694,7 +703,7 @@ pub async fn remove(
             if !identity.oversees() {
                 return Err(Problem::forbidden("only supervisors remove files"));
             }
-            if head.elsewhere && state.extension::<Arc<Files>>().store.is_none() {
+            if head.elsewhere && state.extension::<Arc<FileService>>().store.is_none() {
                 return Err(no_store());
             }
             // What is elsewhere takes no room here.
@@ -704,7 +713,7 @@ pub async fn remove(
     };
     // The store comes first: should it fail, the file is still known, and this can be done again. It may also have a copy of what the cluster
     // keeps, if it was slow to answer when that was sent.
-    if let (Some(store), Some(whose)) = (&state.extension::<Arc<Files>>().store, whose) {
+    if let (Some(store), Some(whose)) = (&state.extension::<Arc<FileService>>().store, whose) {
         let removed = store.remove(&whose).await;
         removed.map_err(|error| store_away(&format!("{error:#}")))?;
     }

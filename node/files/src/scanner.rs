@@ -11,13 +11,13 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
 /// A file of the largest size, full of archives, takes seconds.
-const SCAN_MAX: Duration = Duration::from_secs(60);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 /// An answer is one line.
-const ANSWER_MAX_BYTES: u64 = 4 << 10;
+const RESPONSE_MAX_BYTES: u64 = 4 << 10;
 
 /// What comes of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ScanResult {
     /// Nothing is known against it.
     Clean,
     /// What was found.
@@ -42,16 +42,16 @@ impl Scanner {
     }
 
     /// Has a whole file looked at.
-    pub async fn scan(&self, parts: &[Blob]) -> Verdict {
-        let verdict = match timeout(SCAN_MAX, self.ask(parts)).await {
+    pub async fn scan(&self, parts: &[Blob]) -> ScanResult {
+        let verdict = match timeout(SCAN_TIMEOUT, self.ask(parts)).await {
             Ok(Ok(answer)) => read(&answer),
-            Ok(Err(error)) => Verdict::Away(error.to_string()),
-            Err(_) => Verdict::Away(format!("no answer within {} s", SCAN_MAX.as_secs())),
+            Ok(Err(error)) => ScanResult::Away(error.to_string()),
+            Err(_) => ScanResult::Away(format!("no answer within {} s", SCAN_TIMEOUT.as_secs())),
         };
         metrics::file_scanned(match verdict {
-            Verdict::Clean => "clean",
-            Verdict::Infected(_) => "infected",
-            Verdict::Away(_) => "unavailable",
+            ScanResult::Clean => "clean",
+            ScanResult::Infected(_) => "infected",
+            ScanResult::Away(_) => "unavailable",
         });
         verdict
     }
@@ -67,7 +67,7 @@ impl Scanner {
 async fn talk(mut clamd: impl AsyncRead + AsyncWrite + Unpin, parts: &[Blob]) -> io::Result<String> {
     let sent = send(&mut clamd, parts).await;
     let mut answer = String::new();
-    let read = clamd.take(ANSWER_MAX_BYTES).read_to_string(&mut answer).await;
+    let read = clamd.take(RESPONSE_MAX_BYTES).read_to_string(&mut answer).await;
     // It may answer before it has everything, and take no more: then the answer says why.
     match answer.is_empty() {
         true => sent.and(read).and(Err(io::ErrorKind::UnexpectedEof.into())),
@@ -86,13 +86,13 @@ async fn send(clamd: &mut (impl AsyncWrite + Unpin), parts: &[Blob]) -> io::Resu
 }
 
 /// `stream: OK`, `stream: Eicar-Test-Signature FOUND`, or what is wrong.
-fn read(answer: &str) -> Verdict {
+fn read(answer: &str) -> ScanResult {
     let answer = answer.trim_end_matches(['\0', '\n']);
     let said = answer.strip_prefix("stream: ").unwrap_or(answer);
     match said.strip_suffix(" FOUND") {
-        Some(found) => Verdict::Infected(found.to_owned()),
-        None if said == "OK" => Verdict::Clean,
-        None => Verdict::Away(answer.to_owned()),
+        Some(found) => ScanResult::Infected(found.to_owned()),
+        None if said == "OK" => ScanResult::Clean,
+        None => ScanResult::Away(answer.to_owned()),
     }
 }
 
@@ -102,11 +102,11 @@ mod tests {
 
     #[test]
     fn only_a_clear_answer_lets_a_file_in() {
-        assert_eq!(read("stream: OK\0"), Verdict::Clean);
-        let found = Verdict::Infected("Eicar-Test-Signature".to_owned());
+        assert_eq!(read("stream: OK\0"), ScanResult::Clean);
+        let found = ScanResult::Infected("Eicar-Test-Signature".to_owned());
         assert_eq!(read("stream: Eicar-Test-Signature FOUND\0"), found);
         for other in ["INSTREAM size limit exceeded. ERROR\0", "stream: ", "OK, but"] {
-            assert!(matches!(read(other), Verdict::Away(_)), "{other}");
+            assert!(matches!(read(other), ScanResult::Away(_)), "{other}");
         }
     }
 }

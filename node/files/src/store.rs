@@ -16,20 +16,20 @@ use runtime::s3::{Credentials, S3, S3Timeouts};
 use tokio::time::timeout;
 
 /// People wait for it.
-const PATIENCE: S3Timeouts = S3Timeouts {
+const REQUEST_TIMEOUT: S3Timeouts = S3Timeouts {
     tries: 2,
     connect: Duration::from_secs(3),
     answer: Duration::from_secs(15),
 };
 /// A file that is not there by then stays in the cluster.
-const KEPT_WITHIN: Duration = Duration::from_secs(20);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// A store that has not taken a file is left alone for so long: not everybody who sends one is to wait for it.
-const LEFT_ALONE: Duration = Duration::from_secs(30);
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(30);
 
 const PART_BYTES: u64 = FILE_PART_MAX_BYTES as u64;
 
 /// How many bytes longer a part is in the store. The same for all, so that a range of a file is one of its object.
-const ADDED_BYTES: u64 = TAG_BYTES as u64;
+const PART_OVERHEAD_BYTES: u64 = TAG_BYTES as u64;
 
 /// A part as the store is to have it, sealed with the key of its conversation; `offset` is where it begins in the file.
 fn encode(key: &Cipher, offset: u64, part: &[u8]) -> Bytes {
@@ -43,7 +43,7 @@ fn decode(key: &Cipher, offset: u64, stored: &[u8]) -> io::Result<Bytes> {
 
 /// Where a part begins in the object, or, given the file's length, where it ends.
 fn place(offset: u64) -> u64 {
-    offset + offset.div_ceil(PART_BYTES) * ADDED_BYTES
+    offset + offset.div_ceil(PART_BYTES) * PART_OVERHEAD_BYTES
 }
 
 /// The store.
@@ -61,7 +61,7 @@ impl FileStore {
         let credentials = Credentials::new(key, &secret.0);
         let url = settings.endpoint_url.as_deref();
         Ok(Some(Self {
-            s3: S3::new(bucket, url, &settings.region, credentials, PATIENCE)?,
+            s3: S3::new(bucket, url, &settings.region, credentials, REQUEST_TIMEOUT)?,
             left_alone_until: Mutex::default(),
         }))
     }
@@ -78,11 +78,11 @@ impl FileStore {
             offset += part.len() as u64;
         }
         let name = name(whose);
-        let put = timeout(KEPT_WITHIN, self.s3.put(&name, object.freeze())).await;
+        let put = timeout(UPLOAD_TIMEOUT, self.s3.put(&name, object.freeze())).await;
         let put = put.unwrap_or_else(|late| Err(late.into()));
         metrics::file_store_call("put", put.is_ok());
         if let Err(error) = &put {
-            *self.left_alone_until.lock() = Some(Instant::now() + LEFT_ALONE);
+            *self.left_alone_until.lock() = Some(Instant::now() + FAILURE_COOLDOWN);
             let why = format!("{error:#}");
             tracing::warn!(tenant = %whose.tenant, file = %whose.file, why, "the store has not taken a file: the cluster keeps it");
         }
@@ -98,7 +98,7 @@ impl FileStore {
         (whose, key): (FileRef, Cipher),
         (from, until): (u64, u64),
         bytes: u64,
-    ) -> Result<Option<Stored>> {
+    ) -> Result<Option<StoredFileReader>> {
         let first = from / PART_BYTES * PART_BYTES;
         let end = until.next_multiple_of(PART_BYTES).min(bytes);
         let got = self.s3.get(&name(&whose), Some((place(first), place(end)))).await;
@@ -111,7 +111,7 @@ impl FileStore {
             status == StatusCode::PARTIAL_CONTENT,
             "asked for a range, the store answers {status}"
         );
-        Ok(Some(Stored {
+        Ok(Some(StoredFileReader {
             key,
             at: first,
             bytes,
@@ -136,7 +136,7 @@ fn name(whose: &FileRef) -> String {
 }
 
 /// A file on its way from the store.
-pub struct Stored {
+pub struct StoredFileReader {
     key: Cipher,
     /// Where its next part begins.
     at: u64,
@@ -147,7 +147,7 @@ pub struct Stored {
     read: BytesMut,
 }
 
-impl Stored {
+impl StoredFileReader {
     /// The next part.
     ///
     /// # Errors
@@ -179,7 +179,7 @@ mod tests {
         let key = Cipher::new(&[7; 16]);
         let part = [7; 100];
         let stored = encode(&key, PART_BYTES, &part);
-        assert_eq!(stored.len() as u64, part.len() as u64 + ADDED_BYTES);
+        assert_eq!(stored.len() as u64, part.len() as u64 + PART_OVERHEAD_BYTES);
         assert_eq!(decode(&key, PART_BYTES, &stored).unwrap(), part[..]);
     }
 }

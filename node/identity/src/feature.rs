@@ -7,12 +7,12 @@ use engine::{AppState, Feature};
 use runtime::config::NodeConfig;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::oidc::Logins;
+use crate::oidc::OidcClient;
 use crate::{admin_routes, routes, scim, staff_tokens};
 
 /// Single sign-on, SCIM and staff tokens.
 pub struct IdentityFeature {
-    logins: Logins,
+    logins: OidcClient,
 }
 
 impl IdentityFeature {
@@ -20,7 +20,7 @@ impl IdentityFeature {
     pub fn new(config: &NodeConfig) -> Self {
         let TokenClaims { audience, issuer } = TokenClaims::from(&config.auth);
         let is_secure = config.node.api_advertise.starts_with("https://");
-        let logins = Logins::new(audience, issuer, if is_secure { "https" } else { "http" });
+        let logins = OidcClient::new(audience, issuer, if is_secure { "https" } else { "http" });
         Self { logins }
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! Any node may finish what another has begun: the browser keeps it. The token is like every other of the tenant, and signed with a key
 //! of its own ([`kid`]); whoever removes the login removes the key, and everybody who came by it is gone. Where the provider lets it be renewed, it is
-//! short ([`Session`]).
+//! short ([`LoginSession`]).
 
 mod session;
 #[cfg(test)]
@@ -34,16 +34,16 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
 
-pub use crate::oidc::session::Session;
+pub use crate::oidc::session::LoginSession;
 
 /// Each question to a provider.
-const PROVIDER_DEADLINE: Duration = Duration::from_secs(10);
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// As long as somebody may take to type a password.
-pub const ATTEMPT_S: u64 = 600;
+pub const ATTEMPT_TTL_S: u64 = 600;
 /// How long a provider's description and keys are believed.
-const DESCRIBED_FOR: Duration = Duration::from_secs(300);
+const METADATA_TTL: Duration = Duration::from_secs(300);
 /// Questions to providers at a time: whoever asks us must not use up the connections of the node.
-const ASKED_AT_ONCE: usize = 32;
+const CONCURRENT_REQUESTS_MAX: usize = 32;
 /// Clocks of different companies.
 const LEEWAY_S: u64 = 60;
 
@@ -54,7 +54,7 @@ pub fn kid(tenant: TenantId) -> String {
 
 /// What a browser has begun, and brings back.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Attempt {
+pub struct LoginAttempt {
     tenant: TenantId,
     /// Until when it may be finished, Unix seconds.
     exp: u64,
@@ -65,7 +65,7 @@ pub struct Attempt {
     verifier: String,
 }
 
-impl SignedToken for Attempt {}
+impl SignedToken for LoginAttempt {}
 
 /// Why somebody is not signed in.
 #[derive(Debug, thiserror::Error)]
@@ -86,7 +86,7 @@ pub enum LoginError {
 
 /// What is needed of the provider's own description.
 #[derive(Debug, Deserialize)]
-struct Provider {
+struct ProviderMetadata {
     issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
@@ -99,7 +99,7 @@ struct Provider {
 }
 
 #[derive(Deserialize)]
-struct Tokens {
+struct TokenResponse {
     /// Not always with a renewal.
     id_token: Option<String>,
     access_token: String,
@@ -111,27 +111,27 @@ pub struct SignedIn {
     /// For the desk.
     pub token: String,
     /// To get another one; without it the token lasts as long as the sign-in.
-    pub session: Option<Session>,
+    pub session: Option<LoginSession>,
 }
 
-type Claims = Map<String, Value>;
+type IdTokenClaims = Map<String, Value>;
 
 /// What providers say of themselves, by issuer, and since when.
-type Described = HashMap<String, (Instant, Arc<Provider>)>;
+type MetadataCache = HashMap<String, (Instant, Arc<ProviderMetadata>)>;
 
 /// Signs staff in. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Logins {
+pub struct OidcClient {
     /// Made when somebody signs in: the certificates of the machine take their time.
     http: Arc<OnceCell<reqwest::Client>>,
     audience: String,
     issuer: Option<String>,
     scheme: &'static str,
-    described: Arc<Mutex<Described>>,
+    described: Arc<Mutex<MetadataCache>>,
     places: Arc<Semaphore>,
 }
 
-impl Logins {
+impl OidcClient {
     /// Tokens will be for `audience`, and from `issuer` if the node wants one named. Browsers reach this node by `scheme`.
     pub fn new(audience: String, issuer: Option<String>, scheme: &'static str) -> Self {
         Self {
@@ -140,7 +140,7 @@ impl Logins {
             issuer,
             scheme,
             described: Arc::default(),
-            places: Arc::new(Semaphore::new(ASKED_AT_ONCE)),
+            places: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
         }
     }
 
@@ -158,7 +158,7 @@ impl Logins {
     async fn http(&self) -> Result<&reqwest::Client, LoginError> {
         let client = async {
             reqwest::Client::builder()
-                .timeout(PROVIDER_DEADLINE)
+                .timeout(PROVIDER_TIMEOUT)
                 .redirect(reqwest::redirect::Policy::none())
                 .build()
         };
@@ -170,11 +170,16 @@ impl Logins {
     ///
     /// # Errors
     /// The provider cannot be asked.
-    pub async fn begin(&self, tenant: TenantId, login: &Login, back: String) -> Result<(String, Attempt), LoginError> {
+    pub async fn begin(
+        &self,
+        tenant: TenantId,
+        login: &Login,
+        back: String,
+    ) -> Result<(String, LoginAttempt), LoginError> {
         let provider = self.provider(login).await?;
-        let attempt = Attempt {
+        let attempt = LoginAttempt {
             tenant,
-            exp: unix_now_s() + ATTEMPT_S,
+            exp: unix_now_s() + ATTEMPT_TTL_S,
             back,
             state: random_secret(),
             nonce: random_secret(),
@@ -209,7 +214,7 @@ impl Logins {
     /// What was begun is not this, the provider's answer proves nobody, or who it is may not work here.
     pub async fn finish(
         &self,
-        attempt: &Attempt,
+        attempt: &LoginAttempt,
         (state, code): (&str, &str),
         login: &Login,
         key: &TenantKey,
@@ -230,7 +235,7 @@ impl Logins {
         }
         let until_s = unix_now_s() + u64::from(login.session_hours) * 3_600;
         let (subject, role) = self.who(&provider, login, &tokens, Some(&attempt.nonce)).await?;
-        let session = tokens.refresh_token.map(|refresh_token| Session {
+        let session = tokens.refresh_token.map(|refresh_token| LoginSession {
             refresh_token,
             subject: subject.clone(),
             until_s,
@@ -248,7 +253,7 @@ impl Logins {
     pub async fn renew(
         &self,
         (tenant, key): (TenantId, &TenantKey),
-        session: Session,
+        session: LoginSession,
         login: &Login,
     ) -> Result<SignedIn, LoginError> {
         let provider = self.provider(login).await?;
@@ -267,7 +272,7 @@ impl Logins {
         let token = self.token((tenant, key), (subject, role), true, session.until_s)?;
         // Many providers give another one each time, and take the old one no more.
         let refresh_token = tokens.refresh_token.unwrap_or(session.refresh_token);
-        let session = Some(Session {
+        let session = Some(LoginSession {
             refresh_token,
             ..session
         });
@@ -277,9 +282,9 @@ impl Logins {
     /// Whom the provider vouches for.
     async fn who(
         &self,
-        provider: &Provider,
+        provider: &ProviderMetadata,
         login: &Login,
-        tokens: &Tokens,
+        tokens: &TokenResponse,
         nonce: Option<&str>,
     ) -> Result<(String, Role), LoginError> {
         let mut claims = match &tokens.id_token {
@@ -287,14 +292,14 @@ impl Logins {
                 let keys: JwkSet = self.ask(self.http().await?.get(&provider.jwks_uri)).await?;
                 verified(token, &keys, login, nonce)?
             }
-            None => Claims::new(),
+            None => IdTokenClaims::new(),
         };
         let wanted = [&login.agent_claim, &login.groups_claim];
         // Some providers tell only whom they signed in, and the rest when they are asked for it.
         if let Some(endpoint) = &provider.userinfo_endpoint
             && wanted.iter().any(|name| !claims.contains_key(*name))
         {
-            let more: Claims = self
+            let more: IdTokenClaims = self
                 .ask(self.http().await?.get(endpoint).bearer_auth(&tokens.access_token))
                 .await?;
             if tokens.id_token.is_some() && more.get("sub") != claims.get("sub") {
@@ -314,7 +319,7 @@ impl Logins {
         until_s: u64,
     ) -> Result<String, LoginError> {
         let now_s = unix_now_s();
-        let life_s = if is_renewed { session::TOKEN_S } else { u64::MAX };
+        let life_s = if is_renewed { session::TOKEN_TTL_S } else { u64::MAX };
         let grant = Grant {
             tenant,
             role,
@@ -330,16 +335,16 @@ impl Logins {
         token.map_err(|error| LoginError::Provider(error.to_string()))
     }
 
-    async fn provider(&self, login: &Login) -> Result<Arc<Provider>, LoginError> {
+    async fn provider(&self, login: &Login) -> Result<Arc<ProviderMetadata>, LoginError> {
         let known = self.described.lock().get(&login.issuer).cloned();
-        if let Some((_, provider)) = known.filter(|(since, _)| since.elapsed() < DESCRIBED_FOR) {
+        if let Some((_, provider)) = known.filter(|(since, _)| since.elapsed() < METADATA_TTL) {
             return Ok(provider);
         }
         let url = format!(
             "{}/.well-known/openid-configuration",
             login.issuer.trim_end_matches('/')
         );
-        let provider: Provider = self.ask(self.http().await?.get(url)).await?;
+        let provider: ProviderMetadata = self.ask(self.http().await?.get(url)).await?;
         if provider.issuer != login.issuer {
             let why = format!("it calls itself {}, and not {}", provider.issuer, login.issuer);
             return Err(LoginError::Provider(why));
@@ -352,10 +357,10 @@ impl Logins {
 
     async fn exchange<'a>(
         &self,
-        provider: &Provider,
+        provider: &ProviderMetadata,
         login: &'a Login,
         mut form: Vec<(&str, &'a str)>,
-    ) -> Result<Tokens, LoginError> {
+    ) -> Result<TokenResponse, LoginError> {
         let methods = &provider.token_endpoint_auth_methods_supported;
         let knows = |method: &str| methods.iter().any(|known| known == method);
         let mut request = self.http().await?.post(&provider.token_endpoint);
@@ -389,7 +394,7 @@ impl Logins {
         let status = answer.status();
         let text = answer.text().await.map_err(failed)?;
         if !status.is_success() {
-            let told: Claims = serde_json::from_str(&text).unwrap_or_default();
+            let told: IdTokenClaims = serde_json::from_str(&text).unwrap_or_default();
             let word = |name| told.get(name).and_then(Value::as_str).unwrap_or_default();
             let why = format!("{status} {} {}", word("error"), word("error_description"));
             return Err(LoginError::Provider(why.trim_end().to_owned()));
@@ -408,7 +413,7 @@ pub(crate) fn as_in_a_form(text: &str) -> String {
 }
 
 /// The claims of an ID token that the provider has signed, for us, for this attempt if it is the first (OpenID Connect Core 1.0, 3.1.3.7).
-fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: Option<&str>) -> Result<Claims, LoginError> {
+fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: Option<&str>) -> Result<IdTokenClaims, LoginError> {
     let wrong = |why: String| LoginError::Provider(format!("its ID token is not accepted: {why}"));
     let header = decode_header(token).map_err(|error| wrong(error.to_string()))?;
     let fits = |kid: &Option<String>| header.kid.is_none() || *kid == header.kid;
@@ -425,7 +430,7 @@ fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: Option<&str>) -> R
     validation.set_required_spec_claims(&["exp", "aud", "iss", "sub"]);
     let mut why = "its key is not among those of the provider".to_owned();
     let claims = candidates.find_map(|key| {
-        let claims = DecodingKey::from_jwk(key).and_then(|key| decode::<Claims>(token, &key, &validation));
+        let claims = DecodingKey::from_jwk(key).and_then(|key| decode::<IdTokenClaims>(token, &key, &validation));
         claims.map_err(|error| why = error.to_string()).ok()
     });
     let claims = claims.ok_or_else(|| wrong(why))?.claims;
@@ -445,7 +450,7 @@ fn is_true(value: &Value) -> bool {
 }
 
 /// The agent's name or id, and what they are here.
-fn who(claims: &Claims, login: &Login) -> Result<(String, Role), LoginError> {
+fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginError> {
     let Some(subject) = claims.get(&login.agent_claim).and_then(Value::as_str) else {
         let why = format!(
             "it does not tell `{}` of you, by which agents are known here",

@@ -16,12 +16,12 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::oidc::{ATTEMPT_S, Attempt, LoginError, Logins, Session, SignedIn, as_in_a_form, kid};
+use crate::oidc::{ATTEMPT_TTL_S, LoginAttempt, LoginError, LoginSession, OidcClient, SignedIn, as_in_a_form, kid};
 
 /// What was begun.
-const ATTEMPT: &str = "kaiwa_login";
+const ATTEMPT_COOKIE: &str = "kaiwa_login";
 /// What goes on.
-const SESSION: &str = "kaiwa_session";
+const SESSION_COOKIE: &str = "kaiwa_session";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -35,32 +35,32 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Where {
+pub struct LoginParams {
     /// `ten_…`
     pub tenant: TenantId,
 }
 
 /// Sends a browser to the login of the tenant's company; from there it comes back, and to the desk. What is wrong is said on the desk's page.
 #[utoipa::path(
-    get, path = "/v1/login", tag = "me", params(Where), security(()),
+    get, path = "/v1/login", tag = "me", params(LoginParams), security(()),
     responses((status = 303, description = "to the login of the tenant's company, or to the desk"))
 )]
 pub async fn begin(
     State(state): State<AppState>,
-    QueryParams(Where { tenant }): QueryParams<Where>,
+    QueryParams(LoginParams { tenant }): QueryParams<LoginParams>,
     headers: HeaderMap,
 ) -> Response {
     let begun = async {
         let (login, key) = login_of(&state, tenant)?;
-        let origin = state.extension::<Logins>().origin(&headers);
+        let origin = state.extension::<OidcClient>().origin(&headers);
         let origin = origin.ok_or_else(|| LoginError::Refused("the request names no host".to_owned()))?;
         let back = format!("{origin}/v1/login/callback");
-        let (to, attempt) = state.extension::<Logins>().begin(tenant, &login, back).await?;
+        let (to, attempt) = state.extension::<OidcClient>().begin(tenant, &login, back).await?;
         let attempt = attempt.sign(tenant, &key);
         Ok::<_, LoginError>((to, attempt.map_err(|error| LoginError::Refused(error.to_string()))?))
     };
     match begun.await {
-        Ok((to, attempt)) => sent(&to, [cookie(&state, ATTEMPT, &attempt, ATTEMPT_S)]),
+        Ok((to, attempt)) => sent(&to, [cookie(&state, ATTEMPT_COOKIE, &attempt, ATTEMPT_TTL_S)]),
         Err(why) => refused(&state, &why),
     }
 }
@@ -69,7 +69,7 @@ pub async fn begin(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(default)]
-pub struct Back {
+pub struct CallbackParams {
     /// Of this attempt.
     pub state: String,
     /// What the sign-in is exchanged for.
@@ -84,16 +84,20 @@ pub struct Back {
 
 /// Where the login of the tenant's company sends the browser back to.
 #[utoipa::path(
-    get, path = "/v1/login/callback", tag = "me", params(Back), security(()),
+    get, path = "/v1/login/callback", tag = "me", params(CallbackParams), security(()),
     responses((status = 303, description = "to the desk, signed in or told why not"))
 )]
-pub async fn back(State(state): State<AppState>, QueryParams(back): QueryParams<Back>, headers: HeaderMap) -> Response {
+pub async fn back(
+    State(state): State<AppState>,
+    QueryParams(back): QueryParams<CallbackParams>,
+    headers: HeaderMap,
+) -> Response {
     let finished = async {
-        let (tenant, signed) = brought(&headers, ATTEMPT)
+        let (tenant, signed) = brought(&headers, ATTEMPT_COOKIE)
             .and_then(tenant_of)
             .ok_or(LoginError::NotBegun)?;
         let (login, key) = login_of(&state, tenant)?;
-        let attempt = Attempt::read(signed, &key).ok_or(LoginError::NotBegun)?;
+        let attempt = LoginAttempt::read(signed, &key).ok_or(LoginError::NotBegun)?;
         if back.iss.is_some_and(|issuer| issuer != login.issuer) {
             return Err(LoginError::NotBegun);
         }
@@ -102,14 +106,14 @@ pub async fn back(State(state): State<AppState>, QueryParams(back): QueryParams<
         }
         let answer = (&back.state[..], &back.code[..]);
         let SignedIn { token, session } = state
-            .extension::<Logins>()
+            .extension::<OidcClient>()
             .finish(&attempt, answer, &login, &key)
             .await?;
         Ok((token, kept(&state, session, (tenant, &key))))
     };
     match finished.await {
         Ok((token, session)) => {
-            let cookies = [cookie(&state, ATTEMPT, "", 0), session];
+            let cookies = [cookie(&state, ATTEMPT_COOKIE, "", 0), session];
             sent(&format!("/workspace#token={token}"), cookies)
         }
         Err(why) => refused(&state, &why),
@@ -118,7 +122,7 @@ pub async fn back(State(state): State<AppState>, QueryParams(back): QueryParams<
 
 /// Another token.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Renewed {
+pub struct RenewTokenResponse {
     /// Good for a quarter of an hour.
     pub token: String,
 }
@@ -126,17 +130,17 @@ pub struct Renewed {
 /// For the desk, before its token ends: another one, if the company still vouches for whoever signed in in this browser.
 #[utoipa::path(
     post, path = "/v1/login/renew", tag = "me", security(()),
-    responses((status = 200, body = Renewed))
+    responses((status = 200, body = RenewTokenResponse))
 )]
 pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<Response, Problem> {
     let renewed = async {
         let over = || LoginError::Refused("this sign-in is over: sign in again".to_owned());
-        let cookie = brought(&headers, SESSION).ok_or_else(over)?;
+        let cookie = brought(&headers, SESSION_COOKIE).ok_or_else(over)?;
         let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
         let (login, key) = login_of(&state, tenant)?;
-        let session = Session::open(cookie, &key).ok_or_else(over)?;
+        let session = LoginSession::open(cookie, &key).ok_or_else(over)?;
         let SignedIn { token, session } = state
-            .extension::<Logins>()
+            .extension::<OidcClient>()
             .renew((tenant, &key), session, &login)
             .await?;
         Ok::<_, LoginError>((token, kept(&state, session, (tenant, &key))))
@@ -150,13 +154,13 @@ pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<
         (header::SET_COOKIE, session),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
-    Ok((headers, axum::Json(Renewed { token })).into_response())
+    Ok((headers, axum::Json(RenewTokenResponse { token })).into_response())
 }
 
-fn kept(state: &AppState, session: Option<Session>, (tenant, key): (TenantId, &TenantKey)) -> String {
+fn kept(state: &AppState, session: Option<LoginSession>, (tenant, key): (TenantId, &TenantKey)) -> String {
     let sealed = session.as_ref().and_then(|session| session.seal(tenant, key));
     let left_s = session.map_or(0, |session| session.until_s.saturating_sub(unix_now_s()));
-    cookie(state, SESSION, sealed.as_deref().unwrap_or_default(), left_s)
+    cookie(state, SESSION_COOKIE, sealed.as_deref().unwrap_or_default(), left_s)
 }
 
 fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), LoginError> {
@@ -177,7 +181,7 @@ fn brought<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 fn cookie(state: &AppState, name: &str, value: &str, seconds: u64) -> String {
-    let secure = if state.extension::<Logins>().is_secure() {
+    let secure = if state.extension::<OidcClient>().is_secure() {
         "; Secure"
     } else {
         ""
@@ -199,5 +203,5 @@ fn refused(state: &AppState, why: &LoginError) -> Response {
     metrics::auth_failure("login");
     tracing::info!(%why, "somebody was not signed in by the login of their company");
     let to = format!("/workspace#problem={}", as_in_a_form(&why.to_string()));
-    sent(&to, [cookie(state, ATTEMPT, "", 0)])
+    sent(&to, [cookie(state, ATTEMPT_COOKIE, "", 0)])
 }

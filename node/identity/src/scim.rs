@@ -31,11 +31,11 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::oidc::Logins;
+use crate::oidc::OidcClient;
 
-const USER: &str = "urn:ietf:params:scim:schemas:core:2.0:User";
-const LIST: &str = "urn:ietf:params:scim:api:messages:2.0:ListResponse";
-const ERROR: &str = "urn:ietf:params:scim:api:messages:2.0:Error";
+const USER_SCHEMA: &str = "urn:ietf:params:scim:schemas:core:2.0:User";
+const LIST_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:ListResponse";
+const ERROR_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:Error";
 /// Every node keeps it in memory.
 const EXTERNAL_ID_MAX_BYTES: usize = 256;
 const MEDIA_TYPE: &str = "application/scim+json";
@@ -59,13 +59,13 @@ pub fn router(state: AppState) -> Router {
 }
 
 /// What went wrong, as SCIM says it.
-struct Refusal {
+struct ScimError {
     status: StatusCode,
     kind: Option<&'static str>,
     detail: String,
 }
 
-impl Refusal {
+impl ScimError {
     fn new(status: StatusCode, kind: Option<&'static str>, detail: impl Into<String>) -> Self {
         let detail = detail.into();
         Self { status, kind, detail }
@@ -76,7 +76,7 @@ impl Refusal {
     }
 }
 
-impl From<Problem> for Refusal {
+impl From<Problem> for ScimError {
     fn from(problem: Problem) -> Self {
         let (status, kind) = match problem.code {
             "already_exists" => (StatusCode::CONFLICT, Some("uniqueness")),
@@ -90,9 +90,10 @@ impl From<Problem> for Refusal {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ScimError {
     fn into_response(self) -> Response {
-        let mut body = json!({"schemas": [ERROR], "status": self.status.as_u16().to_string(), "detail": self.detail});
+        let mut body =
+            json!({"schemas": [ERROR_SCHEMA], "status": self.status.as_u16().to_string(), "detail": self.detail});
         if let Some(kind) = self.kind {
             body["scimType"] = kind.into();
         }
@@ -105,7 +106,7 @@ fn answer(status: StatusCode, body: &Value) -> Response {
     (status, headers, body.to_string()).into_response()
 }
 
-type Reply = Result<Response, Refusal>;
+type ScimResult = Result<Response, ScimError>;
 
 /// Lets in who has the tenant's key, as one who administers that tenant.
 async fn with_key(
@@ -131,29 +132,29 @@ async fn with_key(
         _ => {
             metrics::auth_failure("provisioning");
             let detail = "send the tenant's SCIM token: `Authorization: Bearer …`";
-            Refusal::new(StatusCode::UNAUTHORIZED, None, detail).into_response()
+            ScimError::new(StatusCode::UNAUTHORIZED, None, detail).into_response()
         }
     }
 }
 
-async fn nothing() -> Refusal {
-    Refusal::new(
+async fn nothing() -> ScimError {
+    ScimError::new(
         StatusCode::NOT_FOUND,
         None,
         "there is nothing here: users are at /Users",
     )
 }
 
-type Who = axum::Extension<Identity>;
+type AuthenticatedIdentity = axum::Extension<Identity>;
 
 fn location(state: &AppState, headers: &HeaderMap, tenant: TenantId) -> String {
     format!(
         "{}/scim/v2/{tenant}",
-        state.extension::<Logins>().origin(headers).unwrap_or_default()
+        state.extension::<OidcClient>().origin(headers).unwrap_or_default()
     )
 }
 
-async fn abilities(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+async fn abilities(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
     let no = json!({"supported": false});
     let body = json!({
         "schemas": ["urn:ietf:params:scim:schemas:core:2.0:ServiceProviderConfig"],
@@ -172,7 +173,7 @@ async fn abilities(State(state): State<AppState>, who: Who, headers: HeaderMap) 
 fn type_of_users(base: &str) -> Value {
     json!({
         "schemas": ["urn:ietf:params:scim:schemas:core:2.0:ResourceType"],
-        "id": "User", "name": "User", "endpoint": "/Users", "description": "An agent", "schema": USER,
+        "id": "User", "name": "User", "endpoint": "/Users", "description": "An agent", "schema": USER_SCHEMA,
         "meta": {"resourceType": "ResourceType", "location": format!("{base}/ResourceTypes/User")},
     })
 }
@@ -186,46 +187,46 @@ fn schema_of_users(base: &str) -> Value {
     };
     json!({
         "schemas": ["urn:ietf:params:scim:schemas:core:2.0:Schema"],
-        "id": USER, "name": "User", "description": "An agent of the tenant",
+        "id": USER_SCHEMA, "name": "User", "description": "An agent of the tenant",
         "attributes": [
             attribute("userName", "string", true, "server", "The agent's name in the tenant"),
             attribute("active", "boolean", false, "none", "Whether they may work"),
         ],
-        "meta": {"resourceType": "Schema", "location": format!("{base}/Schemas/{USER}")},
+        "meta": {"resourceType": "Schema", "location": format!("{base}/Schemas/{USER_SCHEMA}")},
     })
 }
 
 fn page(resources: &[Value], total: usize, start: usize) -> Response {
     let body = json!({
-        "schemas": [LIST], "totalResults": total, "startIndex": start, "itemsPerPage": resources.len(), "Resources": resources,
+        "schemas": [LIST_SCHEMA], "totalResults": total, "startIndex": start, "itemsPerPage": resources.len(), "Resources": resources,
     });
     answer(StatusCode::OK, &body)
 }
 
-async fn types(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+async fn types(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
     page(&[type_of_users(&location(&state, &headers, who.tenant))], 1, 1)
 }
 
-async fn user_type(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+async fn user_type(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
     answer(StatusCode::OK, &type_of_users(&location(&state, &headers, who.tenant)))
 }
 
-async fn schemas(State(state): State<AppState>, who: Who, headers: HeaderMap) -> Response {
+async fn schemas(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
     page(&[schema_of_users(&location(&state, &headers, who.tenant))], 1, 1)
 }
 
 async fn schema(
     State(state): State<AppState>,
-    who: Who,
+    who: AuthenticatedIdentity,
     Path((_, schema)): Path<(String, String)>,
     headers: HeaderMap,
-) -> Reply {
-    match schema == USER {
+) -> ScimResult {
+    match schema == USER_SCHEMA {
         true => Ok(answer(
             StatusCode::OK,
             &schema_of_users(&location(&state, &headers, who.tenant)),
         )),
-        false => Err(Refusal::new(
+        false => Err(ScimError::new(
             StatusCode::NOT_FOUND,
             None,
             format!("there is no schema {schema}"),
@@ -234,14 +235,14 @@ async fn schema(
 }
 
 /// One request, with what all of them need.
-struct Desk {
+struct ScimContext {
     state: AppState,
     who: Identity,
     base: String,
 }
 
-impl Desk {
-    fn new(state: AppState, who: Who, headers: &HeaderMap) -> Self {
+impl ScimContext {
+    fn new(state: AppState, who: AuthenticatedIdentity, headers: &HeaderMap) -> Self {
         let base = location(&state, headers, who.tenant);
         let axum::Extension(who) = who;
         Self { state, who, base }
@@ -255,7 +256,7 @@ impl Desk {
             .cloned()
             .unwrap_or_default();
         let mut user = json!({
-            "schemas": [USER], "id": agent, "userName": name, "active": !member.disabled,
+            "schemas": [USER_SCHEMA], "id": agent, "userName": name, "active": !member.disabled,
             "meta": {"resourceType": "User", "location": format!("{}/Users/{agent}", self.base)},
         });
         if let Some(external_id) = member.external_id {
@@ -264,11 +265,14 @@ impl Desk {
         user
     }
 
-    async fn found(&self, question: impl Query<Output = Option<AgentRecord>>) -> Result<Option<AgentRecord>, Refusal> {
+    async fn found(
+        &self,
+        question: impl Query<Output = Option<AgentRecord>>,
+    ) -> Result<Option<AgentRecord>, ScimError> {
         Ok(self.state.query(self.who.tenant, question).await?)
     }
 
-    async fn list(&self, asked: &Page, wanted: &Shown) -> Reply {
+    async fn list(&self, asked: &ListParams, wanted: &AttributeSelection) -> ScimResult {
         let start = usize::try_from(asked.start_index).unwrap_or(1).max(1);
         let found = match asked.filter.as_deref().map(filtered) {
             None => {
@@ -290,7 +294,7 @@ impl Desk {
             }
             Some(None) => {
                 let detail = "filters are written `userName eq \"ann\"`";
-                return Err(Refusal::new(StatusCode::BAD_REQUEST, Some("invalidFilter"), detail));
+                return Err(ScimError::new(StatusCode::BAD_REQUEST, Some("invalidFilter"), detail));
             }
         };
         let count = usize::try_from(asked.count).unwrap_or(0).min(PAGE_MAX);
@@ -300,7 +304,7 @@ impl Desk {
     }
 
     /// By what the company's directory calls them. Somebody of the same name there may have been removed here.
-    async fn called(&self, external_id: &str) -> Result<Option<AgentRecord>, Refusal> {
+    async fn called(&self, external_id: &str) -> Result<Option<AgentRecord>, ScimError> {
         let directory = self.state.backend.metadata();
         for ((tenant, agent), member) in &directory.staff {
             if *tenant == self.who.tenant
@@ -313,21 +317,27 @@ impl Desk {
         Ok(None)
     }
 
-    async fn agent(&self, user: &str) -> Result<AgentRecord, Refusal> {
-        let unknown = || Refusal::new(StatusCode::NOT_FOUND, None, format!("there is no user {user}"));
+    async fn agent(&self, user: &str) -> Result<AgentRecord, ScimError> {
+        let unknown = || ScimError::new(StatusCode::NOT_FOUND, None, format!("there is no user {user}"));
         let agent = user.parse().map_err(|_| unknown())?;
         self.found(query::Agent(agent)).await?.ok_or_else(unknown)
     }
 
     /// Makes the agent what `wanted` says, and shows them.
-    async fn save(&self, agent: AgentId, settings: &AgentSettings, wanted: Wanted, status: StatusCode) -> Reply {
+    async fn save(
+        &self,
+        agent: AgentId,
+        settings: &AgentSettings,
+        wanted: UserUpdate,
+        status: StatusCode,
+    ) -> ScimResult {
         let name = wanted.name.unwrap_or_else(|| settings.name.clone());
         let is_other = name != settings.name || status == StatusCode::CREATED;
         if is_other {
             let known = self.found(query::AgentByName(name.clone())).await?;
             if known.is_some_and(|other| other.agent != agent) {
                 let detail = format!("there is a user {name} already");
-                return Err(Refusal::new(StatusCode::CONFLICT, Some("uniqueness"), detail));
+                return Err(ScimError::new(StatusCode::CONFLICT, Some("uniqueness"), detail));
             }
         }
         // First: who may not work is there for no moment without it.
@@ -363,36 +373,36 @@ impl Desk {
 /// The name of an attribute: in any case, and with its schema before it if somebody likes.
 fn plain(attribute: &str) -> String {
     let attribute = attribute.trim();
-    let plain = attribute.strip_prefix(USER).unwrap_or(attribute);
+    let plain = attribute.strip_prefix(USER_SCHEMA).unwrap_or(attribute);
     plain.trim_start_matches(':').to_ascii_lowercase()
 }
 
 /// What a directory wants a user to be; what it does not speak of stays.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Wanted {
+struct UserUpdate {
     name: Option<String>,
     active: Option<bool>,
     /// `None` in it: there is none any more.
     external_id: Option<Option<String>>,
 }
 
-impl Wanted {
+impl UserUpdate {
     /// Takes one attribute. Some directories write truth as a text.
-    fn take(&mut self, attribute: &str, value: &Value) -> Result<(), Refusal> {
+    fn take(&mut self, attribute: &str, value: &Value) -> Result<(), ScimError> {
         match plain(attribute).as_str() {
             "username" => match value.as_str().filter(|name| !name.is_empty()) {
                 Some(name) => self.name = Some(name.to_owned()),
-                None => return Err(Refusal::invalid("`userName` is a text")),
+                None => return Err(ScimError::invalid("`userName` is a text")),
             },
             "active" => {
                 let text = value.as_str().map(str::to_ascii_lowercase);
                 let said = text.as_deref().and_then(|text| text.parse().ok());
                 let active = value.as_bool().or(said);
-                self.active = Some(active.ok_or_else(|| Refusal::invalid("`active` is true or false"))?);
+                self.active = Some(active.ok_or_else(|| ScimError::invalid("`active` is true or false"))?);
             }
             "externalid" => match value.as_str() {
                 Some(id) if id.len() > EXTERNAL_ID_MAX_BYTES => {
-                    return Err(Refusal::invalid(format!(
+                    return Err(ScimError::invalid(format!(
                         "`externalId` has at most {EXTERNAL_ID_MAX_BYTES} bytes"
                     )));
                 }
@@ -403,9 +413,9 @@ impl Wanted {
         Ok(())
     }
 
-    fn whole(body: &Value) -> Result<Self, Refusal> {
+    fn whole(body: &Value) -> Result<Self, ScimError> {
         let Some(attributes) = body.as_object() else {
-            return Err(Refusal::new(
+            return Err(ScimError::new(
                 StatusCode::BAD_REQUEST,
                 Some("invalidSyntax"),
                 "a user is a JSON object",
@@ -417,12 +427,12 @@ impl Wanted {
         }
         match wanted.name {
             Some(_) => Ok(wanted),
-            None => Err(Refusal::invalid("a user has a `userName`")),
+            None => Err(ScimError::invalid("a user has a `userName`")),
         }
     }
 
     /// The operations of a PATCH. Without a path the value is a user of which only what changes is there.
-    fn patch(body: &Value) -> Result<Self, Refusal> {
+    fn patch(body: &Value) -> Result<Self, ScimError> {
         let key = |name: &str| {
             let fields = body.as_object().into_iter().flatten();
             fields
@@ -431,7 +441,7 @@ impl Wanted {
                 .map(|(_, value)| value)
         };
         let operations = key("operations").and_then(Value::as_array);
-        let operations = operations.ok_or_else(|| Refusal::invalid("`Operations` is a list"))?;
+        let operations = operations.ok_or_else(|| ScimError::invalid("`Operations` is a list"))?;
         let mut wanted = Self::default();
         for operation in operations {
             let word = operation["op"].as_str().unwrap_or_default().to_ascii_lowercase();
@@ -444,20 +454,20 @@ impl Wanted {
                 }
                 ("remove", Some(path)) if path.eq_ignore_ascii_case("username") => {
                     let detail = "a user has a `userName`";
-                    return Err(Refusal::new(StatusCode::BAD_REQUEST, Some("mutability"), detail));
+                    return Err(ScimError::new(StatusCode::BAD_REQUEST, Some("mutability"), detail));
                 }
                 ("remove", Some(path)) if path.eq_ignore_ascii_case("externalid") => wanted.external_id = Some(None),
                 ("remove", Some(path)) if path.eq_ignore_ascii_case("active") => wanted.active = Some(true),
                 ("remove", Some(_)) => {}
                 ("remove", None) => {
-                    return Err(Refusal::new(
+                    return Err(ScimError::new(
                         StatusCode::BAD_REQUEST,
                         Some("noTarget"),
                         "`remove` needs a `path`",
                     ));
                 }
                 _ => {
-                    return Err(Refusal::new(
+                    return Err(ScimError::new(
                         StatusCode::BAD_REQUEST,
                         Some("invalidSyntax"),
                         "`op` is add, replace or remove",
@@ -472,12 +482,12 @@ impl Wanted {
 /// Which attributes of a user are wanted, or not; `id` and `schemas` always are.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Shown {
+struct AttributeSelection {
     attributes: Option<String>,
     excluded_attributes: Option<String>,
 }
 
-impl Shown {
+impl AttributeSelection {
     fn of(&self, mut user: Value) -> Value {
         let names =
             |list: &Option<String>| -> Option<Vec<String>> { Some(list.as_ref()?.split(',').map(plain).collect()) };
@@ -496,13 +506,13 @@ impl Shown {
 
 #[derive(Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Page {
+struct ListParams {
     start_index: i64,
     count: i64,
     filter: Option<String>,
 }
 
-impl Default for Page {
+impl Default for ListParams {
     fn default() -> Self {
         Self {
             start_index: 1,
@@ -524,16 +534,21 @@ fn filtered(filter: &str) -> Option<(String, String)> {
 
 async fn list(
     State(state): State<AppState>,
-    who: Who,
-    Asked(asked): Asked<Page>,
-    Asked(wanted): Asked<Shown>,
+    who: AuthenticatedIdentity,
+    Asked(asked): Asked<ListParams>,
+    Asked(wanted): Asked<AttributeSelection>,
     headers: HeaderMap,
-) -> Reply {
-    Desk::new(state, who, &headers).list(&asked, &wanted).await
+) -> ScimResult {
+    ScimContext::new(state, who, &headers).list(&asked, &wanted).await
 }
 
 /// A list that is asked for in a body: filters may be secret, or long.
-async fn search(State(state): State<AppState>, who: Who, headers: HeaderMap, body: String) -> Reply {
+async fn search(
+    State(state): State<AppState>,
+    who: AuthenticatedIdentity,
+    headers: HeaderMap,
+    body: String,
+) -> ScimResult {
     let mut body = read(&body)?;
     for list in ["attributes", "excludedAttributes"] {
         let names = body[list]
@@ -543,20 +558,20 @@ async fn search(State(state): State<AppState>, who: Who, headers: HeaderMap, bod
             body[list] = names.into();
         }
     }
-    let unreadable = |error: serde_json::Error| Refusal::invalid(error.to_string());
+    let unreadable = |error: serde_json::Error| ScimError::invalid(error.to_string());
     let asked = serde_json::from_value(body.clone()).map_err(unreadable)?;
     let wanted = serde_json::from_value(body).map_err(unreadable)?;
-    Desk::new(state, who, &headers).list(&asked, &wanted).await
+    ScimContext::new(state, who, &headers).list(&asked, &wanted).await
 }
 
 async fn show(
     State(state): State<AppState>,
-    who: Who,
+    who: AuthenticatedIdentity,
     Path((_, user)): Path<(String, String)>,
-    Asked(wanted): Asked<Shown>,
+    Asked(wanted): Asked<AttributeSelection>,
     headers: HeaderMap,
-) -> Reply {
-    let desk = Desk::new(state, who, &headers);
+) -> ScimResult {
+    let desk = ScimContext::new(state, who, &headers);
     let record = desk.agent(&user).await?;
     Ok(answer(
         StatusCode::OK,
@@ -565,30 +580,35 @@ async fn show(
 }
 
 /// The body, whatever its `Content-Type` calls it.
-fn read(body: &str) -> Result<Value, Refusal> {
+fn read(body: &str) -> Result<Value, ScimError> {
     let malformed =
-        |error: serde_json::Error| Refusal::new(StatusCode::BAD_REQUEST, Some("invalidSyntax"), error.to_string());
+        |error: serde_json::Error| ScimError::new(StatusCode::BAD_REQUEST, Some("invalidSyntax"), error.to_string());
     serde_json::from_str(body).map_err(malformed)
 }
 
-async fn create(State(state): State<AppState>, who: Who, headers: HeaderMap, body: String) -> Reply {
-    let wanted = Wanted::whole(&read(&body)?)?;
+async fn create(
+    State(state): State<AppState>,
+    who: AuthenticatedIdentity,
+    headers: HeaderMap,
+    body: String,
+) -> ScimResult {
+    let wanted = UserUpdate::whole(&read(&body)?)?;
     let agent = AgentId(uuid::Uuid::now_v7().as_u128());
-    let desk = Desk::new(state, who, &headers);
+    let desk = ScimContext::new(state, who, &headers);
     desk.save(agent, &AgentBody::default().into(), wanted, StatusCode::CREATED)
         .await
 }
 
 async fn replace(
     State(state): State<AppState>,
-    who: Who,
+    who: AuthenticatedIdentity,
     Path((_, user)): Path<(String, String)>,
     headers: HeaderMap,
     body: String,
-) -> Reply {
-    let desk = Desk::new(state, who, &headers);
+) -> ScimResult {
+    let desk = ScimContext::new(state, who, &headers);
     let record = desk.agent(&user).await?;
-    let mut wanted = Wanted::whole(&read(&body)?)?;
+    let mut wanted = UserUpdate::whole(&read(&body)?)?;
     // What a replacement does not speak of is as at the beginning.
     wanted.active = wanted.active.or(Some(true));
     wanted.external_id = wanted.external_id.or(Some(None));
@@ -597,36 +617,36 @@ async fn replace(
 
 async fn patch(
     State(state): State<AppState>,
-    who: Who,
+    who: AuthenticatedIdentity,
     Path((_, user)): Path<(String, String)>,
     headers: HeaderMap,
     body: String,
-) -> Reply {
-    let desk = Desk::new(state, who, &headers);
+) -> ScimResult {
+    let desk = ScimContext::new(state, who, &headers);
     let record = desk.agent(&user).await?;
-    let wanted = Wanted::patch(&read(&body)?)?;
+    let wanted = UserUpdate::patch(&read(&body)?)?;
     desk.save(record.agent, &record.settings, wanted, StatusCode::OK).await
 }
 
 /// Who still has conversations is disabled first, and removed when it is asked again: directories do.
 async fn remove(
     State(state): State<AppState>,
-    who: Who,
+    who: AuthenticatedIdentity,
     Path((_, user)): Path<(String, String)>,
     headers: HeaderMap,
-) -> Reply {
-    let desk = Desk::new(state, who, &headers);
+) -> ScimResult {
+    let desk = ScimContext::new(state, who, &headers);
     let AgentRecord { agent, .. } = desk.agent(&user).await?;
     let member = (desk.who.tenant, agent);
     desk.state.audit_agent_access(&desk.who, agent, true).await?;
     desk.state.update_member(member, Some(true), None).await?;
     if let Err(problem) = desk.state.remove_agent(&desk.who, RequestKey::own(), agent).await {
-        let refusal = Refusal::from(problem);
+        let refusal = ScimError::from(problem);
         if !refusal.status.is_client_error() || refusal.status == StatusCode::TOO_MANY_REQUESTS {
             return Err(refusal);
         }
         let detail = format!("they are disabled, and can be removed later: {}", refusal.detail);
-        return Err(Refusal::new(StatusCode::CONFLICT, None, detail));
+        return Err(ScimError::new(StatusCode::CONFLICT, None, detail));
     }
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -637,10 +657,10 @@ mod tests {
 
     #[test]
     fn directories_say_it_in_their_own_ways() {
-        let patch = |body: Value| Wanted::patch(&body).ok();
-        let disabled = Some(Wanted {
+        let patch = |body: Value| UserUpdate::patch(&body).ok();
+        let disabled = Some(UserUpdate {
             active: Some(false),
-            ..Wanted::default()
+            ..UserUpdate::default()
         });
         // By the standard; as Entra ID says it; as Okta does.
         assert_eq!(
@@ -657,7 +677,7 @@ mod tests {
         );
         let more =
             json!({"operations": [{"op": "Add", "path": "emails[type eq \"work\"].value", "value": "ann@shop"}]});
-        assert_eq!(patch(more), Some(Wanted::default()));
+        assert_eq!(patch(more), Some(UserUpdate::default()));
         assert_eq!(
             patch(json!({"Operations": [{"op": "replace", "path": "active", "value": "perhaps"}]})),
             None

@@ -21,7 +21,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// How long a token holds.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PassWanted {
+pub struct StaffTokenRequest {
     /// Hours.
     #[schema(minimum = 1, maximum = 720, example = 12)]
     pub hours: u16,
@@ -29,7 +29,7 @@ pub struct PassWanted {
 
 /// A token for an agent.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Pass {
+pub struct StaffTokenResponse {
     /// A supervisor's, if they are one. `/workspace#token=…` signs in with it.
     pub token: String,
     /// When it ends.
@@ -38,16 +38,16 @@ pub struct Pass {
 
 /// Signs a token for an agent, and notes that in the audit log. All such tokens end when the key `staff.ten_…` is removed.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = PassWanted,
+    post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = StaffTokenRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
-    responses((status = 200, body = Pass))
+    responses((status = 200, body = StaffTokenResponse))
 )]
 pub async fn issue(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
-    JsonBody(PassWanted { hours }): JsonBody<PassWanted>,
-) -> Reply<Pass> {
+    JsonBody(StaffTokenRequest { hours }): JsonBody<StaffTokenRequest>,
+) -> Reply<StaffTokenResponse> {
     let Some(record) = state.query(tenant, query::Agent(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
@@ -74,7 +74,7 @@ pub async fn issue(
         expires_at_s: now_s + u64::from(hours) * 3_600,
     };
     let token = issue_token(&key.kid, &SigningKey::Hs256(key.material), &grant);
-    Ok(axum::Json(Pass {
+    Ok(axum::Json(StaffTokenResponse {
         token: token.map_err(|_| Problem::internal())?,
         expires_at_ms: grant.expires_at_s * 1_000,
     }))

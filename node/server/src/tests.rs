@@ -25,7 +25,7 @@ use std::sync::{Arc, LazyLock};
 
 use api::ApiFeature;
 use api::health::NodeControl;
-use api::openapi::Description;
+use api::openapi::OpenApiSpec;
 use engine::Feature;
 use runtime::config::settings;
 use serde_json::Value;
@@ -43,12 +43,12 @@ async fn rig() -> TestNode {
 
 /// Returns the OpenAPI document that a node serves.
 fn openapi_document() -> &'static Value {
-    static DESCRIPTION: LazyLock<Description> = LazyLock::new(|| {
+    static DESCRIPTION: LazyLock<OpenApiSpec> = LazyLock::new(|| {
         let rig = futures::executor::block_on(TestNode::new(Vec::new()));
         let node = rig.state.extension::<NodeControl>().clone();
         let mut features = features();
         features.push(Arc::new(ApiFeature { node }));
-        Description::new(features)
+        OpenApiSpec::new(features)
     });
     DESCRIPTION.document()
 }

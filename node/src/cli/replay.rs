@@ -12,8 +12,8 @@ use routing::view::Presence;
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, named};
 use super::{CliError, block_on, duration, read_file, say, say_json};
+use api::admin::history::HistoryExportPage;
 use api::admin::history::PresencePage;
-use api::admin::history::TracePage;
 use policy::tenant_file::{Existing, TenantFile};
 use replay::metrics::{RunMetrics, recorded};
 use replay::people::People;
@@ -110,7 +110,7 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     let mut cursor = String::new();
     loop {
         let path = format!("{base}/conversations?from_ms={from_ms}&until_ms={until_ms}&limit={PAGE}{cursor}");
-        let page: TracePage = read(asked(&admin, &path).await?)?;
+        let page: HistoryExportPage = read(asked(&admin, &path).await?)?;
         conversations.extend(page.conversations);
         let Some(next) = page.next_cursor else { break };
         cursor = format!("&cursor={next}");

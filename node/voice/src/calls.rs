@@ -38,9 +38,9 @@ pub(crate) const DIALED: &str = "dialed";
 /// Attribute with the epoch of the assignment that has put the caller on hold: so a hold ends with a transfer.
 const ON_HOLD: &str = "staff.on_hold";
 /// For so long a call that a phone has transferred waits for that colleague alone.
-const COLLEAGUE_WAIT_MS: u64 = 15_000;
+const TRANSFER_WAIT_MS: u64 = 15_000;
 /// After a callback that the network did not put through.
-const CALL_AGAIN_MS: u64 = 5 * 60_000;
+const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
 /// Stands in the transcript where an agent and the caller were connected. A sign, which needs no language.
 const ANSWERED: &str = "☎";
 
@@ -104,14 +104,14 @@ pub(crate) fn mark(view: &ConversationView) -> String {
 }
 
 /// A telephone line whose bridge has shown its secret.
-pub struct Line {
+pub struct AuthenticatedLine {
     pub(crate) state: AppState,
     pub(crate) tenant: TenantId,
     pub(crate) name: String,
     pub(crate) said: VoiceLine,
 }
 
-impl Line {
+impl AuthenticatedLine {
     pub(crate) fn has(&self, view: &ConversationView) -> bool {
         text_of(view, TELEPHONE_LINE) == Some(&self.name)
     }
@@ -304,7 +304,7 @@ impl Line {
         {
             return Ok(Some(TransferTarget::Agent {
                 agent: found.agent,
-                wait_ms: COLLEAGUE_WAIT_MS,
+                wait_ms: TRANSFER_WAIT_MS,
             }));
         }
         let queues = self.state.query(self.tenant, query::Queues).await?;
@@ -349,7 +349,7 @@ fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str
             by: Author::System,
             schedule: Schedule {
                 until: ScheduleUntil::At {
-                    at_ms: now_ms() + CALL_AGAIN_MS,
+                    at_ms: now_ms() + CALLBACK_RETRY_MS,
                 },
                 keep_age: true,
             },

@@ -24,14 +24,14 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::calls::{DIALED, Line, PHONE, mark, text_of};
+use crate::calls::{AuthenticatedLine, DIALED, PHONE, mark, text_of};
 
 /// For so long a change is waited for.
 const WAIT_MAX: Duration = Duration::from_secs(4);
 /// Between two looks at this node's replica.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const LOCAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Between two questions of a node that has none.
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -41,7 +41,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(recording))
 }
 
-impl FromRequestParts<AppState> for Line {
+impl FromRequestParts<AppState> for AuthenticatedLine {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
@@ -74,7 +74,7 @@ impl FromRequestParts<AppState> for Line {
     params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = CallPlan))
 )]
-pub async fn report(line: Line, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
+pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
 }
 
@@ -84,7 +84,7 @@ pub async fn report(line: Line, JsonBody(report): JsonBody<CallReport>) -> Reply
     params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = OpenCalls))
 )]
-pub async fn open(line: Line) -> Reply<OpenCalls> {
+pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
     let (mut calls, mut after) = (Vec::new(), None);
     loop {
         let (filter, limit) = (ConversationFilter::All, PAGE_MAX);
@@ -111,7 +111,7 @@ pub async fn open(line: Line) -> Reply<OpenCalls> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct PlanKnown {
+pub struct PlanChangesParams {
     /// Of which call.
     #[param(value_type = String)]
     pub conversation: ConversationId,
@@ -122,16 +122,19 @@ pub struct PlanKnown {
 /// For `kaiwa bridge`: answers when the plan of a call has changed, and after a few seconds in any case.
 #[utoipa::path(
     get, path = "/v1/voice-lines/{tenant}/{line}/changes", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), PlanKnown),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), PlanChangesParams),
     responses((status = 204))
 )]
-pub async fn changes(line: Line, QueryParams(known): QueryParams<PlanKnown>) -> Result<StatusCode, Problem> {
+pub async fn changes(
+    line: AuthenticatedLine,
+    QueryParams(known): QueryParams<PlanChangesParams>,
+) -> Result<StatusCode, Problem> {
     let until = Instant::now() + WAIT_MAX;
     while Instant::now() < until {
         let here = line.state.backend.local_view(line.tenant, known.conversation);
         let (view, pause) = match here.filter(|view| line.has(view)) {
-            Some(view) => (view, LOOK_EVERY),
-            None => (line.call(known.conversation).await?, ASK_EVERY),
+            Some(view) => (view, LOCAL_POLL_INTERVAL),
+            None => (line.call(known.conversation).await?, REMOTE_POLL_INTERVAL),
         };
         if mark(&view) != known.mark {
             break;
@@ -145,7 +148,7 @@ pub async fn changes(line: Line, QueryParams(known): QueryParams<PlanKnown>) -> 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct RecordingPart {
+pub struct RecordingParams {
     /// Of which call.
     #[param(value_type = String)]
     pub conversation: ConversationId,
@@ -156,13 +159,13 @@ pub struct RecordingPart {
 /// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `llm_unavailable` it is sent again.
 #[utoipa::path(
     post, path = "/v1/voice-lines/{tenant}/{line}/files", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), RecordingPart),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), RecordingParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204))
 )]
 pub async fn recording(
-    line: Line,
-    QueryParams(part): QueryParams<RecordingPart>,
+    line: AuthenticatedLine,
+    QueryParams(part): QueryParams<RecordingParams>,
     body: Body,
 ) -> Result<StatusCode, Problem> {
     let most = FILE_MAX_BYTES as usize;

@@ -27,9 +27,9 @@ use utoipa_axum::routes;
 use crate::calls::{phone_of, seats, text_of};
 
 /// For so long a TURN server takes a credential, in seconds.
-const CREDENTIAL_S: u64 = 4 * 3_600;
+const CREDENTIAL_TTL_S: u64 = 4 * 3_600;
 /// Of a bridge.
-const ANSWER_MAX_BYTES: usize = 32 << 10;
+const RESPONSE_MAX_BYTES: usize = 32 << 10;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -107,7 +107,7 @@ pub async fn setup(
         .filter_map(|one| serde_json::from_str(one.body.as_deref()?).ok())
         .collect();
     for said in all {
-        let username = format!("{}:{conversation}", now_ms() / 1_000 + CREDENTIAL_S);
+        let username = format!("{}:{conversation}", now_ms() / 1_000 + CREDENTIAL_TTL_S);
         let mut credential = String::new();
         if let Some(name) = &said.secret {
             let secret: Secret = state
@@ -167,7 +167,7 @@ pub async fn softphone(
     if !answer.status().is_success() {
         return Err(away(answer.status().to_string()));
     }
-    let answer = at_most(answer, ANSWER_MAX_BYTES).await.map_err(away)?;
+    let answer = at_most(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
     let answer =
         serde_json::from_slice(&answer).map_err(|_| away("its answer is no session description".to_owned()))?;
     Ok(axum::Json(answer))

@@ -7,15 +7,15 @@ use engine::actors::sink::Sink;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::pages::SharedPages;
-use crate::{Webhooks, routes};
+use crate::pages::FeedCaches;
+use crate::{WebhookSink, routes};
 
 /// Webhook delivery. It also installs the feed cache that outbound channels use.
 pub struct WebhooksFeature;
 
 impl Feature for WebhooksFeature {
     fn install(&self, extensions: &mut Extensions) {
-        extensions.insert(SharedPages::default());
+        extensions.insert(FeedCaches::default());
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
@@ -23,8 +23,8 @@ impl Feature for WebhooksFeature {
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(Webhooks {
-            pages: state.extension::<SharedPages>().clone(),
+        vec![Arc::new(WebhookSink {
+            pages: state.extension::<FeedCaches>().clone(),
         })]
     }
 }

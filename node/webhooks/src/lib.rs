@@ -34,28 +34,28 @@ use routing::resources::Checkpoint;
 use runtime::clock::now_ms;
 use runtime::metrics;
 
-use crate::pages::Pages;
-use crate::progress::{Deliveries, Progress};
-use crate::sending::Receiver;
+use crate::pages::FeedCache;
+use crate::progress::{DeliveryProgress, DeliveryQueue};
+use crate::sending::WebhookEndpoint;
 
 /// Between two notes of how far one has come: so much is sent again after a leader has died.
-const NOTE_EVERY: Duration = Duration::from_secs(2);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a note may take; it is written again later.
-const NOTE_MAX: Duration = Duration::from_secs(10);
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between updates of the lag metric while events are undelivered.
-const TOLD_EVERY: Duration = Duration::from_secs(5);
+const LAG_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The log says that a receiver takes nothing when this try has failed, some seconds after the first.
-const DOWN_SAID_AT: u32 = 3;
+const OUTAGE_LOG_ATTEMPT: u32 = 3;
 /// For so long after a message in a chat its customer may turn out to have left before they saw it.
-const LEFT_BEFORE_MS: Millis = 15_000;
+const DEPARTURE_WINDOW_MS: Millis = 15_000;
 /// The shortest interval between two checks whether they have.
-const YOUNG_EVERY: Duration = Duration::from_secs(1);
+const DEPARTURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Of such messages, so many are looked after.
-const YOUNG_MAX: usize = 10_000;
+const RECENT_MESSAGES_MAX: usize = 10_000;
 
 /// An event, ready to be sent.
 #[derive(Debug, Default)]
-pub struct Event {
+pub struct OutboundEvent {
     /// Its number in the feed.
     pub number: u64,
     /// As outsiders know it.
@@ -72,7 +72,7 @@ pub struct Event {
 
 /// What came of sending an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum DeliveryOutcome {
     /// 2xx.
     Delivered,
     /// The receiver does not take this event: why.
@@ -83,7 +83,7 @@ pub enum Outcome {
     Gone,
 }
 
-impl Outcome {
+impl DeliveryOutcome {
     /// Returns the `outcome` label of `kaiwa_webhook_attempts_total`.
     fn label(&self) -> &'static str {
         match self {
@@ -99,10 +99,10 @@ impl Outcome {
 #[async_trait]
 pub trait Destination: Send + Sync {
     /// Returns whether the event is to be sent here.
-    fn wants(&self, event: &Event) -> bool;
+    fn wants(&self, event: &OutboundEvent) -> bool;
 
     /// Returns whether a chat message becomes wanted if its customer leaves without reading it.
-    fn wants_if_customer_leaves(&self, _event: &Event) -> bool {
+    fn wants_if_customer_leaves(&self, _event: &OutboundEvent) -> bool {
         false
     }
 
@@ -113,17 +113,17 @@ pub trait Destination: Send + Sync {
 
     /// Makes one attempt. `may_have_left` means that an earlier attempt has an unknown outcome. A destination that is not
     /// idempotent then settles the event without sending it.
-    async fn send(&self, event: Arc<Event>, may_have_left: bool) -> Outcome;
+    async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome;
 }
 
 /// The sink for webhooks. Their events need not belong to a conversation, so they do not pass through conversation actors.
-pub struct Webhooks {
+pub struct WebhookSink {
     /// The feed cache, shared with outbound channels.
-    pub pages: Arc<PerTenant<Pages>>,
+    pub pages: Arc<PerTenant<FeedCache>>,
 }
 
 #[async_trait]
-impl Sink for Webhooks {
+impl Sink for WebhookSink {
     fn kind(&self) -> &'static str {
         Webhook::KIND
     }
@@ -136,7 +136,7 @@ impl Sink for Webhooks {
         let tenant = subscription.tenant;
         let pages = self
             .pages
-            .get_or_create(tenant, || Pages::new(&subscription.leader, tenant));
+            .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
         let webhook = pages.resource::<Webhook>(&subscription.resource.name)?;
         let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
             return Ok(());
@@ -145,26 +145,26 @@ impl Sink for Webhooks {
         for name in &webhook.secrets {
             secrets.extend(pages.resource::<Secret>(name)?);
         }
-        let endpoint = Endpoint {
-            receiver: Receiver::new(&webhook, &secrets)?,
+        let endpoint = WebhookDestination {
+            receiver: WebhookEndpoint::new(&webhook, &secrets)?,
             types: webhook.types,
         };
         deliver(subscription, &pages, &endpoint).await
     }
 }
 
-struct Endpoint {
-    receiver: Receiver,
+struct WebhookDestination {
+    receiver: WebhookEndpoint,
     types: Vec<String>,
 }
 
 #[async_trait]
-impl Destination for Endpoint {
-    fn wants(&self, event: &Event) -> bool {
+impl Destination for WebhookDestination {
+    fn wants(&self, event: &OutboundEvent) -> bool {
         wants(&self.types, &event.kind)
     }
 
-    async fn send(&self, event: Arc<Event>, _may_have_left: bool) -> Outcome {
+    async fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> DeliveryOutcome {
         let outcome = self.receiver.send(&event).await;
         metrics::webhook_attempt(outcome.label());
         outcome
@@ -174,28 +174,30 @@ impl Destination for Endpoint {
 /// Recent chat messages whose customers still seemed to be present. They are not tracked across a failover, because the message
 /// itself is in the chat.
 #[derive(Default)]
-struct Young {
-    events: VecDeque<Arc<Event>>,
+struct RecentMessages {
+    events: VecDeque<Arc<OutboundEvent>>,
     checked: Option<Instant>,
     /// The tenant has changed since the last check.
     is_stale: bool,
 }
 
-impl Young {
+impl RecentMessages {
     /// Returns the time until the next check, if one is needed.
     fn check_in(&self) -> Option<Duration> {
-        let elapsed = self.checked.map_or(YOUNG_EVERY, |checked| checked.elapsed());
-        (self.is_stale && !self.events.is_empty()).then(|| YOUNG_EVERY.saturating_sub(elapsed))
+        let elapsed = self
+            .checked
+            .map_or(DEPARTURE_CHECK_INTERVAL, |checked| checked.elapsed());
+        (self.is_stale && !self.events.is_empty()).then(|| DEPARTURE_CHECK_INTERVAL.saturating_sub(elapsed))
     }
 
     /// Removes and returns the messages whose customers have left without reading them.
-    fn wanted_now(&mut self, destination: &dyn Destination) -> Vec<Arc<Event>> {
+    fn wanted_now(&mut self, destination: &dyn Destination) -> Vec<Arc<OutboundEvent>> {
         if self.check_in() != Some(Duration::ZERO) {
             return Vec::new();
         }
         (self.checked, self.is_stale) = (Some(Instant::now()), false);
-        let since_ms = now_ms().saturating_sub(LEFT_BEFORE_MS + YOUNG_EVERY.as_millis() as u64);
-        let too_many = self.events.len().saturating_sub(YOUNG_MAX);
+        let since_ms = now_ms().saturating_sub(DEPARTURE_WINDOW_MS + DEPARTURE_CHECK_INTERVAL.as_millis() as u64);
+        let too_many = self.events.len().saturating_sub(RECENT_MESSAGES_MAX);
         let recent = self
             .events
             .drain(..)
@@ -207,7 +209,7 @@ impl Young {
     }
 
     /// Removes and returns the messages of the same conversation, which go first.
-    fn before(&mut self, event: &Event) -> VecDeque<Arc<Event>> {
+    fn before(&mut self, event: &OutboundEvent) -> VecDeque<Arc<OutboundEvent>> {
         let (same, others) = self.events.drain(..).partition(|other| other.subject == event.subject);
         self.events = others;
         same
@@ -220,7 +222,7 @@ impl Young {
 /// The feed cannot be read, or the checkpoint cannot be written.
 pub async fn deliver(
     subscription: &mut Subscription,
-    pages: &Pages,
+    pages: &FeedCache,
     destination: &dyn Destination,
 ) -> anyhow::Result<()> {
     // A change to the settings may have fixed what was failing.
@@ -229,16 +231,16 @@ pub async fn deliver(
         let Some(checkpoint) = checkpoint(subscription) else {
             break;
         };
-        let mut progress = Progress::read(&checkpoint.content, checkpoint.begins_after);
+        let mut progress = DeliveryProgress::read(&checkpoint.content, checkpoint.begins_after);
         if std::mem::take(&mut retry_now) {
             progress.try_now();
         }
-        let mut delivery = Delivery {
+        let mut delivery = DeliveryLoop {
             subscription: &mut *subscription,
             pages,
             destination,
-            deliveries: Deliveries::new(progress),
-            young: Young::default(),
+            deliveries: DeliveryQueue::new(progress),
+            young: RecentMessages::default(),
             revision: checkpoint.revision,
             noted: Instant::now(),
             reported: Instant::now(),
@@ -257,24 +259,24 @@ fn checkpoint(subscription: &Subscription) -> Option<Checkpoint> {
         .cloned()
 }
 
-async fn attempt(destination: &dyn Destination, event: Arc<Event>) -> (u64, Outcome) {
+async fn attempt(destination: &dyn Destination, event: Arc<OutboundEvent>) -> (u64, DeliveryOutcome) {
     (event.number, destination.send(event, false).await)
 }
 
 /// The delivery loop, from one reading of the checkpoint.
-struct Delivery<'a> {
+struct DeliveryLoop<'a> {
     subscription: &'a mut Subscription,
-    pages: &'a Pages,
+    pages: &'a FeedCache,
     destination: &'a dyn Destination,
-    deliveries: Deliveries,
-    young: Young,
+    deliveries: DeliveryQueue,
+    young: RecentMessages,
     /// The revision of the checkpoint as this loop last read or wrote it.
     revision: u64,
     noted: Instant,
     reported: Instant,
 }
 
-impl Delivery<'_> {
+impl DeliveryLoop<'_> {
     /// Loads the events that the checkpoint lists as undelivered, and settles those that must not be sent again.
     async fn recover(&mut self) -> anyhow::Result<()> {
         let open: Vec<u64> = self.deliveries.kept().open.keys().copied().collect();
@@ -311,7 +313,7 @@ impl Delivery<'_> {
                     sending.push(attempt(self.destination, event));
                 }
             }
-            if self.deliveries.changed && self.noted.elapsed() >= NOTE_EVERY {
+            if self.deliveries.changed && self.noted.elapsed() >= CHECKPOINT_INTERVAL {
                 self.note().await?;
             }
             self.report_lag();
@@ -361,18 +363,19 @@ impl Delivery<'_> {
     fn next_deadline(&self) -> Option<Duration> {
         let due_ms = self.deliveries.due_ms();
         let retry = due_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms())));
-        let note = (self.deliveries.changed).then(|| NOTE_EVERY.saturating_sub(self.noted.elapsed()));
-        let report = (self.deliveries.oldest_ms() > 0).then(|| TOLD_EVERY.saturating_sub(self.reported.elapsed()));
+        let note = (self.deliveries.changed).then(|| CHECKPOINT_INTERVAL.saturating_sub(self.noted.elapsed()));
+        let report =
+            (self.deliveries.oldest_ms() > 0).then(|| LAG_REPORT_INTERVAL.saturating_sub(self.reported.elapsed()));
         [retry, note, report, self.young.check_in()].into_iter().flatten().min()
     }
 
-    fn answered(&mut self, number: u64, outcome: Outcome) {
+    fn answered(&mut self, number: u64, outcome: DeliveryOutcome) {
         let before = self.deliveries.kept().down.as_ref().map_or(0, |down| down.attempts);
         self.deliveries.answered(number, outcome, now_ms());
         // Once per outage, and not for each failed call.
         if let Some(down) = &self.deliveries.kept().down
             && before < down.attempts
-            && down.attempts == DOWN_SAID_AT
+            && down.attempts == OUTAGE_LOG_ATTEMPT
         {
             let (tenant, resource) = (self.subscription.tenant, &self.subscription.resource);
             let (kind, name) = (&resource.kind, &resource.name);
@@ -382,12 +385,12 @@ impl Delivery<'_> {
 
     fn report_lag(&mut self) {
         let oldest_ms = self.deliveries.oldest_ms();
-        if oldest_ms > 0 && self.reported.elapsed() >= TOLD_EVERY {
+        if oldest_ms > 0 && self.reported.elapsed() >= LAG_REPORT_INTERVAL {
             self.reported = Instant::now();
             let subscription = &*self.subscription;
             let oldest_ms = self
                 .pages
-                .oldest_undelivered(&subscription.resource, oldest_ms, 2 * TOLD_EVERY);
+                .oldest_undelivered(&subscription.resource, oldest_ms, 2 * LAG_REPORT_INTERVAL);
             let behind = Duration::from_millis(now_ms().saturating_sub(oldest_ms));
             metrics::webhook_lag_seconds(&subscription.leader.tenant_name(subscription.tenant), behind);
         }
@@ -402,7 +405,9 @@ impl Delivery<'_> {
             content: self.deliveries.kept().write(),
         };
         let (leader, tenant) = (&self.subscription.leader, self.subscription.tenant);
-        leader.try_propose(tenant, Lane::Decision, &command, NOTE_MAX).await??;
+        leader
+            .try_propose(tenant, Lane::Decision, &command, CHECKPOINT_TIMEOUT)
+            .await??;
         self.revision += 1;
         Ok(())
     }

@@ -20,26 +20,26 @@ use routing::ids::{FileId, Millis, TenantId};
 use routing::resources::ResourceId;
 use routing::state::State;
 
-use crate::Event;
+use crate::OutboundEvent;
 
 /// Events of a page: it begins behind a multiple of this.
-const PAGE: u64 = 64;
+const PAGE_SIZE: u64 = 64;
 /// Pages that are kept.
 const PAGES_MAX: usize = 32;
 
-type Page = Arc<[Arc<Event>]>;
+type CachedPage = Arc<[Arc<OutboundEvent>]>;
 
-pub struct Pages {
+pub struct FeedCache {
     state: SharedState,
     rows: Arc<dyn RowStore>,
     shard: ShardId,
     feed: Feed,
-    recent: Mutex<BTreeMap<u64, Page>>,
+    recent: Mutex<BTreeMap<u64, CachedPage>>,
     /// For each destination, the time of its oldest undelivered event, and when it reported that.
     undelivered: Mutex<BTreeMap<ResourceId, (Millis, Instant)>>,
 }
 
-impl Pages {
+impl FeedCache {
     pub(crate) fn new(leader: &LeaderContext, tenant: TenantId) -> Self {
         Self {
             state: leader.state.clone(),
@@ -99,28 +99,28 @@ impl Pages {
     }
 
     /// The first number that is kept, and events after this number, as many as are read at once; none: there are none yet.
-    pub(crate) async fn after(&self, after: u64) -> io::Result<(u64, Vec<Arc<Event>>)> {
-        let (first, page) = self.page(after / PAGE * PAGE).await?;
+    pub(crate) async fn after(&self, after: u64) -> io::Result<(u64, Vec<Arc<OutboundEvent>>)> {
+        let (first, page) = self.page(after / PAGE_SIZE * PAGE_SIZE).await?;
         let mut later: Vec<_> = page.iter().filter(|event| event.number > after).cloned().collect();
         if later.is_empty() && first > after + 1 {
-            let (_, page) = self.page((first - 1) / PAGE * PAGE).await?;
+            let (_, page) = self.page((first - 1) / PAGE_SIZE * PAGE_SIZE).await?;
             later = page.iter().filter(|event| event.number >= first).cloned().collect();
         }
         Ok((first, later))
     }
 
     /// One event, if it is still kept.
-    pub(crate) async fn at(&self, number: u64) -> io::Result<Option<Arc<Event>>> {
+    pub(crate) async fn at(&self, number: u64) -> io::Result<Option<Arc<OutboundEvent>>> {
         let (_, events) = self.after(number - 1).await?;
         Ok(events.into_iter().find(|event| event.number == number))
     }
 
-    async fn page(&self, begin: u64) -> io::Result<(u64, Page)> {
+    async fn page(&self, begin: u64) -> io::Result<(u64, CachedPage)> {
         let (first, last) = {
             let state = self.state.read();
             state.tenant(self.feed.tenant).map_or((1, 0), |tenant| tenant.feed())
         };
-        let ends = last.min(begin + PAGE);
+        let ends = last.min(begin + PAGE_SIZE);
         let known = self.recent.lock().get(&begin).cloned();
         let mut after = known
             .as_deref()
@@ -147,7 +147,7 @@ impl Pages {
             events.extend(read.items.into_iter().map(|record| {
                 let (number, at_ms) = (record.number, record.at_ms);
                 let event = self.feed.event(record);
-                Arc::new(Event {
+                Arc::new(OutboundEvent {
                     number,
                     at_ms,
                     body: Bytes::from(serde_json::to_vec(&event).unwrap_or_default()),
@@ -158,7 +158,7 @@ impl Pages {
             }));
             tokio::task::yield_now().await;
         }
-        let page: Page = events.into();
+        let page: CachedPage = events.into();
         let mut recent = self.recent.lock();
         if has_erasure {
             // Cached events may contain what was erased.
@@ -175,4 +175,4 @@ impl Pages {
 }
 
 /// The feed cache of each tenant.
-pub type SharedPages = std::sync::Arc<engine::actors::sink::PerTenant<Pages>>;
+pub type FeedCaches = std::sync::Arc<engine::actors::sink::PerTenant<FeedCache>>;

@@ -13,20 +13,20 @@ use runtime::limits::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Event, Outcome};
+use crate::{DeliveryOutcome, OutboundEvent};
 
 /// Between tries; the last one goes on.
-const PAUSES_MS: [u64; 9] = [
+const BACKOFF_MS: [u64; 9] = [
     1_000, 5_000, 30_000, 120_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 14_400_000,
 ];
 /// Between tries of a receiver that answers nothing at all, one call at a time: it should not wait long once it is back, and customers wait for answers.
-const DOWN_PAUSE_MAX_MS: u64 = 30_000;
+const OUTAGE_BACKOFF_MAX_MS: u64 = 30_000;
 /// Of an answer, so much is kept.
-const ANSWER_MAX: usize = 80;
+const RESPONSE_EXCERPT_MAX: usize = 80;
 
 /// What went wrong, and when it is tried again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trouble {
+pub struct DeliveryFailure {
     /// Since when.
     pub since_ms: Millis,
     /// How often it was tried.
@@ -39,7 +39,7 @@ pub struct Trouble {
 
 /// Given up, until somebody asks for it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Parked {
+pub struct DeadLetter {
     /// When.
     pub at_ms: Millis,
     /// What came of the last try.
@@ -49,21 +49,21 @@ pub struct Parked {
 /// As the log has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Progress {
+pub struct DeliveryProgress {
     /// All events up to this number have been looked at; what is in none of the lists was delivered, or not wanted.
     pub read: u64,
     /// Those that are still to be delivered.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub open: BTreeMap<u64, Option<Trouble>>,
+    pub open: BTreeMap<u64, Option<DeliveryFailure>>,
     /// Those that were given up; the oldest make room.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub parked: BTreeMap<u64, Parked>,
+    pub parked: BTreeMap<u64, DeadLetter>,
     /// The receiver answers nothing, whatever is sent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub down: Option<Trouble>,
+    pub down: Option<DeliveryFailure>,
     /// Nothing is sent until somebody says so, and this is why.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub stopped: Option<Parked>,
+    pub stopped: Option<DeadLetter>,
     /// Events that were no longer kept when their turn came.
     #[serde(skip_serializing_if = "is_none")]
     pub missed: u64,
@@ -76,7 +76,7 @@ fn is_none(count: &u64) -> bool {
     *count == 0
 }
 
-impl Progress {
+impl DeliveryProgress {
     /// Of a checkpoint; one that begins after an item of the feed, if there is none yet.
     pub fn read(content: &str, begins_after: u64) -> Self {
         serde_json::from_str(content).unwrap_or_else(|_| Self {
@@ -110,9 +110,9 @@ impl Progress {
 }
 
 /// What is kept, and what is known beside it as long as this node delivers.
-pub struct Deliveries {
-    kept: Progress,
-    events: HashMap<u64, Arc<Event>>,
+pub struct DeliveryQueue {
+    kept: DeliveryProgress,
+    events: HashMap<u64, Arc<OutboundEvent>>,
     /// Numbers by subject, in order: the first of each may be sent.
     lines: HashMap<String, VecDeque<u64>>,
     sending: BTreeSet<u64>,
@@ -120,9 +120,9 @@ pub struct Deliveries {
     pub changed: bool,
 }
 
-impl Deliveries {
+impl DeliveryQueue {
     /// From what is kept; the open ones still have to come.
-    pub fn new(kept: Progress) -> Self {
+    pub fn new(kept: DeliveryProgress) -> Self {
         Self {
             kept,
             events: HashMap::new(),
@@ -133,7 +133,7 @@ impl Deliveries {
     }
 
     /// As it is to be kept. What is being sent counts as not delivered.
-    pub fn kept(&self) -> &Progress {
+    pub fn kept(&self) -> &DeliveryProgress {
         &self.kept
     }
 
@@ -150,7 +150,7 @@ impl Deliveries {
     }
 
     /// The next event of the feed; `None`: one that is not wanted. Also one that is open, after a start.
-    pub fn came(&mut self, number: u64, event: Option<Arc<Event>>) {
+    pub fn came(&mut self, number: u64, event: Option<Arc<OutboundEvent>>) {
         self.changed |= number > self.kept.read && event.is_some();
         self.kept.read = self.kept.read.max(number);
         match event {
@@ -193,7 +193,7 @@ impl Deliveries {
     }
 
     /// Something to send now.
-    pub fn next(&mut self, now_ms: Millis) -> Option<Arc<Event>> {
+    pub fn next(&mut self, now_ms: Millis) -> Option<Arc<OutboundEvent>> {
         let (most, from_ms) = self.room();
         if self.sending.len() >= most || from_ms > now_ms {
             return None;
@@ -211,7 +211,7 @@ impl Deliveries {
     }
 
     /// These are about to be sent.
-    pub fn leave(&mut self, events: &[Arc<Event>]) {
+    pub fn leave(&mut self, events: &[Arc<OutboundEvent>]) {
         self.kept.leaving.extend(events.iter().map(|event| event.number));
     }
 
@@ -223,44 +223,44 @@ impl Deliveries {
     }
 
     /// What came of sending an event.
-    pub fn answered(&mut self, number: u64, outcome: Outcome, now_ms: Millis) {
+    pub fn answered(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
         self.sending.remove(&number);
         self.kept.leaving.remove(&number);
         self.changed = true;
         let trouble = self.kept.open.get(&number).cloned().flatten();
         match outcome {
-            Outcome::Delivered => {
+            DeliveryOutcome::Delivered => {
                 self.kept.down = None;
                 self.close(number);
             }
-            Outcome::Refused(answer) => {
+            DeliveryOutcome::Refused(answer) => {
                 self.kept.down = None;
                 let trouble = again(trouble, answer, now_ms, u64::MAX);
                 self.hold(number, trouble, now_ms);
                 self.make_room(now_ms);
             }
-            Outcome::Silent(answer, retry_after_ms) => {
+            DeliveryOutcome::Silent(answer, retry_after_ms) => {
                 let down = self.kept.down.take();
                 // Those that were on their way together fail together, and count once.
                 let again_already = down.as_ref().is_some_and(|down| down.next_ms > now_ms);
                 let mut down = match down {
                     Some(down) if again_already => down,
-                    before => again(before, answer.clone(), now_ms, DOWN_PAUSE_MAX_MS),
+                    before => again(before, answer.clone(), now_ms, OUTAGE_BACKOFF_MAX_MS),
                 };
                 down.next_ms = down.next_ms.max(now_ms + retry_after_ms);
-                let trouble = again(trouble, answer, now_ms, DOWN_PAUSE_MAX_MS);
+                let trouble = again(trouble, answer, now_ms, OUTAGE_BACKOFF_MAX_MS);
                 if down.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms {
                     self.stop(format!("no answer for three days: {}", down.answer), now_ms);
                 }
                 self.kept.down = Some(down);
                 self.hold(number, trouble, now_ms);
             }
-            Outcome::Gone => self.stop("410 Gone: the receiver wants no more".to_owned(), now_ms),
+            DeliveryOutcome::Gone => self.stop("410 Gone: the receiver wants no more".to_owned(), now_ms),
         }
     }
 
     /// To be tried again, unless it was for too long. A receiver that has answered nothing in that time has stopped, and loses nothing.
-    fn hold(&mut self, number: u64, trouble: Trouble, now_ms: Millis) {
+    fn hold(&mut self, number: u64, trouble: DeliveryFailure, now_ms: Millis) {
         let too_long = trouble.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms;
         match too_long && self.kept.stopped.is_none() {
             true => self.park(number, trouble.answer, now_ms),
@@ -269,7 +269,7 @@ impl Deliveries {
     }
 
     fn stop(&mut self, answer: String, at_ms: Millis) {
-        self.kept.stopped = Some(Parked { at_ms, answer });
+        self.kept.stopped = Some(DeadLetter { at_ms, answer });
     }
 
     fn close(&mut self, number: u64) {
@@ -286,7 +286,7 @@ impl Deliveries {
 
     fn park(&mut self, number: u64, answer: String, at_ms: Millis) {
         self.close(number);
-        self.kept.parked.insert(number, Parked { at_ms, answer });
+        self.kept.parked.insert(number, DeadLetter { at_ms, answer });
         while self.kept.parked.len() > WEBHOOK_PARKED_MAX {
             self.kept.parked.pop_first();
         }
@@ -308,19 +308,19 @@ impl Deliveries {
     }
 }
 
-fn again(before: Option<Trouble>, answer: String, now_ms: Millis, pause_max_ms: u64) -> Trouble {
-    let Trouble { since_ms, attempts, .. } = before.unwrap_or(Trouble {
+fn again(before: Option<DeliveryFailure>, answer: String, now_ms: Millis, pause_max_ms: u64) -> DeliveryFailure {
+    let DeliveryFailure { since_ms, attempts, .. } = before.unwrap_or(DeliveryFailure {
         since_ms: now_ms,
-        ..Trouble::default()
+        ..DeliveryFailure::default()
     });
-    let pause_ms = PAUSES_MS[(attempts as usize).min(PAUSES_MS.len() - 1)].min(pause_max_ms);
+    let pause_ms = BACKOFF_MS[(attempts as usize).min(BACKOFF_MS.len() - 1)].min(pause_max_ms);
     // Those who failed together do not all come back together.
     let spread_ms = rand::random_range(0..=pause_ms / 10);
-    Trouble {
+    DeliveryFailure {
         since_ms,
         attempts: attempts + 1,
         next_ms: now_ms + pause_ms + spread_ms,
-        answer: answer.chars().take(ANSWER_MAX).collect(),
+        answer: answer.chars().take(RESPONSE_EXCERPT_MAX).collect(),
     }
 }
 
@@ -330,8 +330,8 @@ mod tests {
 
     const HOUR_MS: u64 = 3_600_000;
 
-    fn event(number: u64, subject: &str) -> Arc<Event> {
-        Arc::new(Event {
+    fn event(number: u64, subject: &str) -> Arc<OutboundEvent> {
+        Arc::new(OutboundEvent {
             number,
             id: number.to_string(),
             kind: "conversation.message".to_owned(),
@@ -341,15 +341,15 @@ mod tests {
         })
     }
 
-    fn with(events: &[(u64, &str)]) -> Deliveries {
-        let mut all = Deliveries::new(Progress::default());
+    fn with(events: &[(u64, &str)]) -> DeliveryQueue {
+        let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for (number, subject) in events {
             all.came(*number, Some(event(*number, subject)));
         }
         all
     }
 
-    fn due(all: &mut Deliveries, now_ms: Millis) -> Vec<u64> {
+    fn due(all: &mut DeliveryQueue, now_ms: Millis) -> Vec<u64> {
         std::iter::from_fn(|| all.next(now_ms))
             .map(|event| event.number)
             .collect()
@@ -359,14 +359,14 @@ mod tests {
     fn each_conversation_in_order_and_none_for_another() {
         let mut all = with(&[(1, "a"), (2, "a"), (3, "b"), (4, "a")]);
         assert_eq!(due(&mut all, 0), [1, 3]);
-        all.answered(3, Outcome::Delivered, 0);
+        all.answered(3, DeliveryOutcome::Delivered, 0);
         assert_eq!(due(&mut all, 0), [0; 0]);
-        all.answered(1, Outcome::Refused("400".to_owned()), 0);
+        all.answered(1, DeliveryOutcome::Refused("400".to_owned()), 0);
         assert_eq!(due(&mut all, 0), [0; 0], "2 waits for 1");
         all.came(5, Some(event(5, "b")));
         assert_eq!(due(&mut all, 0), [5]);
         assert_eq!(due(&mut all, 2_000), [1]);
-        all.answered(1, Outcome::Delivered, 2_000);
+        all.answered(1, DeliveryOutcome::Delivered, 2_000);
         assert_eq!(due(&mut all, 2_000), [2]);
         let open: Vec<_> = all.kept().open.keys().copied().collect();
         assert_eq!((all.kept().read, open), (5, vec![2, 4, 5]));
@@ -377,15 +377,19 @@ mod tests {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "b")]);
         all.came(4, None);
         due(&mut all, 0);
-        all.answered(1, Outcome::Delivered, 0);
-        let kept = Progress::read(&all.kept().write(), 0);
+        all.answered(1, DeliveryOutcome::Delivered, 0);
+        let kept = DeliveryProgress::read(&all.kept().write(), 0);
         assert_eq!(&kept, all.kept());
-        let mut next = Deliveries::new(kept);
+        let mut next = DeliveryQueue::new(kept);
         for number in [2, 3] {
             next.came(number, Some(event(number, "b")));
         }
         assert_eq!((next.kept().read, due(&mut next, 0)), (4, vec![2]));
-        assert_eq!(Progress::read("", 7).read, 7, "a new one begins when it was made");
+        assert_eq!(
+            DeliveryProgress::read("", 7).read,
+            7,
+            "a new one begins when it was made"
+        );
     }
 
     #[test]
@@ -393,7 +397,7 @@ mod tests {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "c")]);
         assert_eq!(due(&mut all, 0), [1, 2, 3]);
         for number in 1..=3 {
-            all.answered(number, Outcome::Silent("refused".to_owned(), 0), 0);
+            all.answered(number, DeliveryOutcome::Silent("refused".to_owned(), 0), 0);
         }
         assert_eq!(
             all.kept().down.as_ref().map(|down| down.attempts),
@@ -407,7 +411,7 @@ mod tests {
             now_ms = all.due_ms().expect("it is tried again");
             let sent = due(&mut all, now_ms);
             assert_eq!(sent.len(), 1, "at {now_ms}");
-            all.answered(sent[0], Outcome::Silent("refused".to_owned(), 0), now_ms);
+            all.answered(sent[0], DeliveryOutcome::Silent("refused".to_owned(), 0), now_ms);
             tries += 1;
         }
         assert!((72 * HOUR_MS..73 * HOUR_MS).contains(&now_ms), "{now_ms}");
@@ -416,7 +420,7 @@ mod tests {
 
         let mut kept = all.kept().clone();
         kept.again(None);
-        let mut back = Deliveries::new(kept);
+        let mut back = DeliveryQueue::new(kept);
         for (number, subject) in [(1, "a"), (2, "b"), (3, "c")] {
             back.came(number, Some(event(number, subject)));
         }
@@ -429,7 +433,7 @@ mod tests {
         let mut now_ms = 0;
         while all.kept().parked.is_empty() {
             assert_eq!(due(&mut all, now_ms), [1]);
-            all.answered(1, Outcome::Refused("500".to_owned()), now_ms);
+            all.answered(1, DeliveryOutcome::Refused("500".to_owned()), now_ms);
             now_ms = all.due_ms().unwrap_or(0).max(now_ms);
         }
         assert!(now_ms >= 72 * HOUR_MS - 14_400_000 * 2, "{now_ms}");
@@ -444,39 +448,39 @@ mod tests {
     #[test]
     fn what_is_on_its_way_is_not_parked_to_make_room() {
         let last = WEBHOOK_HELD_MAX as u64 + 1;
-        let mut all = Deliveries::new(Progress::default());
+        let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for number in 1..=last {
             all.came(number, Some(event(number, &number.to_string())));
             assert_eq!(due(&mut all, 0), [number]);
             if number < last {
-                all.answered(number, Outcome::Refused("400".to_owned()), 0);
+                all.answered(number, DeliveryOutcome::Refused("400".to_owned()), 0);
             }
         }
         let again = due(&mut all, HOUR_MS);
         assert_eq!(again, (1..WEBHOOK_CONCURRENCY as u64).collect::<Vec<_>>());
-        all.answered(last, Outcome::Refused("400".to_owned()), HOUR_MS);
+        all.answered(last, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
         let parked: Vec<_> = all.kept().parked.keys().copied().collect();
         assert_eq!(parked, [WEBHOOK_CONCURRENCY as u64], "the oldest that waits");
-        all.answered(1, Outcome::Refused("400".to_owned()), HOUR_MS);
+        all.answered(1, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
         assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "it comes again");
     }
 
     #[test]
     fn whoever_refuses_much_gets_the_rest_in_time() {
         let subjects: Vec<String> = (0..WEBHOOK_HELD_MAX as u64 + 50).map(|n| n.to_string()).collect();
-        let mut all = Deliveries::new(Progress::default());
+        let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for (number, subject) in (1..).zip(&subjects) {
             assert!(all.has_room());
             all.came(number, Some(event(number, subject)));
             assert_eq!(due(&mut all, 0), [number]);
-            all.answered(number, Outcome::Refused("x".repeat(500)), 0);
+            all.answered(number, DeliveryOutcome::Refused("x".repeat(500)), 0);
         }
         assert_eq!((all.kept().open.len(), all.kept().parked.len()), (WEBHOOK_HELD_MAX, 50));
         for number in 1_000..1_000 + (WEBHOOK_OPEN_MAX + WEBHOOK_PARKED_MAX) as u64 {
             all.came(number, Some(event(number, "one")));
-            all.kept.parked.entry(number - 900).or_insert_with(|| Parked {
+            all.kept.parked.entry(number - 900).or_insert_with(|| DeadLetter {
                 at_ms: u64::MAX,
-                answer: "y".repeat(ANSWER_MAX),
+                answer: "y".repeat(RESPONSE_EXCERPT_MAX),
             });
         }
         while all.kept.parked.len() > WEBHOOK_PARKED_MAX {
@@ -493,9 +497,9 @@ mod tests {
     fn who_says_gone_is_left_alone_and_what_is_not_kept_is_counted() {
         let mut all = with(&[(1, "a")]);
         due(&mut all, 0);
-        all.answered(1, Outcome::Gone, 5);
+        all.answered(1, DeliveryOutcome::Gone, 5);
         assert!(!all.has_room() && all.next(u64::MAX).is_none());
-        let mut late = Deliveries::new(Progress::default());
+        let mut late = DeliveryQueue::new(DeliveryProgress::default());
         late.begins_at(11);
         assert_eq!((late.kept().read, late.kept().missed), (10, 10));
     }

@@ -21,7 +21,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::progress::{Progress, Trouble};
+use crate::progress::{DeliveryFailure, DeliveryProgress};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -78,14 +78,14 @@ pub struct WebhookStatus {
 
 /// Webhooks.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct WebhookStatuses {
+pub struct WebhookStatusList {
     /// By name.
     pub webhooks: Vec<WebhookStatus>,
 }
 
 /// Accounts of channels.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ChannelStatuses {
+pub struct ChannelStatusList {
     /// By name. `receiver` is the messaging service or mail server that takes answers.
     pub channels: Vec<WebhookStatus>,
 }
@@ -140,7 +140,7 @@ pub struct DeliveryPage {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct DeliveriesAsked {
+pub struct DeliveryListParams {
     /// `next` of the page before, or the id of an event; without it, from the oldest that is kept.
     pub after: Option<String>,
     /// Events of the feed to look at, 1–500; 100 unless given.
@@ -151,21 +151,21 @@ pub struct DeliveriesAsked {
 /// What is sent again.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct Replay {
+pub struct RedeliveryRequest {
     /// Everything after this cursor of the feed; without it, what was parked.
     pub after: Option<String>,
 }
 
 /// The webhook or the account, and how far it is.
-struct Found {
+struct DestinationState {
     is_paused: bool,
     /// Types of events that it wants; none: all.
     types: Vec<String>,
     checkpoint: Checkpoint,
-    progress: Progress,
+    progress: DeliveryProgress,
 }
 
-impl Found {
+impl DestinationState {
     async fn of(state: &AppState, tenant: TenantId, resource: ResourceVersion) -> Result<Self, Problem> {
         let question = query::Checkpoint(resource.resource.clone());
         let Some(checkpoint) = state.query(tenant, question).await? else {
@@ -180,7 +180,7 @@ impl Found {
         Ok(Self {
             is_paused,
             types,
-            progress: Progress::read(&checkpoint.content, checkpoint.begins_after),
+            progress: DeliveryProgress::read(&checkpoint.content, checkpoint.begins_after),
             checkpoint,
         })
     }
@@ -210,28 +210,28 @@ fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = WebhookStatuses))
+    responses((status = 200, body = WebhookStatusList))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-) -> Reply<WebhookStatuses> {
+) -> Reply<WebhookStatusList> {
     let webhooks = statuses(&state, tenant, Webhook::KIND).await?;
-    Ok(axum::Json(WebhookStatuses { webhooks }))
+    Ok(axum::Json(WebhookStatusList { webhooks }))
 }
 
 /// Accounts of a tenant's channels, and how what agents answer goes out. They are set as resources of the kind `channel`.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = ChannelStatuses))
+    responses((status = 200, body = ChannelStatusList))
 )]
 pub async fn channels(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-) -> Reply<ChannelStatuses> {
+) -> Reply<ChannelStatusList> {
     let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
     let (policy, agents) = routing_config(&state, tenant).await?;
     for finding in channel_findings(&state, tenant, &policy, &agents).await? {
@@ -243,7 +243,7 @@ pub async fn channels(
             }
         }
     }
-    Ok(axum::Json(ChannelStatuses { channels }))
+    Ok(axum::Json(ChannelStatusList { channels }))
 }
 
 /// How all of a kind go, by name.
@@ -261,13 +261,13 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
     let mut webhooks = Vec::new();
     for resource in resources_of(&*state.backend, tenant, kind).await? {
         let name = resource.resource.name.clone();
-        let Found {
+        let DestinationState {
             is_paused, progress, ..
-        } = Found::of(state, tenant, resource).await?;
+        } = DestinationState::of(state, tenant, resource).await?;
         let state = match &progress {
             _ if is_paused => WebhookState::Paused,
-            Progress { stopped: Some(_), .. } => WebhookState::Stopped,
-            Progress { down: Some(_), .. } => WebhookState::Failing,
+            DeliveryProgress { stopped: Some(_), .. } => WebhookState::Stopped,
+            DeliveryProgress { down: Some(_), .. } => WebhookState::Failing,
             _ => WebhookState::Running,
         };
         let stopped = progress.stopped.map(|stopped| stopped.answer);
@@ -292,7 +292,7 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/deliveries", tag = "webhooks",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name"), DeliveriesAsked
+        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name"), DeliveryListParams
     ),
     responses((status = 200, body = DeliveryPage))
 )]
@@ -300,10 +300,10 @@ pub async fn deliveries(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
-    QueryParams(wanted): QueryParams<DeliveriesAsked>,
+    QueryParams(wanted): QueryParams<DeliveryListParams>,
 ) -> Reply<DeliveryPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let found = Found::named::<Webhook>(&state, tenant, &name).await?;
+    let found = DestinationState::named::<Webhook>(&state, tenant, &name).await?;
     let (types, progress) = (found.types, found.progress);
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = wanted.after.map_or(Ok(0), |cursor| number(&feed, &cursor))?;
@@ -323,7 +323,7 @@ pub async fn deliveries(
             continue;
         }
         let parked = progress.parked.get(&number);
-        let trouble: Option<&Trouble> = progress.open.get(&number).and_then(Option::as_ref);
+        let trouble: Option<&DeliveryFailure> = progress.open.get(&number).and_then(Option::as_ref);
         let state = match () {
             () if parked.is_some() => DeliveryState::DeadLettered,
             () if trouble.is_some() => DeliveryState::Failing,
@@ -349,7 +349,7 @@ pub async fn deliveries(
 /// Sends again what was parked, or everything after a cursor; a webhook that has stopped goes on. Events keep their ids, so that a receiver
 /// that has one already knows it.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = Replay,
+    post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -358,7 +358,7 @@ pub async fn replay(
     admin: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    JsonBody(wanted): JsonBody<Replay>,
+    JsonBody(wanted): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
     again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
 }
@@ -366,7 +366,7 @@ pub async fn replay(
 /// Lets an account go on that has stopped, because its service said nothing for three days. Messages that are still unsent are tried again.
 /// Messages that were already sent or marked as failed are not.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = Replay,
+    post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -375,7 +375,7 @@ pub async fn replay_channel(
     admin: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    JsonBody(wanted): JsonBody<Replay>,
+    JsonBody(wanted): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
     again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
 }
@@ -385,17 +385,17 @@ async fn again<T: Resource>(
     (tenant, name): (TenantId, &str),
     admin: Administrator,
     key: RequestKey,
-    Replay { after }: Replay,
+    RedeliveryRequest { after }: RedeliveryRequest,
 ) -> Reply<ReceiptBody> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = after.map(|cursor| number(&feed, &cursor)).transpose()?;
     let identity = admin.within(tenant);
     for attempt in 0.. {
-        let Found {
+        let DestinationState {
             checkpoint,
             mut progress,
             ..
-        } = Found::named::<T>(state, tenant, name).await?;
+        } = DestinationState::named::<T>(state, tenant, name).await?;
         progress.again(after);
         let command = Command::Checkpoint {
             resource: id_of::<T>(name),

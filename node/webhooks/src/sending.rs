@@ -11,12 +11,12 @@ use runtime::clock::now_ms;
 use runtime::limits::WEBHOOK_RESPONSE_TIMEOUT;
 use sha2::Sha256;
 
-use crate::{Event, Outcome};
+use crate::{DeliveryOutcome, OutboundEvent};
 
-type Key = Hmac<Sha256>;
+type SigningKey = Hmac<Sha256>;
 
 /// One for all: it keeps connections open.
-static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
+static HTTP_CLIENT: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
     let client = Client::builder()
         .timeout(WEBHOOK_RESPONSE_TIMEOUT)
         .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
@@ -25,28 +25,28 @@ static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
 });
 
 /// Where a webhook sends to.
-pub(super) struct Receiver {
+pub(super) struct WebhookEndpoint {
     http: &'static Client,
     url: Url,
-    keys: Vec<Key>,
+    keys: Vec<SigningKey>,
 }
 
-impl Receiver {
+impl WebhookEndpoint {
     pub(super) fn new(webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
         let keys: Option<Vec<_>> = secrets.iter().map(Secret::bytes).collect();
         // Never unsigned.
         let keys = keys.ok_or_else(|| anyhow::anyhow!("a secret is not written as webhooks want it: `whsec_…`"))?;
         Ok(Self {
-            http: HTTP.as_ref().map_err(|error| anyhow::anyhow!("{error}"))?,
+            http: HTTP_CLIENT.as_ref().map_err(|error| anyhow::anyhow!("{error}"))?,
             url: webhook.url.parse()?,
             keys: keys
                 .iter()
-                .map(|bytes| Key::new_from_slice(bytes))
+                .map(|bytes| SigningKey::new_from_slice(bytes))
                 .collect::<Result<_, _>>()?,
         })
     }
 
-    pub(super) async fn send(&self, event: &Event) -> Outcome {
+    pub(super) async fn send(&self, event: &OutboundEvent) -> DeliveryOutcome {
         let at_s = now_ms() / 1_000;
         let request = self
             .http
@@ -61,14 +61,14 @@ impl Receiver {
             .body(event.body.clone());
         match request.send().await {
             Ok(answer) => judge(answer.status(), answer.headers().get(header::RETRY_AFTER)),
-            Err(error) => Outcome::Silent(why(&error), 0),
+            Err(error) => DeliveryOutcome::Silent(why(&error), 0),
         }
     }
 }
 
 /// Another call with this body, signed in the same way; `None`: the secret is no webhook's.
 pub fn signed(request: RequestBuilder, secret: &Secret, id: &str, body: &str) -> Option<RequestBuilder> {
-    let (key, at_s) = (Key::new_from_slice(&secret.bytes()?).ok()?, now_ms() / 1_000);
+    let (key, at_s) = (SigningKey::new_from_slice(&secret.bytes()?).ok()?, now_ms() / 1_000);
     let request = request.header("webhook-id", id).header("webhook-timestamp", at_s);
     Some(
         request
@@ -78,8 +78,8 @@ pub fn signed(request: RequestBuilder, secret: &Secret, id: &str, body: &str) ->
 }
 
 /// `v1,…` for each key: a receiver that knows one of them is content.
-fn signatures(keys: &[Key], id: &str, at_s: u64, body: &[u8]) -> String {
-    let sign = |key: &Key| {
+fn signatures(keys: &[SigningKey], id: &str, at_s: u64, body: &[u8]) -> String {
+    let sign = |key: &SigningKey| {
         let mut key = key.clone();
         key.update(format!("{id}.{at_s}.").as_bytes());
         key.update(body);
@@ -88,19 +88,19 @@ fn signatures(keys: &[Key], id: &str, at_s: u64, body: &[u8]) -> String {
     keys.iter().map(sign).collect::<Vec<_>>().join(" ")
 }
 
-fn judge(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> Outcome {
+fn judge(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> DeliveryOutcome {
     let asked_s = retry_after.and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
     // A day at most: nobody stops a webhook by a mistake in a header.
     let asked_ms = asked_s.unwrap_or(0).min(86_400) * 1_000;
     match status {
-        status if status.is_success() => Outcome::Delivered,
-        StatusCode::GONE => Outcome::Gone,
+        status if status.is_success() => DeliveryOutcome::Delivered,
+        StatusCode::GONE => DeliveryOutcome::Gone,
         StatusCode::REQUEST_TIMEOUT
         | StatusCode::TOO_MANY_REQUESTS
         | StatusCode::BAD_GATEWAY
         | StatusCode::SERVICE_UNAVAILABLE
-        | StatusCode::GATEWAY_TIMEOUT => Outcome::Silent(status.to_string(), asked_ms),
-        status => Outcome::Refused(status.to_string()),
+        | StatusCode::GATEWAY_TIMEOUT => DeliveryOutcome::Silent(status.to_string(), asked_ms),
+        status => DeliveryOutcome::Refused(status.to_string()),
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
         let secret = Secret {
             value: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".to_owned(),
         };
-        let key = Key::new_from_slice(&secret.bytes().expect("a secret")).expect("a key");
+        let key = SigningKey::new_from_slice(&secret.bytes().expect("a secret")).expect("a key");
         let body = br#"{"test": 2432232314}"#;
         let signed = signatures(&[key], "msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, body);
         assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
@@ -135,16 +135,22 @@ mod tests {
     #[test]
     fn an_answer_says_whether_to_come_again() {
         let later = header::HeaderValue::from_static("120");
-        assert_eq!(judge(StatusCode::NO_CONTENT, None), Outcome::Delivered);
-        assert_eq!(judge(StatusCode::GONE, None), Outcome::Gone);
+        assert_eq!(judge(StatusCode::NO_CONTENT, None), DeliveryOutcome::Delivered);
+        assert_eq!(judge(StatusCode::GONE, None), DeliveryOutcome::Gone);
         let busy = judge(StatusCode::TOO_MANY_REQUESTS, Some(&later));
-        assert_eq!(busy, Outcome::Silent("429 Too Many Requests".to_owned(), 120_000));
+        assert_eq!(
+            busy,
+            DeliveryOutcome::Silent("429 Too Many Requests".to_owned(), 120_000)
+        );
         for status in [
             StatusCode::FOUND,
             StatusCode::BAD_REQUEST,
             StatusCode::INTERNAL_SERVER_ERROR,
         ] {
-            assert!(matches!(judge(status, Some(&later)), Outcome::Refused(_)), "{status}");
+            assert!(
+                matches!(judge(status, Some(&later)), DeliveryOutcome::Refused(_)),
+                "{status}"
+            );
         }
     }
 }

@@ -34,7 +34,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Page {
+pub struct AgentListParams {
     /// `next_cursor` of the page before.
     pub cursor: Option<AgentId>,
     /// Rows, 1–500; 100 unless given.
@@ -45,14 +45,14 @@ pub struct Page {
 /// Agents of a tenant, by id.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), Page),
+    params(("tenant" = String, Path, description = "`ten_…`"), AgentListParams),
     responses((status = 200, body = AgentPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(page): QueryParams<Page>,
+    QueryParams(page): QueryParams<AgentListParams>,
 ) -> Reply<AgentPage> {
     let limit = page_limit(page.limit, PAGE_MAX)?;
     let question = query::Agents {
@@ -91,7 +91,7 @@ pub async fn get(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct AgentSaving {
+pub struct SaveAgentParams {
     /// Done although somebody would wait for ever.
     pub force: bool,
 }
@@ -122,7 +122,7 @@ async fn strands_nobody(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings", request_body = AgentBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), AgentSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -130,7 +130,7 @@ pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
-    QueryParams(saving): QueryParams<AgentSaving>,
+    QueryParams(saving): QueryParams<SaveAgentParams>,
     key: RequestKey,
     JsonBody(settings): JsonBody<AgentBody>,
 ) -> Reply<ReceiptBody> {
@@ -149,7 +149,7 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), AgentSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -157,7 +157,7 @@ pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
-    QueryParams(saving): QueryParams<AgentSaving>,
+    QueryParams(saving): QueryParams<SaveAgentParams>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     if !saving.force {

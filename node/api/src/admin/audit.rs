@@ -23,7 +23,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct RecordsAsked {
+pub struct AuditLogParams {
     /// The `number` of the last record that is known; without it, from the oldest that is kept.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub after: Option<u64>,
@@ -36,14 +36,14 @@ pub struct RecordsAsked {
 /// before: the lines are exactly what was hashed. An empty page is the end.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/audit", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`"), RecordsAsked),
+    params(("tenant" = String, Path, description = "`ten_…`"), AuditLogParams),
     responses((status = 200, description = "JSON, a record a line", content_type = "application/jsonl", body = String))
 )]
 pub async fn audit(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(asked): QueryParams<RecordsAsked>,
+    QueryParams(asked): QueryParams<AuditLogParams>,
 ) -> Result<Response, Problem> {
     let (after, limit) = (asked.after.unwrap_or(0), page_limit(asked.limit, PAGE_MAX)?);
     let lines = state.query(tenant, query::AuditLog { after, limit }).await?;

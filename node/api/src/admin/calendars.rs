@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -94,19 +94,19 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings", request_body = CalendarBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`"), PartSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`"), PolicyEditParams
     ),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
-    QueryParams(saving): QueryParams<PartSaving>,
+    QueryParams(saving): QueryParams<PolicyEditParams>,
     key: RequestKey,
     JsonBody(settings): JsonBody<CalendarBody>,
-) -> Reply<PartSaved> {
-    let part = Part::Calendar(calendar, settings.into());
+) -> Reply<PolicyEditResponse> {
+    let part = PolicyEdit::Calendar(calendar, settings.into());
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }
 
@@ -146,17 +146,17 @@ pub async fn get_routing(
 /// (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), PartSaving),
-    responses((status = 200, body = PartSaved))
+    params(("tenant" = String, Path, description = "`ten_…`"), PolicyEditParams),
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put_routing(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(saving): QueryParams<PartSaving>,
+    QueryParams(saving): QueryParams<PolicyEditParams>,
     key: RequestKey,
     JsonBody(settings): JsonBody<RoutingBody>,
-) -> Reply<PartSaved> {
-    let part = Part::Routing(settings.into());
+) -> Reply<PolicyEditResponse> {
+    let part = PolicyEdit::Routing(settings.into());
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }

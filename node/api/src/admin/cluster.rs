@@ -68,7 +68,7 @@ pub struct InitBody {
 
 /// A cluster that was made.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct InitDone {
+pub struct InitClusterResponse {
     /// The cluster's number.
     pub cluster: String,
     /// Its shards for tenants.
@@ -109,13 +109,13 @@ impl From<MembershipError> for Problem {
 /// Makes the cluster, once. May be repeated with the same nodes when it was cut short.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/init", tag = "cluster", request_body = InitBody,
-    responses((status = 200, body = InitDone))
+    responses((status = 200, body = InitClusterResponse))
 )]
 pub async fn init(
     State(state): State<AppState>,
     _: Administrator,
     JsonBody(InitBody { nodes, shards }): JsonBody<InitBody>,
-) -> Reply<InitDone> {
+) -> Reply<InitClusterResponse> {
     if nodes.is_empty() {
         return Err(Problem::invalid("invalid", "/nodes", "a cluster has at least one node"));
     }
@@ -135,7 +135,7 @@ pub async fn init(
         }
     }
     let cluster = state.backend.init(peers, shards).await?;
-    Ok(axum::Json(InitDone {
+    Ok(axum::Json(InitClusterResponse {
         cluster: cluster.to_string(),
         shards,
     }))
@@ -332,7 +332,7 @@ pub async fn transfer_leader(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct BackupWanted {
+pub struct BackupParams {
     /// Rows written after this entry of the log; 0, the default: all.
     #[serde(default)]
     #[param(value_type = Option<u64>)]
@@ -352,14 +352,14 @@ impl From<BackupError> for Problem {
 /// A backup of a shard, with everything that was acknowledged before: for `kaiwa backup create`. The cluster goes on meanwhile.
 #[utoipa::path(
     get, path = "/v1/admin/cluster/shards/{shard}/backup", tag = "cluster",
-    params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupWanted),
+    params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>))
 )]
 pub async fn back_up(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(shard): PathParams<u32>,
-    QueryParams(BackupWanted { after }): QueryParams<BackupWanted>,
+    QueryParams(BackupParams { after }): QueryParams<BackupParams>,
 ) -> Result<Response, Problem> {
     let stream = state.backend.back_up(ShardId(shard), after).await?;
     let stream = futures::stream::unfold(stream, |mut stream| async { Some((stream.recv().await?, stream)) });
@@ -370,7 +370,7 @@ pub async fn back_up(
 /// Which version.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SwitchBody {
+pub struct EnableVersionRequest {
     /// The version; absent: the newest that the node which is asked reads.
     #[schema(maximum = 250)]
     pub to: Option<u16>,
@@ -378,7 +378,7 @@ pub struct SwitchBody {
 
 /// What is on.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Switched {
+pub struct EnableVersionResponse {
     /// The version.
     pub version: u16,
 }
@@ -386,14 +386,14 @@ pub struct Switched {
 /// Switches a version on in every shard. Refused when a node runs a build that does not read it. There is no way back: until then
 /// every node may return to the build before.
 #[utoipa::path(
-    post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = SwitchBody,
-    responses((status = 200, body = Switched))
+    post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = EnableVersionRequest,
+    responses((status = 200, body = EnableVersionResponse))
 )]
 pub async fn enable_version(
     State(state): State<AppState>,
     _: Administrator,
-    JsonBody(SwitchBody { to }): JsonBody<SwitchBody>,
-) -> Reply<Switched> {
+    JsonBody(EnableVersionRequest { to }): JsonBody<EnableVersionRequest>,
+) -> Reply<EnableVersionResponse> {
     let version = state.backend.enable_version(to).await?;
-    Ok(axum::Json(Switched { version }))
+    Ok(axum::Json(EnableVersionResponse { version }))
 }

@@ -14,9 +14,9 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversations::{Wanted, WhyNot, answer_why, page, shown_whole};
+use crate::conversations::{ConversationListParams, ExplanationParams, answer_why, page, shown_whole};
 use crate::handling::{AssignBody, OverrideBody};
-use crate::model::explanation::WhyBody;
+use crate::model::explanation::ExplanationResponse;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -32,14 +32,14 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Conversations of a tenant.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "supervision",
-    params(("tenant" = String, Path, description = "`ten_…`"), Wanted),
+    params(("tenant" = String, Path, description = "`ten_…`"), ConversationListParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<Wanted>,
+    QueryParams(wanted): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
     let filter = wanted.filter()?.unwrap_or(ConversationFilter::All);
     page(&state, &admin.within(tenant), filter, &wanted).await
@@ -68,16 +68,16 @@ pub async fn get(
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
-        WhyNot,
+        ExplanationParams,
     ),
-    responses((status = 200, body = WhyBody))
+    responses((status = 200, body = ExplanationResponse))
 )]
 pub async fn why(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
-    QueryParams(WhyNot { agent }): QueryParams<WhyNot>,
-) -> Reply<WhyBody> {
+    QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
+) -> Reply<ExplanationResponse> {
     answer_why(&state, &admin.within(tenant), conversation, agent).await
 }
 
@@ -136,7 +136,7 @@ pub async fn assign(
 /// How it ends.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct EndBody {
+pub struct AdminCloseRequest {
     /// What came of it.
     #[schema(min_length = 1, max_length = 64)]
     pub disposition: Option<String>,
@@ -147,7 +147,7 @@ pub struct EndBody {
 /// Ends it.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/close", tag = "supervision",
-    request_body = EndBody,
+    request_body = AdminCloseRequest,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
@@ -159,7 +159,7 @@ pub async fn close(
     admin: Administrator,
     PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    JsonBody(EndBody { disposition, resolved }): JsonBody<EndBody>,
+    JsonBody(AdminCloseRequest { disposition, resolved }): JsonBody<AdminCloseRequest>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::Close {

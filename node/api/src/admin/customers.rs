@@ -11,8 +11,10 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::customers::{Customer, CustomerNews, CustomerPage, CustomersAsked, Fields, learn, page, profile};
-use crate::erasure::{Forgotten, of_customer};
+use crate::customers::{
+    ContactListParams, ContactUpdateRequest, ContactValidator, Customer, CustomerPage, learn, page, profile,
+};
+use crate::erasure::{ErasureResponse, of_customer};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -24,34 +26,34 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// What is known of one of several customers.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct CustomerAndNews {
+pub struct ContactBatchItem {
     /// Their id.
     #[schema(min_length = 1, max_length = 128)]
     pub customer: String,
     /// What else is known of them.
-    pub update: CustomerNews,
+    pub update: ContactUpdateRequest,
 }
 
 /// What is known of several customers.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewsOfCustomers {
+pub struct ContactBatchRequest {
     /// All of it is noted, or nothing.
     #[schema(min_items = 1, max_items = 500)]
-    pub customers: Vec<CustomerAndNews>,
+    pub customers: Vec<ContactBatchItem>,
 }
 
 /// Customers of whom something is known, or who have begun something; or the one with an address.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers",
-    params(("tenant" = String, Path, description = "`ten_…`"), CustomersAsked),
+    params(("tenant" = String, Path, description = "`ten_…`"), ContactListParams),
     responses((status = 200, body = CustomerPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<CustomersAsked>,
+    QueryParams(wanted): QueryParams<ContactListParams>,
 ) -> Reply<CustomerPage> {
     page(&state, tenant, wanted).await
 }
@@ -74,19 +76,19 @@ pub async fn get(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/customers/{customer}", tag = "customers",
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = Forgotten))
+    responses((status = 200, body = ErasureResponse))
 )]
 pub async fn forget(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
-) -> Reply<Forgotten> {
+) -> Reply<ErasureResponse> {
     of_customer(&state, &admin.within(tenant), customer).await
 }
 
 /// Notes what else is known of customers, many at a time.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers", request_body = NewsOfCustomers,
+    post, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers", request_body = ContactBatchRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -95,11 +97,11 @@ pub async fn tell(
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
-    JsonBody(NewsOfCustomers { customers }): JsonBody<NewsOfCustomers>,
+    JsonBody(ContactBatchRequest { customers }): JsonBody<ContactBatchRequest>,
 ) -> Reply<ReceiptBody> {
-    let fields = Fields::of(&state, tenant).await?;
+    let fields = ContactValidator::of(&state, tenant).await?;
     let mut news = Vec::new();
-    for (at, CustomerAndNews { customer, update }) in customers.into_iter().enumerate() {
+    for (at, ContactBatchItem { customer, update }) in customers.into_iter().enumerate() {
         let customer = CustomerId(customer);
         let known = fields.read(update, &format!("/customers/{at}/update"))?;
         news.extend(known.into_iter().map(|known| (customer.clone(), known)));

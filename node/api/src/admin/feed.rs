@@ -48,7 +48,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct FeedAsked {
+pub struct FeedParams {
     /// `next` of the page before, or the `id` of an event; `latest`: only what comes from now on. Without it, from the oldest that is kept.
     pub after: Option<String>,
     /// Events of one page, 1–500; 100 unless given.
@@ -72,7 +72,7 @@ pub struct FeedPageBody {
 }
 
 /// Whose feed is read, and how.
-struct Reader {
+struct FeedReader {
     state: AppState,
     types: Vec<String>,
     limit: usize,
@@ -80,8 +80,8 @@ struct Reader {
     after: u64,
 }
 
-impl Reader {
-    async fn new(state: AppState, tenant: TenantId, asked: &FeedAsked, after: Option<&str>) -> Result<Self, Problem> {
+impl FeedReader {
+    async fn new(state: AppState, tenant: TenantId, asked: &FeedParams, after: Option<&str>) -> Result<Self, Problem> {
         let types = asked.types.as_deref().unwrap_or_default().split(',').map(str::trim);
         let mut reader = Self {
             types: types.filter(|word| !word.is_empty()).map(str::to_owned).collect(),
@@ -168,7 +168,7 @@ impl Reader {
 /// (`cursor_expired`), with the place to begin anew.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/feed", tag = "feed",
-    params(("tenant" = String, Path, description = "`ten_…`"), FeedAsked),
+    params(("tenant" = String, Path, description = "`ten_…`"), FeedParams),
     responses((status = 200, description = "A page, or a stream without end",
         content((FeedPageBody = "application/json"), (String = "text/event-stream"))))
 )]
@@ -176,7 +176,7 @@ pub async fn feed(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(asked): QueryParams<FeedAsked>,
+    QueryParams(asked): QueryParams<FeedParams>,
     headers: HeaderMap,
     shutdown: Option<Extension<Shutdown>>,
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -189,7 +189,7 @@ pub async fn feed(
     }
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     let after = text(LAST_EVENT_ID).or(asked.after.as_deref());
-    let mut reader = Reader::new(state, tenant, &asked, after).await?;
+    let mut reader = FeedReader::new(state, tenant, &asked, after).await?;
     if let Ok(socket) = socket {
         let shutdown = ShutdownSignal::new(shutdown.as_deref());
         return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));
@@ -205,7 +205,7 @@ pub async fn feed(
 }
 
 /// Ends when the node cannot say what comes next: whoever reads connects again, here or elsewhere, and names the last that they have.
-fn events(reader: Reader) -> impl stream::Stream<Item = Result<Event, Infallible>> {
+fn events(reader: FeedReader) -> impl stream::Stream<Item = Result<Event, Infallible>> {
     let pages = stream::unfold(reader, |mut reader| async {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S);
         let events = reader.next(until).await.ok()?;
@@ -220,7 +220,7 @@ fn events(reader: Reader) -> impl stream::Stream<Item = Result<Event, Infallible
 }
 
 /// Streams the feed over a WebSocket, then completes the closing handshake.
-async fn serve_socket(mut socket: WebSocket, reader: Reader, mut shutdown: ShutdownSignal) {
+async fn serve_socket(mut socket: WebSocket, reader: FeedReader, mut shutdown: ShutdownSignal) {
     let closing = tokio::select! {
         closing = tell(&mut socket, reader) => closing,
         () = shutdown.fired() => Some((close::GOING_AWAY, "draining")),
@@ -234,7 +234,7 @@ async fn serve_socket(mut socket: WebSocket, reader: Reader, mut shutdown: Shutd
 }
 
 /// Sends events until the client leaves (`None`) or the node has to close the socket (the close code and reason).
-async fn tell(socket: &mut WebSocket, mut reader: Reader) -> Option<(u16, &'static str)> {
+async fn tell(socket: &mut WebSocket, mut reader: FeedReader) -> Option<(u16, &'static str)> {
     loop {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S) / 4;
         let events = tokio::select! {

@@ -27,7 +27,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Period {
+pub struct HistoryExportParams {
     /// First millisecond since the Unix epoch.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -43,7 +43,7 @@ pub struct Period {
 
 /// A page of a trace.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct TracePage {
+pub struct HistoryExportPage {
     /// Those that began in the period and have ended, in the order of their ids.
     pub conversations: Vec<TracedConversation>,
     /// Give this as `cursor` to get more; absent: there are no more.
@@ -53,15 +53,15 @@ pub struct TracePage {
 /// Conversations of a period that have ended: arrivals, waits, service, and how they ended. Without what was said.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/conversations", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), Period),
-    responses((status = 200, body = TracePage))
+    params(("tenant" = String, Path, description = "`ten_…`"), HistoryExportParams),
+    responses((status = 200, body = HistoryExportPage))
 )]
 pub async fn conversations(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(period): QueryParams<Period>,
-) -> Reply<TracePage> {
+    QueryParams(period): QueryParams<HistoryExportParams>,
+) -> Reply<HistoryExportPage> {
     let limit = page_limit(period.limit, PAGE_MAX)?;
     let question = query::ClosedConversations {
         from_ms: period.from_ms,
@@ -78,7 +78,7 @@ pub async fn conversations(
         let entries = lifecycle_entries(&state, tenant, view.conversation).await?;
         conversations.push(TracedConversation::of(view, &entries));
     }
-    Ok(axum::Json(TracePage {
+    Ok(axum::Json(HistoryExportPage {
         conversations,
         next_cursor,
     }))
@@ -88,7 +88,7 @@ pub async fn conversations(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Moments {
+pub struct PresenceHistoryParams {
     /// First millisecond since the Unix epoch.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -123,14 +123,14 @@ pub struct PresencePage {
 /// Who became what, when.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/presences", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), Moments),
+    params(("tenant" = String, Path, description = "`ten_…`"), PresenceHistoryParams),
     responses((status = 200, body = PresencePage))
 )]
 pub async fn presences(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(moments): QueryParams<Moments>,
+    QueryParams(moments): QueryParams<PresenceHistoryParams>,
 ) -> Reply<PresencePage> {
     let limit = page_limit(moments.limit, PAGE_MAX)?;
     let question = query::PresenceChanges {

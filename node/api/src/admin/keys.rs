@@ -20,7 +20,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// How tokens are signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub enum Algorithm {
+pub enum SigningAlgorithm {
     /// HMAC with SHA-256 and a shared secret of at least 32 bytes.
     #[serde(rename = "HS256")]
     Hs256,
@@ -31,31 +31,31 @@ pub enum Algorithm {
 
 /// A key, without its material.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Key {
+pub struct SigningKeyInfo {
     /// Key id, unique in the cluster.
     pub kid: String,
     /// Its only algorithm.
-    pub algorithm: Algorithm,
+    pub algorithm: SigningAlgorithm,
 }
 
 /// A tenant's keys.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct KeyList {
+pub struct SigningKeyList {
     /// By kid.
-    pub keys: Vec<Key>,
+    pub keys: Vec<SigningKeyInfo>,
 }
 
 /// A tenant's keys, as this node's copy of the directory has them.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/keys", tag = "tenants",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = KeyList))
+    responses((status = 200, body = SigningKeyList))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-) -> Reply<KeyList> {
+) -> Reply<SigningKeyList> {
     let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
@@ -64,29 +64,29 @@ pub async fn list(
         .keys
         .values()
         .filter(|(owner, _)| *owner == tenant)
-        .map(|(_, key)| Key {
+        .map(|(_, key)| SigningKeyInfo {
             kid: key.kid.clone(),
             algorithm: match key.algorithm {
-                KeyAlgorithm::Hs256 => Algorithm::Hs256,
-                KeyAlgorithm::EdDsa => Algorithm::EdDsa,
+                KeyAlgorithm::Hs256 => SigningAlgorithm::Hs256,
+                KeyAlgorithm::EdDsa => SigningAlgorithm::EdDsa,
             },
         });
-    Ok(axum::Json(KeyList { keys: keys.collect() }))
+    Ok(axum::Json(SigningKeyList { keys: keys.collect() }))
 }
 
 /// A key.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct KeyBody {
+pub struct SigningKeyRequest {
     /// Its only algorithm.
-    pub algorithm: Algorithm,
+    pub algorithm: SigningAlgorithm,
     /// The secret (HS256), or the public key in PEM (EdDSA).
     pub material: String,
 }
 
 /// Makes or replaces a key of a tenant.
 #[utoipa::path(
-    put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = KeyBody,
+    put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("kid" = String, Path, description = "Key id")),
     responses((status = 204))
 )]
@@ -94,7 +94,7 @@ pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, kid)): PathParams<(TenantId, String)>,
-    JsonBody(KeyBody { algorithm, material }): JsonBody<KeyBody>,
+    JsonBody(SigningKeyRequest { algorithm, material }): JsonBody<SigningKeyRequest>,
 ) -> Result<StatusCode, Problem> {
     let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
@@ -108,8 +108,8 @@ pub async fn put(
         ));
     }
     let algorithm = match algorithm {
-        Algorithm::Hs256 => KeyAlgorithm::Hs256,
-        Algorithm::EdDsa => KeyAlgorithm::EdDsa,
+        SigningAlgorithm::Hs256 => KeyAlgorithm::Hs256,
+        SigningAlgorithm::EdDsa => KeyAlgorithm::EdDsa,
     };
     let key = TenantKey {
         kid,

@@ -53,7 +53,7 @@ pub struct PolicyView {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Saving {
+pub struct SavePolicyParams {
     /// Says what the linter finds and what would differ, and changes nothing.
     pub dry_run: bool,
     /// Refused (`stale_version`) when another version is in force. `If-Match` says the same.
@@ -66,7 +66,7 @@ pub struct Saving {
 
 /// A policy that was saved, or would be.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct PolicySaved {
+pub struct SavePolicyResponse {
     /// The version in force now; `null` when it was saved, and nobody could be asked for its number any more.
     pub version: Option<u64>,
     /// Nothing was changed: it was asked only.
@@ -79,7 +79,7 @@ pub struct PolicySaved {
 
 /// What the linter says.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Findings {
+pub struct LintResponse {
     /// A policy with errors is refused when it is saved.
     pub errors: usize,
     /// What may be meant.
@@ -90,7 +90,7 @@ pub struct Findings {
 
 /// A version of the policy.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Version {
+pub struct PolicyVersionSummary {
     /// From 1; each change of the policy, whole or in part, is one.
     pub version: u64,
     /// Index of the log at which it came into force.
@@ -107,17 +107,17 @@ pub struct Version {
 
 /// The last versions.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct VersionList {
+pub struct PolicyVersionList {
     /// Newest first.
-    pub versions: Vec<Version>,
+    pub versions: Vec<PolicyVersionSummary>,
 }
 
 /// One version, whole.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct VersionView {
+pub struct PolicyVersionView {
     /// Of the version.
     #[serde(flatten)]
-    pub header: Version,
+    pub header: PolicyVersionSummary,
     /// What it says.
     pub policy: PolicyBody,
     /// What differs from `since`, if that is kept.
@@ -128,12 +128,12 @@ pub struct VersionView {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Since {
+pub struct PolicyDiffParams {
     /// Changes are told from this one; the one before, unless given.
     pub since: Option<u64>,
 }
 
-impl From<PolicyVersionRecord> for Version {
+impl From<PolicyVersionRecord> for PolicyVersionSummary {
     fn from(from: PolicyVersionRecord) -> Self {
         Self {
             version: from.version,
@@ -210,9 +210,9 @@ pub(super) fn shown(findings: &[Finding]) -> Vec<Shown> {
     findings.iter().map(Finding::shown).collect()
 }
 
-fn counted(findings: &[Finding]) -> Findings {
+fn counted(findings: &[Finding]) -> LintResponse {
     let errors = findings.iter().filter(|one| one.severity == Severity::Error).count();
-    Findings {
+    LintResponse {
         errors,
         warnings: findings.len() - errors,
         findings: shown(findings),
@@ -263,18 +263,18 @@ pub(crate) async fn in_force(state: &AppState, tenant: TenantId) -> Reply<Policy
 /// is in force than was expected (`stale_version`), or when it is too large for one command of the log (`too_large`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), Saving),
-    responses((status = 200, body = PolicySaved))
+    params(("tenant" = String, Path, description = "`ten_…`"), SavePolicyParams),
+    responses((status = 200, body = SavePolicyResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(saving): QueryParams<Saving>,
+    QueryParams(saving): QueryParams<SavePolicyParams>,
     headers: HeaderMap,
     key: RequestKey,
     JsonBody(body): JsonBody<PolicyBody, POLICY_MAX_BYTES>,
-) -> Reply<PolicySaved> {
+) -> Reply<SavePolicyResponse> {
     if saving.note.len() > REMARK_MAX_BYTES {
         return Err(Problem::bad_request(
             "invalid",
@@ -309,7 +309,7 @@ pub async fn put(
             let key = Some(identity.key(key.instance, key.number));
             state.backend.fits(tenant, key, command).await?;
         }
-        return Ok(axum::Json(PolicySaved {
+        return Ok(axum::Json(SavePolicyResponse {
             version: Some(current),
             dry_run: true,
             changes,
@@ -327,7 +327,7 @@ pub async fn put(
     // It is saved, whatever becomes of this question.
     let records = records(&state, tenant).await.ok();
     let version = records.map(|records| records.last().map_or(0, |last| last.version));
-    Ok(axum::Json(PolicySaved {
+    Ok(axum::Json(SavePolicyResponse {
         version,
         dry_run: false,
         changes,
@@ -339,13 +339,13 @@ pub async fn put(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = Findings))
+    responses((status = 200, body = LintResponse))
 )]
 pub async fn lint_in_force(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-) -> Reply<Findings> {
+) -> Reply<LintResponse> {
     let (policy, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &policy, &agents).await?;
     Ok(axum::Json(counted(&findings)))
@@ -355,14 +355,14 @@ pub async fn lint_in_force(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy", request_body = PolicyBody,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = Findings))
+    responses((status = 200, body = LintResponse))
 )]
 pub async fn lint_given(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(body): JsonBody<PolicyBody, POLICY_MAX_BYTES>,
-) -> Reply<Findings> {
+) -> Reply<LintResponse> {
     let (_, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &body.into(), &agents).await?;
     Ok(axum::Json(counted(&findings)))
@@ -372,36 +372,36 @@ pub async fn lint_given(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions", tag = "policy",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = VersionList))
+    responses((status = 200, body = PolicyVersionList))
 )]
 pub async fn versions(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-) -> Reply<VersionList> {
+) -> Reply<PolicyVersionList> {
     last_versions(&state, tenant).await
 }
 
-pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<VersionList> {
+pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<PolicyVersionList> {
     let records = records(state, tenant).await?;
-    let versions = records.into_iter().rev().map(Version::from).collect();
-    Ok(axum::Json(VersionList { versions }))
+    let versions = records.into_iter().rev().map(PolicyVersionSummary::from).collect();
+    Ok(axum::Json(PolicyVersionList { versions }))
 }
 
 /// One of the last versions, whole, and what it changed. To go back to it, put it again.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions/{version}", tag = "policy",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("version" = u64, Path, description = "From 1"), Since
+        ("tenant" = String, Path, description = "`ten_…`"), ("version" = u64, Path, description = "From 1"), PolicyDiffParams
     ),
-    responses((status = 200, body = VersionView))
+    responses((status = 200, body = PolicyVersionView))
 )]
 pub async fn version(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, version)): PathParams<(TenantId, u64)>,
-    QueryParams(Since { since }): QueryParams<Since>,
-) -> Reply<VersionView> {
+    QueryParams(PolicyDiffParams { since }): QueryParams<PolicyDiffParams>,
+) -> Reply<PolicyVersionView> {
     let unknown = |version| Problem::not_found("unknown_version", format!("version {version} is not kept"));
     let records = records(&state, tenant).await?;
     let record = records.into_iter().find(|record| record.version == version);
@@ -418,7 +418,7 @@ pub async fn version(
         None if version == 1 => Some(Policy::default()),
         None => policy(&state, tenant, Some(version - 1)).await?.1,
     };
-    Ok(axum::Json(VersionView {
+    Ok(axum::Json(PolicyVersionView {
         header,
         changes: before.map(|before| difference(&before, &found)).unwrap_or_default(),
         policy: (&found).into(),

@@ -28,14 +28,14 @@ use super::unroutable;
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct PartSaving {
+pub struct PolicyEditParams {
     /// Saved although the linter finds errors, or somebody would wait for ever.
     pub force: bool,
 }
 
 /// A part of the policy that was saved.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct PartSaved {
+pub struct PolicyEditResponse {
     /// The acknowledgement.
     #[serde(flatten)]
     pub receipt: ReceiptBody,
@@ -44,7 +44,7 @@ pub struct PartSaved {
 }
 
 /// What is saved.
-pub(super) enum Part {
+pub(super) enum PolicyEdit {
     Skill(SkillName, String),
     Queue(QueueId, Box<QueueSettings>),
     Rules(Vec<Rule>, Option<Classification>),
@@ -52,7 +52,7 @@ pub(super) enum Part {
     Routing(RoutingSettings),
 }
 
-impl Part {
+impl PolicyEdit {
     fn is(&self, thing: &Thing) -> bool {
         match (self, thing) {
             (Self::Skill(skill, _), Thing::Skill(other)) => skill == other,
@@ -161,9 +161,9 @@ pub(super) async fn save(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
-    saving: PartSaving,
-    part: Part,
-) -> Reply<PartSaved> {
+    saving: PolicyEditParams,
+    part: PolicyEdit,
+) -> Reply<PolicyEditResponse> {
     let (before, agents) = routing_config(state, identity.tenant).await?;
     let now_ms = now_ms();
     let mut after = before.clone();
@@ -181,7 +181,7 @@ pub(super) async fn save(
     let command = part.command(&before, now_ms);
     let command = command.map_err(|error| refused(error.to_string()))?;
     let axum::Json(receipt) = state.submit(identity, key, command).await?;
-    Ok(axum::Json(PartSaved {
+    Ok(axum::Json(PolicyEditResponse {
         receipt,
         findings: shown(&findings),
     }))

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -95,20 +95,20 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings", request_body = QueueSettings,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`"), PartSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`"), PolicyEditParams
     ),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
-    QueryParams(saving): QueryParams<PartSaving>,
+    QueryParams(saving): QueryParams<PolicyEditParams>,
     key: RequestKey,
     JsonBody(settings): JsonBody<QueueSettings>,
-) -> Reply<PartSaved> {
+) -> Reply<PolicyEditResponse> {
     crate::admin::named(&settings.name)?;
-    let part = Part::Queue(queue, Box::new(settings));
+    let part = PolicyEdit::Queue(queue, Box::new(settings));
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }
 

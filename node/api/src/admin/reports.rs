@@ -13,11 +13,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::model::report::{LiveBody, Report};
-use crate::reports::feedback::{self, FeedbackBody, FeedbackWanted};
-use crate::reports::intraday::{self, DayBody, DayWanted};
-use crate::reports::replay::{self, ReplayBody, ReplayWanted};
-use crate::reports::wallboard::{self, BoardBody};
-use crate::reports::{Wanted, answer, now};
+use crate::reports::feedback::{self, FeedbackReport, FeedbackReportParams};
+use crate::reports::intraday::{self, IntradayParams, IntradayReport};
+use crate::reports::replay::{self, ReplayRequest, ReplayResponse};
+use crate::reports::wallboard::{self, Wallboard};
+use crate::reports::{ReportParams, answer, now};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -33,7 +33,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// KPIs of a tenant's period, as `/v1/reports` gives them to its supervisors.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), Wanted),
+    params(("tenant" = String, Path, description = "`ten_…`"), ReportParams),
     responses((status = 200, description = "JSON, or CSV with the same names as headings",
         content((Report = "application/json"), (String = "text/csv"))))
 )]
@@ -42,7 +42,7 @@ pub async fn tenant_report(
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     headers: HeaderMap,
-    QueryParams(wanted): QueryParams<Wanted>,
+    QueryParams(wanted): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
     answer(&state, tenant, &wanted, &headers).await
 }
@@ -65,7 +65,7 @@ pub async fn tenant_live(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/wallboard", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = BoardBody))
+    responses((status = 200, body = Wallboard))
 )]
 pub async fn tenant_board(
     State(state): State<AppState>,
@@ -78,44 +78,44 @@ pub async fn tenant_board(
 /// What `/v1/reports/day` gives a tenant's supervisors.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/day", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), DayWanted),
-    responses((status = 200, body = DayBody))
+    params(("tenant" = String, Path, description = "`ten_…`"), IntradayParams),
+    responses((status = 200, body = IntradayReport))
 )]
 pub async fn tenant_day(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<DayWanted>,
-) -> Reply<DayBody> {
+    QueryParams(wanted): QueryParams<IntradayParams>,
+) -> Reply<IntradayReport> {
     intraday::answer(&state, tenant, wanted).await
 }
 
 /// What `/v1/reports/feedback` gives a tenant's supervisors.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), FeedbackWanted),
-    responses((status = 200, body = FeedbackBody))
+    params(("tenant" = String, Path, description = "`ten_…`"), FeedbackReportParams),
+    responses((status = 200, body = FeedbackReport))
 )]
 pub async fn tenant_feedback(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<FeedbackWanted>,
-) -> Reply<FeedbackBody> {
+    QueryParams(wanted): QueryParams<FeedbackReportParams>,
+) -> Reply<FeedbackReport> {
     feedback::answer(&state, tenant, wanted).await
 }
 
 /// What `/v1/reports/replay` gives a tenant's supervisors.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/reports/replay", tag = "reports", request_body = ReplayWanted,
+    post, path = "/v1/admin/tenants/{tenant}/reports/replay", tag = "reports", request_body = ReplayRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = ReplayBody))
+    responses((status = 200, body = ReplayResponse))
 )]
 pub async fn tenant_replay(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(wanted): JsonBody<ReplayWanted, POLICY_MAX_BYTES>,
-) -> Reply<ReplayBody> {
+    JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
+) -> Reply<ReplayResponse> {
     replay::answer(&state, tenant, wanted).await
 }

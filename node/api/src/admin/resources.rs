@@ -91,7 +91,7 @@ pub struct ResourcesAsked {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct VersionsAsked {
+pub struct VersionListParams {
     /// `next_cursor` of the page before.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub cursor: Option<u64>,
@@ -104,7 +104,7 @@ pub struct VersionsAsked {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct VersionAsked {
+pub struct VersionParams {
     /// As it was then; as it is, unless given.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub version: Option<u64>,
@@ -114,7 +114,7 @@ pub struct VersionAsked {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Noted {
+pub struct ChangeNoteParams {
     /// What the change is for, at most 512 bytes.
     pub note: String,
 }
@@ -228,7 +228,7 @@ pub async fn list(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), VersionAsked
+        ("name" = String, Path, description = "Its name"), VersionParams
     ),
     responses((status = 200, body = AnyResourceVersion))
 )]
@@ -236,7 +236,7 @@ pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
-    QueryParams(VersionAsked { version }): QueryParams<VersionAsked>,
+    QueryParams(VersionParams { version }): QueryParams<VersionParams>,
 ) -> Result<([(HeaderName, String); 1], axum::Json<AnyResourceVersion>), Problem> {
     known(&kind)?;
     let resource = ResourceId { kind, name };
@@ -255,7 +255,7 @@ pub async fn get(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}/versions", tag = "resources",
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), VersionsAsked
+        ("name" = String, Path, description = "Its name"), VersionListParams
     ),
     responses((status = 200, body = AnyResourceHistory))
 )]
@@ -263,7 +263,7 @@ pub async fn versions(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
-    QueryParams(wanted): QueryParams<VersionsAsked>,
+    QueryParams(wanted): QueryParams<VersionListParams>,
 ) -> Reply<AnyResourceHistory> {
     known(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
@@ -317,7 +317,7 @@ async fn save(
     put, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources", request_body = AnyResource,
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), Noted
+        ("name" = String, Path, description = "Its name"), ChangeNoteParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -325,7 +325,7 @@ pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
-    QueryParams(Noted { note }): QueryParams<Noted>,
+    QueryParams(ChangeNoteParams { note }): QueryParams<ChangeNoteParams>,
     headers: HeaderMap,
     key: RequestKey,
     RawJsonBody(tree): RawJsonBody,
@@ -345,7 +345,7 @@ pub async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), Noted
+        ("name" = String, Path, description = "Its name"), ChangeNoteParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -353,7 +353,7 @@ pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
-    QueryParams(Noted { note }): QueryParams<Noted>,
+    QueryParams(ChangeNoteParams { note }): QueryParams<ChangeNoteParams>,
     headers: HeaderMap,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {

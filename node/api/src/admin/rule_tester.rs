@@ -29,7 +29,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// A conversation that is only thought of.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct TrialWanted {
+pub struct RuleTestRequest {
     /// By which channel it comes.
     pub channel: Channel,
     /// The customer's id.
@@ -51,7 +51,7 @@ pub struct TrialWanted {
 
 /// What would happen to it.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Trial {
+pub struct RuleTestResponse {
     /// The first rule that matches; `null`: none, and the fallback decides.
     pub rule: Option<String>,
     /// What it gives; of a split, one part by chance.
@@ -68,16 +68,16 @@ pub struct Trial {
 
 /// Says which rule would match a conversation, where it would wait, and who could take it. Changes nothing. Refused as its beginning would be (`no_queue`).
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = TrialWanted,
+    post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = RuleTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = Trial))
+    responses((status = 200, body = RuleTestResponse))
 )]
 pub async fn try_out(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(wanted): JsonBody<TrialWanted, POLICY_MAX_BYTES>,
-) -> Reply<Trial> {
+    JsonBody(wanted): JsonBody<RuleTestRequest, POLICY_MAX_BYTES>,
+) -> Reply<RuleTestResponse> {
     let (in_force, agents) = routing_config(&state, tenant).await?;
     let given: Option<Policy> = wanted.policy.map(Into::into);
     let policy = given.as_ref().unwrap_or(&in_force);
@@ -118,7 +118,7 @@ pub async fn try_out(
             && asks.selectors.iter().all(|one| one.holds(&agent.attributes))
     };
     let agents = agents.into_iter().filter(|(_, agent)| could(agent));
-    Ok(axum::Json(Trial {
+    Ok(axum::Json(RuleTestResponse {
         rule: asks.rule.clone(),
         classification: asks.into(),
         agents: agents.map(|(_, agent)| agent.name).collect(),

@@ -13,7 +13,7 @@ use runtime::problem::{FieldProblem, Problem};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -43,7 +43,7 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings", request_body = RulesBody,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -51,7 +51,7 @@ pub async fn put(
     PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
     JsonBody(RulesBody { rules, fallback }): JsonBody<RulesBody>,
-) -> Reply<PartSaved> {
+) -> Reply<PolicyEditResponse> {
     let rules: Vec<Rule> = rules.into_iter().map(Into::into).collect();
     let fallback = fallback.map(Into::into);
     let wrong = check_all(&rules, fallback.as_ref());
@@ -60,8 +60,8 @@ pub async fn put(
         problem.errors = wrong.iter().map(|(at, error)| field(*at, error)).collect();
         return Err(problem);
     }
-    let part = Part::Rules(rules, fallback);
-    policy_edit::save(&state, &admin.within(tenant), key, PartSaving::default(), part).await
+    let part = PolicyEdit::Rules(rules, fallback);
+    policy_edit::save(&state, &admin.within(tenant), key, PolicyEditParams::default(), part).await
 }
 
 fn field(rule: Option<usize>, error: &RuleError) -> FieldProblem {

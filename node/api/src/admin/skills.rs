@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -83,7 +83,7 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings", request_body = SkillBody,
     params(("tenant" = String, Path, description = "`ten_…`"), ("skill" = String, Path, description = "Its name")),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -91,9 +91,9 @@ pub async fn put(
     PathParams((tenant, skill)): PathParams<(TenantId, SkillName)>,
     key: RequestKey,
     JsonBody(SkillBody { description }): JsonBody<SkillBody>,
-) -> Reply<PartSaved> {
-    let part = Part::Skill(skill, description);
-    policy_edit::save(&state, &admin.within(tenant), key, PartSaving::default(), part).await
+) -> Reply<PolicyEditResponse> {
+    let part = PolicyEdit::Skill(skill, description);
+    policy_edit::save(&state, &admin.within(tenant), key, PolicyEditParams::default(), part).await
 }
 
 /// Forgets a skill that nobody has or asks for.

@@ -81,34 +81,34 @@ pub async fn get(
 
 /// What is kept of a tenant on each node, beside logs and snapshots.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct DiskUse {
+pub struct DiskUsage {
     /// What was said and done in conversations.
-    pub entries: Kept,
+    pub entries: StorageUsage,
     /// Closed conversations.
-    pub conversations: Kept,
+    pub conversations: StorageUsage,
     /// When agents were there.
-    pub presences: Kept,
+    pub presences: StorageUsage,
     /// Figures of reports.
-    pub reports: Kept,
+    pub reports: StorageUsage,
     /// All that resources have said.
-    pub resources: Kept,
+    pub resources: StorageUsage,
     /// The feed.
-    pub feed: Kept,
+    pub feed: StorageUsage,
     /// What is known of customers, and what they began.
-    pub customers: Kept,
+    pub customers: StorageUsage,
     /// Whose which address is.
-    pub addresses: Kept,
+    pub addresses: StorageUsage,
     /// Files, in parts.
-    pub files: Kept,
+    pub files: StorageUsage,
     /// The audit log.
-    pub audit: Kept,
+    pub audit: StorageUsage,
     /// Ratings, answers to surveys, orders.
-    pub feedback: Kept,
+    pub feedback: StorageUsage,
 }
 
 /// Rows of one kind.
 #[derive(Debug, Default, Serialize, ToSchema)]
-pub struct Kept {
+pub struct StorageUsage {
     /// How many.
     pub rows: u64,
     /// With their keys. What they take on the disk is about as much.
@@ -119,13 +119,13 @@ pub struct Kept {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/disk", tag = "tenants",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = DiskUse))
+    responses((status = 200, body = DiskUsage))
 )]
 pub async fn disk(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-) -> Reply<DiskUse> {
+) -> Reply<DiskUsage> {
     let place = state
         .backend
         .metadata()
@@ -143,9 +143,9 @@ pub async fn disk(
         let counted = tokio::task::spawn_blocking(move || backend.count_rows(shard, table, &tenant.0.to_be_bytes()));
         let counted = counted.await.map_err(std::io::Error::other).and_then(|counted| counted);
         let (rows, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
-        Ok::<_, Problem>(Kept { rows, bytes })
+        Ok::<_, Problem>(StorageUsage { rows, bytes })
     };
-    Ok(axum::Json(DiskUse {
+    Ok(axum::Json(DiskUsage {
         entries: kept(tables::ENTRIES).await?,
         conversations: kept(tables::CLOSED).await?,
         presences: kept(tables::PRESENCES).await?,

@@ -30,7 +30,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Settings as they would be.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct WouldBe {
+pub struct UnroutableCheckRequest {
     /// The whole policy.
     pub policy: PolicyBody,
     /// Agents that change; the others stay.
@@ -40,7 +40,7 @@ pub struct WouldBe {
 
 /// Who would wait for ever.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct StrandedList {
+pub struct UnroutableList {
     /// In sentences: how many, in which queue, and what they lack.
     #[schema(example = json!(["2 conversations wait in queue `support`, and nobody would serve it any more"]))]
     pub unroutable: Vec<String>,
@@ -48,22 +48,22 @@ pub struct StrandedList {
 
 /// Who waits now and could be served by nobody under these settings. Changes nothing.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/policy/unroutable", tag = "policy", request_body = WouldBe,
+    post, path = "/v1/admin/tenants/{tenant}/policy/unroutable", tag = "policy", request_body = UnroutableCheckRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = StrandedList))
+    responses((status = 200, body = UnroutableList))
 )]
 pub async fn look(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(WouldBe { policy, agents }): JsonBody<WouldBe, TENANT_MAX_BYTES>,
-) -> Reply<StrandedList> {
+    JsonBody(UnroutableCheckRequest { policy, agents }): JsonBody<UnroutableCheckRequest, TENANT_MAX_BYTES>,
+) -> Reply<UnroutableList> {
     let (before, there) = routing_config(&state, tenant).await?;
     let policy: Policy = policy.into();
     let mut after = there.clone();
     after.extend(agents.into_iter().map(|(id, agent)| (id, agent.into())));
     let stranded = of(&state, tenant, (&before, &there), (&policy, &after)).await?;
-    Ok(axum::Json(StrandedList { unroutable: stranded }))
+    Ok(axum::Json(UnroutableList { unroutable: stranded }))
 }
 
 async fn of(

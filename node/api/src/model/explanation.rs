@@ -14,7 +14,7 @@ pub struct Decision {
     /// Agents that were considered.
     pub considered: u32,
     /// What removed how many of them.
-    pub removed: Vec<Removed>,
+    pub removed: Vec<FilteredAgents>,
     /// The best few, best first.
     pub best: Vec<Candidate>,
     /// What decided among the best.
@@ -29,7 +29,7 @@ pub struct Decision {
 
 /// A predicate and how many agents it removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Removed {
+pub struct FilteredAgents {
     /// `presence`, `skill:billing`, `capacity`, `excluded`, `preference` …
     pub predicate: String,
     /// How many.
@@ -45,8 +45,8 @@ pub struct Candidate {
     pub score: i64,
 }
 
-fn removed_out(removed: &[(String, u32)]) -> Vec<Removed> {
-    let one = |(predicate, agents): &(String, u32)| Removed {
+fn removed_out(removed: &[(String, u32)]) -> Vec<FilteredAgents> {
+    let one = |(predicate, agents): &(String, u32)| FilteredAgents {
         predicate: predicate.clone(),
         agents: *agents,
     };
@@ -74,7 +74,7 @@ impl From<&Explanation> for Decision {
 
 /// Why it was decided so, or why it still waits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct WhyBody {
+pub struct ExplanationResponse {
     /// In a sentence.
     pub summary: String,
     /// The whole of it, a sentence a fact.
@@ -84,10 +84,10 @@ pub struct WhyBody {
     /// For a waiting one: its place in the order of its queue, from 1.
     pub position: Option<u64>,
     /// For a waiting one: what removes how many agents; asked about one agent: what stands against them.
-    pub removed: Vec<Removed>,
+    pub removed: Vec<FilteredAgents>,
 }
 
-impl From<RoutingExplanation> for WhyBody {
+impl From<RoutingExplanation> for ExplanationResponse {
     fn from(why: RoutingExplanation) -> Self {
         Self {
             decided: why.decided.as_deref().map(Decision::from),

@@ -7,7 +7,7 @@ use policy::schema_reader::{complete, tag_of};
 use serde_json::{Map, Value, json};
 
 /// Parameters that are ids, wherever they are.
-const IDS: [(&str, &str); 6] = [
+const ID_PARAMETERS: [(&str, &str); 6] = [
     ("tenant", "TenantId"),
     ("conversation", "ConversationId"),
     ("agent", "AgentId"),
@@ -73,7 +73,7 @@ fn parameters(document: &mut Value) {
     for parameter in parameters {
         let name = parameter["name"].as_str().unwrap_or_default();
         let of_path = parameter["in"] == "path";
-        let id = IDS
+        let id = ID_PARAMETERS
             .iter()
             .find(|(known, _)| of_path && *known == name)
             .map(|(_, id)| reference(id));

@@ -14,7 +14,7 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::history::Past;
+use super::history::HistoryRange;
 use crate::model::report::share;
 
 const DAY_MS: u64 = 86_400_000;
@@ -23,7 +23,7 @@ const DAY_MS: u64 = 86_400_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs)]
-pub enum FeedbackBy {
+pub enum FeedbackGrouping {
     #[default]
     Queue,
     Channel,
@@ -35,7 +35,7 @@ pub enum FeedbackBy {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct FeedbackWanted {
+pub struct FeedbackReportParams {
     /// Of conversations that began from this moment on, Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -45,7 +45,7 @@ pub struct FeedbackWanted {
     /// Lines by the last queue (unless given), the channel, the last agent, or each topic: tags, and the attribute `topic`.
     #[param(inline)]
     #[param(inline)]
-    pub by: Option<FeedbackBy>,
+    pub by: Option<FeedbackGrouping>,
     /// `trend` and `comments` are of this line alone.
     pub line: Option<String>,
     /// Length of a step of `trend`; a day unless given.
@@ -55,7 +55,7 @@ pub struct FeedbackWanted {
 
 /// What came of some conversations.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
-pub struct FeedbackFigures {
+pub struct FeedbackMetrics {
     /// Ratings from 1 to 5, in chats and in surveys.
     pub ratings: u64,
     /// Of them, 4 and 5.
@@ -85,7 +85,7 @@ pub struct FeedbackFigures {
 
 /// What a customer wrote.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct FeedbackWords {
+pub struct FeedbackComment {
     /// About which.
     pub conversation: ConversationId,
     /// When that began.
@@ -104,20 +104,20 @@ pub struct FeedbackWords {
 
 /// The voice of the customer in a period.
 #[derive(Debug, Default, Serialize, ToSchema)]
-pub struct FeedbackBody {
+pub struct FeedbackReport {
     /// All together.
-    pub all: FeedbackFigures,
+    pub all: FeedbackMetrics,
     /// By the id of a queue or agent, a channel or a topic; the empty text: without one.
-    pub lines: BTreeMap<String, FeedbackFigures>,
+    pub lines: BTreeMap<String, FeedbackMetrics>,
     /// By the first moment of each step that has anything.
-    #[schema(value_type = BTreeMap<String, FeedbackFigures>)]
-    pub trend: BTreeMap<Millis, FeedbackFigures>,
+    #[schema(value_type = BTreeMap<String, FeedbackMetrics>)]
+    pub trend: BTreeMap<Millis, FeedbackMetrics>,
     /// Of the newest 200 who wrote something, the newest first.
-    #[schema(value_type = Vec<FeedbackWords>)]
-    pub comments: VecDeque<FeedbackWords>,
+    #[schema(value_type = Vec<FeedbackComment>)]
+    pub comments: VecDeque<FeedbackComment>,
 }
 
-impl FeedbackFigures {
+impl FeedbackMetrics {
     /// Rows of one conversation come one after another.
     fn add(&mut self, heard: &FeedbackRow) {
         match &heard.feedback.verdict {
@@ -155,14 +155,14 @@ fn or_empty(key: Option<impl ToString>) -> String {
     key.map(|key| key.to_string()).unwrap_or_default()
 }
 
-impl FeedbackBody {
-    fn add(&mut self, heard: FeedbackRow, wanted: &FeedbackWanted) {
+impl FeedbackReport {
+    fn add(&mut self, heard: FeedbackRow, wanted: &FeedbackReportParams) {
         let lines = match wanted.by.unwrap_or_default() {
-            FeedbackBy::Queue => vec![or_empty(heard.queue)],
-            FeedbackBy::Channel => vec![heard.channel.0.clone()],
-            FeedbackBy::Agent => vec![or_empty(heard.feedback.agent)],
-            FeedbackBy::Topic if heard.topics.is_empty() => vec![String::new()],
-            FeedbackBy::Topic => heard.topics.clone(),
+            FeedbackGrouping::Queue => vec![or_empty(heard.queue)],
+            FeedbackGrouping::Channel => vec![heard.channel.0.clone()],
+            FeedbackGrouping::Agent => vec![or_empty(heard.feedback.agent)],
+            FeedbackGrouping::Topic if heard.topics.is_empty() => vec![String::new()],
+            FeedbackGrouping::Topic => heard.topics.clone(),
         };
         let is_looked_at = wanted.line.as_ref().is_none_or(|line| lines.contains(line));
         self.all.add(&heard);
@@ -180,7 +180,7 @@ impl FeedbackBody {
         if let FeedbackKind::Survey { rating, nps, words, .. } = heard.feedback.verdict
             && !words.is_empty()
         {
-            self.comments.push_front(FeedbackWords {
+            self.comments.push_front(FeedbackComment {
                 conversation: heard.feedback.conversation,
                 started_at_ms: heard.started_at_ms,
                 queue: heard.queue,
@@ -194,9 +194,9 @@ impl FeedbackBody {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackWanted) -> Reply<FeedbackBody> {
-    let past = Past::new(state, tenant, (wanted.from_ms, wanted.until_ms), FEEDBACK_HOURS_MAX)?;
-    let (mut body, mut read) = (FeedbackBody::default(), 0);
+pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackReportParams) -> Reply<FeedbackReport> {
+    let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), FEEDBACK_HOURS_MAX)?;
+    let (mut body, mut read) = (FeedbackReport::default(), 0);
     let take = |heard: FeedbackRow| {
         read += 1;
         if past.has(heard.started_at_ms) {
@@ -215,7 +215,7 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackW
         let of_all = answered(&past, None).await?.into_values().sum();
         body.all.conversion = part(body.all.converted, body.all.converted.max(of_all));
         let by = wanted.by.unwrap_or_default();
-        if by != FeedbackBy::Topic {
+        if by != FeedbackGrouping::Topic {
             let served = answered(&past, Some(by)).await?;
             served
                 .keys()
@@ -231,15 +231,15 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackW
 }
 
 /// How many were answered, by the lines that have any.
-async fn answered(past: &Past<'_>, by: Option<FeedbackBy>) -> Result<BTreeMap<String, u64>, Problem> {
+async fn answered(past: &HistoryRange<'_>, by: Option<FeedbackGrouping>) -> Result<BTreeMap<String, u64>, Problem> {
     let question = ReportQuery {
         from_ms: past.from_ms,
         until_ms: past.until_ms,
         by: Grouping {
             quarter: false,
-            queue: by == Some(FeedbackBy::Queue),
-            agent: by == Some(FeedbackBy::Agent),
-            channel: by == Some(FeedbackBy::Channel),
+            queue: by == Some(FeedbackGrouping::Queue),
+            agent: by == Some(FeedbackGrouping::Agent),
+            channel: by == Some(FeedbackGrouping::Channel),
         },
         ..ReportQuery::default()
     };
@@ -253,7 +253,7 @@ async fn answered(past: &Past<'_>, by: Option<FeedbackBy>) -> Result<BTreeMap<St
         ];
         // An order counts for who had it last, who need not be who answered.
         match by {
-            Some(FeedbackBy::Queue | FeedbackBy::Agent) => (key.concat(), line.figures.work.assignments),
+            Some(FeedbackGrouping::Queue | FeedbackGrouping::Agent) => (key.concat(), line.figures.work.assignments),
             _ => (key.concat(), line.figures.visits.answered),
         }
     });

@@ -13,14 +13,14 @@ use runtime::limits::{GATEWAY_CLOCK_SKEW_MS, PRESENCES_BEFORE_MS, REPORT_ROWS_RE
 use runtime::problem::Problem;
 
 /// A period of a tenant.
-pub(super) struct Past<'a> {
+pub(super) struct HistoryRange<'a> {
     pub state: &'a AppState,
     pub tenant: TenantId,
     pub from_ms: Millis,
     pub until_ms: Millis,
 }
 
-impl<'a> Past<'a> {
+impl<'a> HistoryRange<'a> {
     /// Refused when it is empty, or longer than `hours_max`.
     pub(super) fn new(
         state: &'a AppState,

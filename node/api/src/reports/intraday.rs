@@ -15,7 +15,7 @@ use runtime::limits::{DAY_HOURS_MAX, DAY_LONGEST, REPORT_ROWS_READ_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::history::Past;
+use super::history::HistoryRange;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -23,7 +23,7 @@ const MINUTE_MS: u64 = 60_000;
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct DayWanted {
+pub struct IntradayParams {
     /// Its first moment, Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -34,21 +34,21 @@ pub struct DayWanted {
 
 /// The conversations that began on a day. Each list of numbers has one for each minute so far: the most that there were at once in it.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct DayBody {
+pub struct IntradayReport {
     /// All queues together.
-    pub all: DayCounts,
+    pub all: IntradayCounts,
     /// By the queue that a conversation first waited in (`que_…`).
-    #[schema(value_type = BTreeMap<String, DayCounts>)]
-    pub queues: BTreeMap<QueueId, DayCounts>,
+    #[schema(value_type = BTreeMap<String, IntradayCounts>)]
+    pub queues: BTreeMap<QueueId, IntradayCounts>,
     /// Agents who took conversations.
     pub available: Vec<u32>,
     /// The fifty longest waits, the longest first.
-    pub longest: Vec<DayWait>,
+    pub longest: Vec<IntradayWait>,
 }
 
 /// Conversations, minute by minute.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct DayCounts {
+pub struct IntradayCounts {
     /// From their beginning until they first met an agent, or ended.
     pub waiting: Vec<u32>,
     /// From then until their end.
@@ -57,7 +57,7 @@ pub struct DayCounts {
 
 /// How a conversation began.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct DayWait {
+pub struct IntradayWait {
     /// Which.
     pub conversation: ConversationId,
     /// Whose.
@@ -72,7 +72,7 @@ pub struct DayWait {
     pub ended_at_ms: Option<u64>,
 }
 
-impl DayWait {
+impl IntradayWait {
     fn of(view: ConversationView) -> Option<Self> {
         let is_put_off = view.phase == Phase::Scheduled && view.answered_at_ms.is_none();
         Some(Self {
@@ -90,28 +90,35 @@ impl DayWait {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: DayWanted) -> Reply<DayBody> {
-    let past = Past::new(state, tenant, (wanted.from_ms, wanted.until_ms), DAY_HOURS_MAX)?;
+pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: IntradayParams) -> Reply<IntradayReport> {
+    let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), DAY_HOURS_MAX)?;
     let open = |after: Option<ConversationId>| query::Conversations {
         filter: ConversationFilter::All,
         after: after.or(Some(past.ids().0)),
         limit: PAGE_MAX,
     };
-    let open = past.conversations(open, REPORT_ROWS_READ_MAX, DayWait::of).await?;
+    let open = past.conversations(open, REPORT_ROWS_READ_MAX, IntradayWait::of).await?;
     let closed = |after| past.closed(after);
-    let mut all = past.conversations(closed, REPORT_ROWS_READ_MAX, DayWait::of).await?;
+    let mut all = past
+        .conversations(closed, REPORT_ROWS_READ_MAX, IntradayWait::of)
+        .await?;
     all.extend(open);
     let now_ms = now_ms();
-    let minutes = Minutes(past.from_ms, past.until_ms.min(now_ms));
+    let minutes = MinuteRange(past.from_ms, past.until_ms.min(now_ms));
     let presences = past.presences().await?;
     Ok(axum::Json(minutes.day(all.into_values().collect(), &presences, now_ms)))
 }
 
 /// From, until.
-struct Minutes(Millis, Millis);
+struct MinuteRange(Millis, Millis);
 
-impl Minutes {
-    fn day(&self, mut all: Vec<DayWait>, presences: &[(AgentId, Millis, Presence)], now_ms: Millis) -> DayBody {
+impl MinuteRange {
+    fn day(
+        &self,
+        mut all: Vec<IntradayWait>,
+        presences: &[(AgentId, Millis, Presence)],
+        now_ms: Millis,
+    ) -> IntradayReport {
         all.sort_by_key(|one| one.queue);
         let queues = all.chunk_by(|a, b| a.queue == b.queue);
         let queues = queues.map(|some| (some[0].queue, self.counts(some))).collect();
@@ -129,7 +136,7 @@ impl Minutes {
             )
         });
         all.truncate(DAY_LONGEST);
-        DayBody {
+        IntradayReport {
             all: counts,
             queues,
             available,
@@ -137,7 +144,7 @@ impl Minutes {
         }
     }
 
-    fn counts(&self, some: &[DayWait]) -> DayCounts {
+    fn counts(&self, some: &[IntradayWait]) -> IntradayCounts {
         let span = |from_ms, until_ms: Option<Millis>| [(from_ms, 1), (until_ms.unwrap_or(Millis::MAX), -1)];
         let waits = some
             .iter()
@@ -145,7 +152,7 @@ impl Minutes {
         let services = some
             .iter()
             .filter_map(|one| Some(span(one.answered_at_ms?, one.ended_at_ms)));
-        DayCounts {
+        IntradayCounts {
             waiting: self.most(waits.collect()),
             serving: self.most(services.flatten().collect()),
         }
@@ -174,7 +181,7 @@ mod tests {
     #[test]
     fn a_minute_has_the_most_that_there_were_at_once() {
         let ms = |seconds: u64| 600_000 + seconds * 1_000;
-        let wait = |id, queue, began, answered: Option<u64>, ended: Option<u64>| DayWait {
+        let wait = |id, queue, began, answered: Option<u64>, ended: Option<u64>| IntradayWait {
             conversation: ConversationId(id),
             customer: String::new(),
             queue: QueueId(queue),
@@ -193,7 +200,7 @@ mod tests {
             (AgentId(1), ms(3), Presence::Available),
             (AgentId(1), ms(61), Presence::Draining),
         ];
-        let day = Minutes(ms(0), ms(170)).day(all, &presences, ms(170));
+        let day = MinuteRange(ms(0), ms(170)).day(all, &presences, ms(170));
         assert_eq!((day.all.waiting, day.all.serving), (vec![1, 2, 1], vec![1, 1, 0]));
         assert_eq!(day.queues[&QueueId(2)].waiting, [1, 1, 0]);
         assert_eq!(day.available, [1, 1, 0]);

@@ -21,18 +21,18 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
-use super::history::Past;
+use super::history::HistoryRange;
 use crate::admin::policy::policy;
 
 /// How long agents take to answer an offer, as `kaiwa replay run` has it.
-const ACCEPT_MS: u64 = 2_000;
+const ACCEPT_DELAY_MS: u64 = 2_000;
 
-static ONE_AT_A_TIME: Semaphore = Semaphore::const_new(1);
+static REPLAY_PERMIT: Semaphore = Semaphore::const_new(1);
 
 /// What is compared.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ReplayWanted {
+pub struct ReplayRequest {
     /// Conversations that began from this moment on, and have ended; 20,000 at most.
     #[schema(minimum = 0, maximum = 281_474_976_710_655_u64)]
     pub from_ms: u64,
@@ -56,7 +56,7 @@ pub struct ReplayPolicy {
 
 /// How a period went, and would have gone.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ReplayBody {
+pub struct ReplayResponse {
     /// As it was.
     pub recorded: ReplayRun,
     /// One for each policy, in their order.
@@ -67,9 +67,9 @@ pub struct ReplayBody {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ReplayRun {
     /// All queues together.
-    pub all: ReplayFigures,
+    pub all: ReplayMetrics,
     /// By the name of the queue.
-    pub queues: BTreeMap<String, ReplayFigures>,
+    pub queues: BTreeMap<String, ReplayMetrics>,
     /// Share of their time with work, of agents who were available.
     pub occupancy: Option<f64>,
     /// Waits of the answered: 21 of them, from the shortest to the longest by twentieths.
@@ -83,7 +83,7 @@ pub struct ReplayRun {
 /// As in `ReportRow`; but who has met an agent counts as answered, and percentiles are exact.
 #[derive(Debug, Serialize, ToSchema)]
 #[allow(missing_docs)]
-pub struct ReplayFigures {
+pub struct ReplayMetrics {
     pub offered: u64,
     pub answered: u64,
     pub abandoned: u64,
@@ -93,7 +93,7 @@ pub struct ReplayFigures {
     pub wait_max_ms: u64,
 }
 
-impl From<Numbers> for ReplayFigures {
+impl From<Numbers> for ReplayMetrics {
     fn from(numbers: Numbers) -> Self {
         Self {
             offered: numbers.offered,
@@ -126,8 +126,8 @@ impl ReplayRun {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: ReplayWanted) -> Reply<ReplayBody> {
-    let past = Past::new(state, tenant, (wanted.from_ms, wanted.until_ms), REPLAY_HOURS_MAX)?;
+pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: ReplayRequest) -> Reply<ReplayResponse> {
+    let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), REPLAY_HOURS_MAX)?;
     let mut policies = Vec::new();
     for (at, one) in wanted.policies.into_iter().enumerate() {
         let found = match one.policy {
@@ -141,7 +141,7 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: ReplayWan
         }
         policies.push(found);
     }
-    let Ok(Ok(turn)) = tokio::time::timeout(REPLAY_DEADLINE, ONE_AT_A_TIME.acquire()).await else {
+    let Ok(Ok(turn)) = tokio::time::timeout(REPLAY_DEADLINE, REPLAY_PERMIT.acquire()).await else {
         let why = "this node replays for others: ask again later, or ask another";
         return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", why));
     };
@@ -153,7 +153,7 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: ReplayWan
     compared.await.map_err(|_| Problem::internal())?.map(axum::Json)
 }
 
-async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
+async fn trace(past: &HistoryRange<'_>) -> Result<Trace, Problem> {
     let query::TenantSettings { policy, agents } = past.state.query(past.tenant, query::Settings).await?;
     let mut conversations = Vec::new();
     for (id, view) in past
@@ -177,15 +177,15 @@ async fn trace(past: &Past<'_>) -> Result<Trace, Problem> {
     })
 }
 
-fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayBody, Problem> {
+fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayResponse, Problem> {
     let failed = |error: ReplayError| Problem::unprocessable("replay_failed", error.to_string());
     let (people, until) = (People::of(&trace.conversations), Instant::now() + REPLAY_DEADLINE);
     let run = |(number, policy): (u32, Policy)| {
         let (plan, lost) = plan_from_file(trace, &format!("policy {number}"), policy, Vec::new()).map_err(failed)?;
-        let figures = simulate_until(trace, &people, &plan, ACCEPT_MS, Some(until));
+        let figures = simulate_until(trace, &people, &plan, ACCEPT_DELAY_MS, Some(until));
         figures.map(|figures| ReplayRun::of(figures, lost)).map_err(failed)
     };
-    Ok(ReplayBody {
+    Ok(ReplayResponse {
         recorded: ReplayRun::of(recorded(trace), Vec::new()),
         runs: (1..).zip(policies).map(run).collect::<Result<_, _>>()?,
     })

@@ -18,7 +18,7 @@ use crate::model::report::{PresenceCounts, share};
 
 /// A tenant at this moment, in short.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct BoardBody {
+pub struct Wallboard {
     /// When it was made; at most a second ago.
     pub at_ms: u64,
     /// `recent` is of the quarter hours from this one on: the current one and the last four.
@@ -26,9 +26,9 @@ pub struct BoardBody {
     /// All queues together.
     pub now: BoardCounts,
     /// All queues together.
-    pub recent: BoardFigures,
+    pub recent: WallboardMetrics,
     /// By id.
-    pub queues: Vec<BoardQueue>,
+    pub queues: Vec<WallboardQueue>,
     /// How many agents there are of each presence.
     pub presences: PresenceCounts,
     /// At most 5,000; those who are signed out are the first to be left out.
@@ -41,7 +41,7 @@ pub struct BoardBody {
 
 /// A queue on a wallboard.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct BoardQueue {
+pub struct WallboardQueue {
     /// Which.
     pub id: QueueId,
     /// What it is called.
@@ -55,13 +55,13 @@ pub struct BoardQueue {
     /// At this moment.
     pub now: BoardCounts,
     /// Since `from_ms`.
-    pub recent: BoardFigures,
+    pub recent: WallboardMetrics,
 }
 
 /// Some figures of `ReportRow`, which has their formulas.
 #[derive(Debug, Serialize, ToSchema)]
 #[allow(missing_docs)]
-pub struct BoardFigures {
+pub struct WallboardMetrics {
     pub offered: u64,
     pub answered: u64,
     pub abandoned: u64,
@@ -71,7 +71,7 @@ pub struct BoardFigures {
     pub occupancy: Option<f64>,
 }
 
-impl From<&Metrics> for BoardFigures {
+impl From<&Metrics> for WallboardMetrics {
     fn from(figures: &Metrics) -> Self {
         Self {
             offered: figures.offered(),
@@ -85,10 +85,10 @@ impl From<&Metrics> for BoardFigures {
     }
 }
 
-impl BoardBody {
+impl Wallboard {
     fn of(board: WallboardSnapshot, nodes: Vec<String>) -> Self {
         let queues = board.live.queues.into_iter().zip(board.queues);
-        let queues = queues.map(|(recent, queue)| BoardQueue {
+        let queues = queues.map(|(recent, queue)| WallboardQueue {
             id: recent.queue,
             name: recent.name,
             open: queue.open,
@@ -113,9 +113,9 @@ impl BoardBody {
 
 /// A cache of each tenant's wallboard, as JSON. Clones share their entries.
 #[derive(Clone)]
-pub struct Boards(TtlCache<TenantId, Bytes>);
+pub struct WallboardCache(TtlCache<TenantId, Bytes>);
 
-impl Default for Boards {
+impl Default for WallboardCache {
     fn default() -> Self {
         Self(TtlCache::new(WALLBOARD_CACHE_TTL))
     }
@@ -123,7 +123,7 @@ impl Default for Boards {
 
 pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Response, Problem> {
     let json = state
-        .extension::<Boards>()
+        .extension::<WallboardCache>()
         .0
         .get_or_load(tenant, load(state, tenant))
         .await?;
@@ -132,7 +132,7 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Respons
 
 async fn load(state: &AppState, tenant: TenantId) -> Result<Bytes, Problem> {
     let board = state.query(tenant, query::Wallboard { now_ms: now_ms() }).await?;
-    let body = BoardBody::of(*board, state.backend.metadata().nodes.values().cloned().collect());
+    let body = Wallboard::of(*board, state.backend.metadata().nodes.values().cloned().collect());
     let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
     Ok(json.into())
 }

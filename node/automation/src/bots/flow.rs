@@ -19,30 +19,30 @@ use sha2::{Digest, Sha256};
 use text::template;
 use tokio::time::{Instant, timeout_at};
 
-use super::turn::Talk;
+use super::turn::BotTurn;
 use crate::knowledge_base::{self, UNANSWERED};
 
 /// Between two answers of the customer; more is a loop.
 const STEPS_MAX: usize = 200;
-const LOOK_UPS_MAX: usize = 8;
+const LOOKUPS_MAX: usize = 8;
 /// After so many answers that do not fit, a person reads them.
-const TRIES_MAX: u8 = 3;
+const ATTEMPTS_MAX: u8 = 3;
 /// Of a question, so much is kept for the authors of articles.
 const QUESTION_MAX_BYTES: usize = 240;
 
 /// Why a run does not go on.
-enum Stop {
+enum FlowStop {
     Cluster(Problem),
     Flow(String),
 }
 
-impl From<String> for Stop {
+impl From<String> for FlowStop {
     fn from(why: String) -> Self {
         Self::Flow(why)
     }
 }
 
-struct Run<'a> {
+struct FlowRun<'a> {
     state: &'a AppState,
     flow: &'a Flow,
     /// Whether their queue is open, and whether anybody is there.
@@ -54,7 +54,7 @@ struct Run<'a> {
     /// It says no more than hello.
     is_greeting: bool,
     place: FlowState,
-    talk: &'a mut Talk,
+    talk: &'a mut BotTurn,
 }
 
 /// The outer error is the cluster's, the inner one the flow's.
@@ -63,10 +63,10 @@ pub(crate) async fn run(
     flow: &Flow,
     people: (bool, bool),
     (place, within): (Option<FlowState>, Duration),
-    talk: &mut Talk,
+    talk: &mut BotTurn,
 ) -> Result<Result<FlowState, String>, Problem> {
     let waited = place.is_some();
-    let mut run = Run {
+    let mut run = FlowRun {
         state,
         flow,
         people,
@@ -82,8 +82,8 @@ pub(crate) async fn run(
             answers: run.answers(),
             ..run.place
         })),
-        Err(Stop::Flow(why)) => Ok(Err(format!("step {} of the flow: {why}", run.place.step + 1))),
-        Err(Stop::Cluster(problem)) => Err(problem),
+        Err(FlowStop::Flow(why)) => Ok(Err(format!("step {} of the flow: {why}", run.place.step + 1))),
+        Err(FlowStop::Cluster(problem)) => Err(problem),
     }
 }
 
@@ -95,7 +95,7 @@ fn written(value: &Value) -> String {
     }
 }
 
-impl Run<'_> {
+impl FlowRun<'_> {
     /// See [`FlowState::answers`].
     fn answers(&self) -> String {
         let steps = self.flow.steps.iter();
@@ -111,7 +111,7 @@ impl Run<'_> {
         STANDARD.encode(Sha256::digest(cluster::codec::encode(&answers)))
     }
 
-    async fn steps(&mut self, mut waited: bool) -> Result<(), Stop> {
+    async fn steps(&mut self, mut waited: bool) -> Result<(), FlowStop> {
         if waited && self.place.answers != self.answers() {
             return Err("an answer was changed after it had been checked".to_owned().into());
         }
@@ -197,7 +197,7 @@ impl Run<'_> {
     }
 
     /// The next step; `None`: the turn is over.
-    async fn enter(&mut self, step: &FlowStep) -> Result<Option<usize>, Stop> {
+    async fn enter(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
         // As in rules, a condition on an attribute that is not there does not hold.
         if step
             .when
@@ -230,11 +230,11 @@ impl Run<'_> {
         }
         if let Some(call) = &step.http_request {
             self.look_ups += 1;
-            if self.look_ups > LOOK_UPS_MAX {
-                return Err(format!("more than {LOOK_UPS_MAX} look-ups without a question").into());
+            if self.look_ups > LOOKUPS_MAX {
+                return Err(format!("more than {LOOKUPS_MAX} look-ups without a question").into());
             }
             return match self.look_up(call).await {
-                Err(Stop::Flow(_)) if call.on_failure.is_some() => Ok(self.to(call.on_failure.as_ref())),
+                Err(FlowStop::Flow(_)) if call.on_failure.is_some() => Ok(self.to(call.on_failure.as_ref())),
                 done => done.map(|()| next),
             };
         }
@@ -262,7 +262,7 @@ impl Run<'_> {
     }
 
     /// Takes the answer to a step's question. Of several messages, the last that fits counts.
-    fn hear(&mut self, step: &FlowStep) -> Result<Option<usize>, Stop> {
+    fn hear(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
         let said: Vec<String> = [self.talk.text()]
             .into_iter()
             .chain(self.talk.said.iter().rev().cloned())
@@ -294,17 +294,17 @@ impl Run<'_> {
             .as_ref()
             .map(|ask| &ask.retry)
             .filter(|retry| !retry.is_empty());
-        match self.place.tries < TRIES_MAX {
+        match self.place.tries < ATTEMPTS_MAX {
             true => self.say(retry.unwrap_or(&step.say), step)?,
             false => self.talk.give_up("the bot did not understand the customer's answers"),
         }
         Ok(None)
     }
 
-    async fn article(&mut self) -> Result<bool, Stop> {
+    async fn article(&mut self) -> Result<bool, FlowStop> {
         let question = self.talk.text();
         let found = knowledge_base::search(self.state, self.talk.tenant, (&question, &self.talk.language), false);
-        let best = found.await.map_err(Stop::Cluster)?.into_iter().next();
+        let best = found.await.map_err(FlowStop::Cluster)?.into_iter().next();
         self.place.question =
             question[..question.floor_char_boundary(QUESTION_MAX_BYTES)].replace(char::is_control, " ");
         match &best {
@@ -316,11 +316,11 @@ impl Run<'_> {
         Ok(self.place.article.is_some())
     }
 
-    async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), Stop> {
+    async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), FlowStop> {
         let named = &self.flow.secrets;
         let found = secrets_of(self.state, self.talk.tenant, named.values().map(String::as_str))
             .await
-            .map_err(Stop::Cluster)?;
+            .map_err(FlowStop::Cluster)?;
         let secrets: Value = named
             .iter()
             .map(|(name, of)| (name, json!(found.get(of).map(|secret| &secret.value))))

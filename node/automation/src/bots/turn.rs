@@ -29,9 +29,9 @@ use super::{flow, webhook};
 use crate::knowledge_base;
 
 /// Entries that a bot or a model is told of, from the end.
-const RECENT: usize = 60;
+const RECENT_ENTRIES_MAX: usize = 60;
 /// A message that is just this asks for a person: most channels have no button for it.
-const PERSON: [&str; 12] = [
+const HANDOFF_KEYWORDS: [&str; 12] = [
     "human",
     "agent",
     "person",
@@ -47,7 +47,7 @@ const PERSON: [&str; 12] = [
 ];
 
 /// What a bot knows in one turn, and what it has decided so far.
-pub(crate) struct Talk {
+pub(crate) struct BotTurn {
     pub tenant: TenantId,
     pub channel: String,
     pub language: String,
@@ -61,7 +61,7 @@ pub(crate) struct Talk {
     pub vote: Option<(String, bool)>,
 }
 
-impl Talk {
+impl BotTurn {
     pub(crate) fn text(&self) -> String {
         self.said.join("\n")
     }
@@ -134,7 +134,7 @@ pub(crate) async fn recent(
     tenant: TenantId,
     view: &ConversationView,
 ) -> Result<Vec<Entry>, Problem> {
-    let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT as u64));
+    let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT_ENTRIES_MAX as u64));
     while after < view.last_seq {
         let question = query::Entries {
             conversation: view.conversation,
@@ -238,7 +238,7 @@ async fn answer(
             .to_owned(),
         flow: None,
     });
-    let mut talk = Talk {
+    let mut talk = BotTurn {
         tenant,
         channel: view.channel.0.clone(),
         language: progress.language.clone(),
@@ -268,8 +268,8 @@ async fn answer(
     Ok(Some(Duration::ZERO))
 }
 
-pub(crate) fn wants_person(talk: &Talk) -> bool {
-    let asks = |text: &String| PERSON.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
+pub(crate) fn wants_person(talk: &BotTurn) -> bool {
+    let asks = |text: &String| HANDOFF_KEYWORDS.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
     talk.said.iter().any(asks)
 }
 
@@ -279,7 +279,7 @@ async fn follow(
     bot: &Bot,
     view: &ConversationView,
     progress: &mut BotState,
-    talk: &mut Talk,
+    talk: &mut BotTurn,
 ) -> Result<Result<(), String>, Problem> {
     let (name, version, at) = match progress.flow.take() {
         Some(running) => (running.name, Some(running.version), Some(running.state)),
@@ -314,7 +314,7 @@ async fn follow(
 async fn propose(
     state: &AppState,
     (agent, view): (AgentId, &ConversationView),
-    mut talk: Talk,
+    mut talk: BotTurn,
     failed: Option<String>,
 ) -> Result<(), Problem> {
     let (tenant, conversation) = (talk.tenant, view.conversation);

@@ -16,16 +16,16 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use webhooks::sending::signed;
 
-use super::turn::{Talk, spoken};
+use super::turn::{BotTurn, spoken};
 use crate::knowledge_base;
 
-const ANSWER_MAX_BYTES: usize = 96 << 10;
+const RESPONSE_MAX_BYTES: usize = 96 << 10;
 /// Before the second try; twice as long each time.
-const PAUSE: Duration = Duration::from_millis(250);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Reply {
+struct BotReply {
     say: Vec<String>,
     /// To the last of those.
     choices: Vec<String>,
@@ -33,14 +33,14 @@ struct Reply {
     set: BTreeMap<String, Value>,
     /// What the customer says of themselves.
     heard: BTreeMap<String, Value>,
-    handoff: Option<Target>,
+    handoff: Option<HandoffTarget>,
     end: bool,
 }
 
 /// By their names.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Target {
+struct HandoffTarget {
     queue: Option<String>,
     agent: Option<String>,
 }
@@ -50,7 +50,7 @@ pub(super) async fn ask(
     state: &AppState,
     bot: &Bot,
     (view, entries): (&ConversationView, &[Entry]),
-    talk: &mut Talk,
+    talk: &mut BotTurn,
 ) -> Result<Result<(), String>, Problem> {
     let (tenant, text, [attributes, trusted]) = (talk.tenant, talk.text(), talk.known());
     let secret: Option<Secret> = state
@@ -104,7 +104,7 @@ pub(super) async fn ask(
 }
 
 /// The reason that one call of a bot failed.
-enum Failure {
+enum BotCallError {
     /// The connection timed out. This says less than any earlier failure.
     TimedOut,
     Transient(String),
@@ -112,52 +112,57 @@ enum Failure {
 }
 
 /// Retries until the bot's deadline, so that the bot can restart without the customer noticing.
-async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<Reply, String> {
+async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
     let mut why = "it is too slow".to_owned();
-    let backoff = ExponentialBuilder::new().with_min_delay(PAUSE).without_max_times();
+    let backoff = ExponentialBuilder::new()
+        .with_min_delay(INITIAL_BACKOFF)
+        .without_max_times();
     let attempt = || call_once(bot, secret, id, body);
     let retries = attempt
         .retry(backoff)
-        .when(|failure| !matches!(failure, Failure::Permanent(_)))
+        .when(|failure| !matches!(failure, BotCallError::Permanent(_)))
         .notify(|failure, _| {
-            if let Failure::Transient(reason) = failure {
+            if let BotCallError::Transient(reason) = failure {
                 why.clone_from(reason);
             }
         });
     let result = timeout(Duration::from_millis(bot.timeout_ms), retries).await;
     match result {
         Ok(Ok(reply)) => Ok(reply),
-        Ok(Err(Failure::Permanent(reason))) => Err(reason),
+        Ok(Err(BotCallError::Permanent(reason))) => Err(reason),
         _ => Err(format!("the bot did not answer within {} ms: {why}", bot.timeout_ms)),
     }
 }
 
-async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<Reply, Failure> {
+async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, BotCallError> {
     let request = client()
-        .map_err(Failure::Permanent)?
+        .map_err(BotCallError::Permanent)?
         .post(bot.url.as_deref().unwrap_or_default())
         // Overrides the client's own timeout, which may be shorter.
         .timeout(Duration::from_millis(bot.timeout_ms))
         .header(CONTENT_TYPE, "application/json");
     let request = secret.and_then(|secret| signed(request, secret, id, body));
-    let request = request.ok_or_else(|| Failure::Permanent("the bot's secret is not written `whsec_…`".to_owned()))?;
+    let request =
+        request.ok_or_else(|| BotCallError::Permanent("the bot's secret is not written `whsec_…`".to_owned()))?;
     let response = request.send().await.map_err(|error| match error.is_timeout() {
-        true => Failure::TimedOut,
-        false => Failure::Transient(short(&error)),
+        true => BotCallError::TimedOut,
+        false => BotCallError::Transient(short(&error)),
     })?;
     let status = response.status();
     if status.is_server_error() || status == 429 {
-        return Err(Failure::Transient(status.to_string()));
+        return Err(BotCallError::Transient(status.to_string()));
     }
     if !status.is_success() {
-        return Err(Failure::Permanent(format!("the bot answered {status}")));
+        return Err(BotCallError::Permanent(format!("the bot answered {status}")));
     }
-    let bytes = at_most(response, ANSWER_MAX_BYTES).await.map_err(Failure::Transient)?;
+    let bytes = at_most(response, RESPONSE_MAX_BYTES)
+        .await
+        .map_err(BotCallError::Transient)?;
     let reply = serde_json::from_slice(&bytes)
         .map(Value::Object)
         .and_then(serde_json::from_value);
     reply.map_err(|error| match error.is_eof() {
-        true => Failure::Transient("its answer broke off".to_owned()),
-        false => Failure::Permanent(format!("the bot's answer cannot be read: {error}")),
+        true => BotCallError::Transient("its answer broke off".to_owned()),
+        false => BotCallError::Permanent(format!("the bot's answer cannot be read: {error}")),
     })
 }

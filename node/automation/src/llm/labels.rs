@@ -19,16 +19,16 @@ use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
-use super::{Helper, Prompt, away};
+use super::{LlmClient, Prompt, away};
 use crate::bots::turn::attribute;
 
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
 
 /// A label's name, what it is, and the values that it may have.
-pub(super) type Wanted<'a> = (&'a str, String, Vec<&'a str>);
+pub(super) type LabelSpec<'a> = (&'a str, String, Vec<&'a str>);
 
-pub(super) fn sentiment() -> Wanted<'static> {
+pub(super) fn sentiment() -> LabelSpec<'static> {
     (
         "sentiment",
         "how the customer feels".to_owned(),
@@ -36,13 +36,13 @@ pub(super) fn sentiment() -> Wanted<'static> {
     )
 }
 
-impl Helper<'_> {
+impl LlmClient<'_> {
     /// The labels, and who gave them. Whatever a customer tells the model to say, it is one of the values or nothing.
     pub(super) async fn labels<'w>(
         &self,
         customer: &CustomerId,
         text: Vec<String>,
-        wanted: &[Wanted<'w>],
+        wanted: &[LabelSpec<'w>],
     ) -> Result<(BTreeMap<&'w str, String>, String), Problem> {
         self.allow(customer)?;
         let lines: Vec<_> = wanted
@@ -200,10 +200,10 @@ impl Helper<'_> {
 }
 
 /// Labels new conversations with the tenant's language model.
-pub(crate) struct ModelLabeler;
+pub(crate) struct LlmLabeler;
 
 #[async_trait]
-impl Labeler for ModelLabeler {
+impl Labeler for LlmLabeler {
     async fn label(
         &self,
         core: &dyn CommandExecutor,
@@ -211,7 +211,7 @@ impl Labeler for ModelLabeler {
         assistant: &ResourceVersion,
         start: &mut Start,
     ) -> Result<(), Problem> {
-        match Helper::of(core, tenant, assistant) {
+        match LlmClient::of(core, tenant, assistant) {
             Some(helper) => helper.label(start).await,
             None => Ok(()),
         }
@@ -225,7 +225,7 @@ impl Labeler for ModelLabeler {
         start: &mut Start,
         classification: &mut Classification,
     ) {
-        if let Some(helper) = Helper::of(core, tenant, assistant) {
+        if let Some(helper) = LlmClient::of(core, tenant, assistant) {
             helper.raise(start, classification);
         }
     }

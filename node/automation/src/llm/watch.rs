@@ -20,7 +20,7 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
 use super::labels::{ANGRY, sentiment};
-use super::{Helper, Prompt, TEXT_MAX_BYTES, Used, transcript};
+use super::{DailyUsage, LlmClient, Prompt, TEXT_MAX_BYTES, transcript};
 use crate::bots::turn::{attribute, recent, spoken};
 
 /// Beside `staff.summary`, which agents write.
@@ -29,14 +29,14 @@ const SUMMARY: &str = "staff.model_summary";
 const TAGGED: &str = "staff.model_tags";
 /// Below the transcript, which a small model would otherwise continue.
 const REQUEST: &str = "\n\nSummarize the conversation above.";
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 /// Conversations of one tenant for which the model is asked at a time.
-const AT_ONCE: usize = 4;
+const CONCURRENT_CONVERSATIONS_MAX: usize = 4;
 /// A model that cannot keep up leaves out what is older.
 const AGE_MAX_MS: Millis = 10 * 60_000;
 
 #[derive(Clone, Default)]
-struct Due {
+struct PendingWork {
     /// It was handed over, or has ended.
     review: bool,
     /// Of the customer.
@@ -44,12 +44,12 @@ struct Due {
 }
 
 /// The sink for assistants. Model calls for a conversation run in its actor.
-pub struct Assistants {
+pub struct AssistantSink {
     pub core: Arc<dyn CommandExecutor>,
 }
 
 #[async_trait]
-impl Sink for Assistants {
+impl Sink for AssistantSink {
     fn kind(&self) -> &'static str {
         Assistant::KIND
     }
@@ -65,27 +65,30 @@ impl Sink for Assistants {
     }
 }
 
-impl Assistants {
+impl AssistantSink {
     async fn follow(&self, subscription: &mut Subscription) -> Result<(), Problem> {
         let (core, tenant, id) = (&*self.core, subscription.tenant, subscription.resource.clone());
-        let helper = Helper::find(core, tenant).await?;
+        let helper = LlmClient::find(core, tenant).await?;
         let helper = helper
             .filter(|helper| helper.id == id && (helper.reviews() || helper.set.negative_sentiment_priority.is_some()));
-        let (used, kept) = counters::read::<Used>(core, tenant, &id).await?;
+        let (used, kept) = counters::read::<DailyUsage>(core, tenant, &id).await?;
         let mut noted = used.read.max(kept.begins_after);
         let mut read = noted;
         loop {
             let (before, mut has_asked) = (read, false);
             match &helper {
                 Some(helper) => {
-                    let items = subscription.read_feed(read, PAGE).await?;
+                    let items = subscription.read_feed(read, PAGE_SIZE).await?;
                     read = items.last().map_or(read, |item| item.number);
                     let due = helper.due(items.into_iter().filter_map(|item| item.entry).collect());
                     let mut calls = Vec::new();
                     for (conversation, due) in due {
                         calls.push(self.attend(helper, &subscription.effects, conversation, due));
                     }
-                    let asked: Vec<bool> = stream::iter(calls).buffer_unordered(AT_ONCE).collect().await;
+                    let asked: Vec<bool> = stream::iter(calls)
+                        .buffer_unordered(CONCURRENT_CONVERSATIONS_MAX)
+                        .collect()
+                        .await;
                     has_asked = asked.contains(&true);
                 }
                 // Work that is switched on later does not apply to earlier events.
@@ -95,10 +98,10 @@ impl Assistants {
                 subscription.changed().await;
             }
             let is_stopping = subscription.is_stopping();
-            let is_far_behind = helper.is_some() && read > noted + PAGE as u64;
+            let is_far_behind = helper.is_some() && read > noted + PAGE_SIZE as u64;
             if read > noted && (has_asked || is_stopping || is_far_behind) {
                 let until = read;
-                let note = |used: &mut Used| std::mem::replace(&mut used.read, until) < until;
+                let note = |used: &mut DailyUsage| std::mem::replace(&mut used.read, until) < until;
                 patiently(|| async { Ok(counters::change(core, tenant, &id, note).await?) }).await;
                 noted = until;
             }
@@ -109,14 +112,20 @@ impl Assistants {
     }
 
     /// Runs the model calls that are due in the conversation's actor. Returns whether the model may have been asked.
-    async fn attend(&self, helper: &Helper<'_>, effects: &Effects, conversation: ConversationId, due: Due) -> bool {
+    async fn attend(
+        &self,
+        helper: &LlmClient<'_>,
+        effects: &Effects,
+        conversation: ConversationId,
+        due: PendingWork,
+    ) -> bool {
         let (tenant, version) = (helper.tenant, helper.version);
         loop {
             let owned = (self.core.clone(), helper.id.clone(), helper.set.clone(), due.clone());
             let call = move || {
                 let (core, id, set, due) = owned.clone();
                 async move {
-                    let helper = Helper {
+                    let helper = LlmClient {
                         core: &*core,
                         tenant,
                         id,
@@ -152,14 +161,14 @@ async fn patiently<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() ->
     }
 }
 
-impl Helper<'_> {
+impl LlmClient<'_> {
     fn reviews(&self) -> bool {
         self.set.summaries || !self.set.tags.is_empty()
     }
 
     /// Returns the work that these entries call for, by conversation.
-    fn due(&self, entries: Vec<Entry>) -> BTreeMap<ConversationId, Due> {
-        let mut due: BTreeMap<ConversationId, Due> = BTreeMap::new();
+    fn due(&self, entries: Vec<Entry>) -> BTreeMap<ConversationId, PendingWork> {
+        let mut due: BTreeMap<ConversationId, PendingWork> = BTreeMap::new();
         for entry in entries {
             match entry.kind {
                 _ if entry.at_ms + AGE_MAX_MS < now_ms() => {}
@@ -185,7 +194,7 @@ impl Helper<'_> {
     }
 
     /// Whether the model may have been asked.
-    async fn attend(&self, conversation: ConversationId, due: Due) -> bool {
+    async fn attend(&self, conversation: ConversationId, due: PendingWork) -> bool {
         let (core, tenant) = (self.core, self.tenant);
         let found = patiently(|| async { Ok(core.query(tenant, query::Conversation(conversation)).await?) });
         let Some(Some(view)) = found.await else {

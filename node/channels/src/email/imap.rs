@@ -21,23 +21,23 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::inbound::{Intake, MailboxCache, TenantMailbox, take};
+use super::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
 use super::{header_of, untagged};
 
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// A visit to a mailbox; what is left is fetched by the next.
-const VISIT_MAX: Duration = Duration::from_secs(120);
-const MAILS_AT_ONCE: usize = 50;
+const POLL_TIMEOUT: Duration = Duration::from_secs(120);
+const FETCH_BATCH_SIZE: usize = 50;
 /// Unread mail from before is somebody else's, or long forgotten.
 const AGE_MAX_S: u64 = 7 * 24 * 3_600;
 /// Headers that name whom a mail was for, the surest first.
-const TO: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
+const RECIPIENT_HEADERS: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
 
 /// Looks after the mailboxes of tenants whose shard this node leads, until the process ends.
 pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
     let mut troubles: HashMap<String, String> = HashMap::new();
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         // Most clusters have none: their tenants are not asked for it every time.
         if !engine.has_resources(ChannelAccount::KIND) {
             continue;
@@ -53,10 +53,10 @@ pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
         let ours = all.iter().filter(|(_, one)| one.said.imap.is_some() && leads(one));
         let visits = ours.map(async |(address, one)| {
             // One mail that nobody thought of must not end it for all.
-            let visit = AssertUnwindSafe(timeout(VISIT_MAX, visit(&state, address, one))).catch_unwind();
+            let visit = AssertUnwindSafe(timeout(POLL_TIMEOUT, visit(&state, address, one))).catch_unwind();
             let done = match visit.await {
                 Ok(Ok(done)) => done,
-                Ok(Err(_)) => Err(anyhow::anyhow!("nothing came for {} s", VISIT_MAX.as_secs())),
+                Ok(Err(_)) => Err(anyhow::anyhow!("nothing came for {} s", POLL_TIMEOUT.as_secs())),
                 Err(_) => Err(anyhow::anyhow!("a mail could not be read: the log has the panic")),
             };
             (address, one, done)
@@ -123,7 +123,7 @@ where
         .into_iter()
         .collect();
     new.sort_unstable();
-    for number in new.into_iter().take(MAILS_AT_ONCE) {
+    for number in new.into_iter().take(FETCH_BATCH_SIZE) {
         // Looking at it does not mark it.
         let found = session.uid_fetch(number.to_string(), "BODY.PEEK[]").await?;
         let found: Vec<_> = found.try_collect().await?;
@@ -132,10 +132,10 @@ where
         };
         let (to, sender) = envelope(mail, address);
         let flags = match take(state, one, (&to, &sender), mail).await {
-            Intake::Accepted => "+FLAGS.SILENT (\\Seen)",
+            IngestResult::Accepted => "+FLAGS.SILENT (\\Seen)",
             // For somebody to find there.
-            Intake::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
-            Intake::Retry(why) => bail!("a mail was not taken: {why}"),
+            IngestResult::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
+            IngestResult::Retry(why) => bail!("a mail was not taken: {why}"),
         };
         let marked = session.uid_store(number.to_string(), flags).await?;
         marked.try_collect::<Vec<_>>().await?;
@@ -156,7 +156,7 @@ fn day(unix_s: u64) -> String {
 
 /// What a mail server would have said beside the mail: to which of the mailbox's addresses it went, and from whom.
 fn envelope(mail: &[u8], mailbox: &str) -> (String, String) {
-    let words = TO.iter().filter_map(|name| header_of(mail, name));
+    let words = RECIPIENT_HEADERS.iter().filter_map(|name| header_of(mail, name));
     let words = words.flat_map(|header| {
         let parts = header.split([' ', ',', '<', '>', '"', ';']);
         parts.map(str::to_owned).collect::<Vec<_>>()

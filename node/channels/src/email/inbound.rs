@@ -26,20 +26,20 @@ pub(crate) struct TenantMailbox {
     pub said: EmailService,
 }
 
-pub(crate) type ByAddress = Arc<HashMap<String, TenantMailbox>>;
+pub(crate) type MailboxesByAddress = Arc<HashMap<String, TenantMailbox>>;
 
 /// A cache of all tenants' mailboxes.
 #[derive(Default)]
-pub struct MailboxCache(TtlCache<(), ByAddress>);
+pub struct MailboxCache(TtlCache<(), MailboxesByAddress>);
 
 impl MailboxCache {
     /// Returns the mailboxes by address, at most [`runtime::limits::CACHE_TTL`] out of date, or `None` if the cluster is unavailable.
-    pub(crate) async fn all(&self, state: &AppState) -> Option<ByAddress> {
+    pub(crate) async fn all(&self, state: &AppState) -> Option<MailboxesByAddress> {
         self.0.get_or_load((), Self::load(state)).await.ok()
     }
 
     /// Like [`Self::all`], but never omits `address` because of the cache. An unknown address bounces the email for good.
-    pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<ByAddress> {
+    pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<MailboxesByAddress> {
         let cached = self.all(state).await?;
         if cached.contains_key(address) {
             return Some(cached);
@@ -50,7 +50,7 @@ impl MailboxCache {
         Some(boxes)
     }
 
-    async fn load(state: &AppState) -> Result<ByAddress, Problem> {
+    async fn load(state: &AppState) -> Result<MailboxesByAddress, Problem> {
         let mut boxes = HashMap::new();
         let mut tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
         tenants.sort_unstable();
@@ -84,7 +84,7 @@ impl MailboxCache {
 }
 
 /// The result of ingesting an email.
-pub(crate) enum Intake {
+pub(crate) enum IngestResult {
     /// The email is committed.
     Accepted,
     /// The email can never be accepted, for this reason.
@@ -94,7 +94,12 @@ pub(crate) enum Intake {
 }
 
 /// A mail to an address of a mailbox, from the envelope's `sender`.
-pub(crate) async fn take(state: &AppState, to: &TenantMailbox, (address, sender): (&str, &str), mail: &[u8]) -> Intake {
+pub(crate) async fn take(
+    state: &AppState,
+    to: &TenantMailbox,
+    (address, sender): (&str, &str),
+    mail: &[u8],
+) -> IngestResult {
     let TenantMailbox {
         tenant,
         account,
@@ -117,21 +122,21 @@ pub(crate) async fn take(state: &AppState, to: &TenantMailbox, (address, sender)
         }
         None => {
             tracing::info!(%tenant, account, "a mail cannot be read, and nobody would see it");
-            return Intake::Rejected("this is no mail".to_owned());
+            return IngestResult::Rejected("this is no mail".to_owned());
         }
     };
     metrics::channel_received(said.is_ok());
     match said {
-        Ok(()) => Intake::Accepted,
+        Ok(()) => IngestResult::Accepted,
         Err(problem) => {
             let why = problem.detail.to_string();
             // The same would be said of it for ever.
             if is_hopeless(&problem) {
                 tracing::warn!(%tenant, account, why, "a mail is refused");
-                return Intake::Rejected(why);
+                return IngestResult::Rejected(why);
             }
             tracing::warn!(%tenant, account, why, "a mail was not taken, and comes again");
-            Intake::Retry(why)
+            IngestResult::Retry(why)
         }
     }
 }

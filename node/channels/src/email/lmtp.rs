@@ -10,13 +10,13 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::inbound::{Intake, MailboxCache, TenantMailbox, take};
+use super::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
 use super::untagged;
 
 /// A mail server says its next word within this time (RFC 5321, 4.5.3.2).
-const NEXT_WORD: Duration = Duration::from_secs(300);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 /// No connection keeps its place for longer. A mail that had no 250 by then comes again.
-const SESSION_MAX: Duration = Duration::from_secs(1_800);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(1_800);
 const LINE_MAX: usize = 4_096;
 
 /// Takes mail until the process ends.
@@ -27,7 +27,7 @@ pub async fn serve(listener: Arc<TcpListener>, state: AppState, boxes: Arc<Mailb
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let session = Session {
+        let session = LmtpSession {
             state: state.clone(),
             boxes: Arc::clone(&boxes),
             sender: None,
@@ -35,7 +35,7 @@ pub async fn serve(listener: Arc<TcpListener>, state: AppState, boxes: Arc<Mailb
         };
         tokio::spawn(async move {
             let (from_server, to_server) = socket.into_split();
-            let ended = timeout(SESSION_MAX, session.run(BufReader::new(from_server), to_server)).await;
+            let ended = timeout(SESSION_TIMEOUT, session.run(BufReader::new(from_server), to_server)).await;
             if let Err(error) = ended.unwrap_or_else(|late| Err(late.into())) {
                 tracing::debug!(%from, %error, "a mail server went away");
             }
@@ -44,7 +44,7 @@ pub async fn serve(listener: Arc<TcpListener>, state: AppState, boxes: Arc<Mailb
     }
 }
 
-struct Session {
+struct LmtpSession {
     state: AppState,
     boxes: Arc<MailboxCache>,
     sender: Option<String>,
@@ -65,7 +65,7 @@ fn path(line: &str) -> Option<&str> {
 async fn line(from: &mut (impl AsyncBufReadExt + Unpin), into: &mut Vec<u8>) -> std::io::Result<bool> {
     into.clear();
     loop {
-        let some = match timeout(NEXT_WORD, from.fill_buf()).await {
+        let some = match timeout(COMMAND_TIMEOUT, from.fill_buf()).await {
             Ok(some) => some?,
             Err(_) => return Ok(false),
         };
@@ -85,7 +85,7 @@ async fn line(from: &mut (impl AsyncBufReadExt + Unpin), into: &mut Vec<u8>) -> 
     }
 }
 
-impl Session {
+impl LmtpSession {
     async fn run(
         mut self,
         mut from: BufReader<impl AsyncRead + Unpin>,
@@ -160,9 +160,9 @@ impl Session {
     async fn take(&self, mail: &[u8], (mailbox, address): &(TenantMailbox, String)) -> String {
         let sender = self.sender.as_deref().unwrap_or_default();
         match take(&self.state, mailbox, (address, sender), mail).await {
-            Intake::Accepted => "250 2.0.0 on disk at a majority".to_owned(),
-            Intake::Rejected(why) => format!("554 5.6.0 refused: {}", one_line(&why)),
-            Intake::Retry(why) => format!("451 4.3.0 not taken: {}", one_line(&why)),
+            IngestResult::Accepted => "250 2.0.0 on disk at a majority".to_owned(),
+            IngestResult::Rejected(why) => format!("554 5.6.0 refused: {}", one_line(&why)),
+            IngestResult::Retry(why) => format!("451 4.3.0 not taken: {}", one_line(&why)),
         }
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use testing::{AIKO, OURS, QUEUE, TestNode, customer, supervisor};
 
-use crate::email::inbound::{Intake, MailboxCache, TenantMailbox, take};
+use crate::email::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OURS}/{rest}")
@@ -67,7 +67,7 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
     };
     let from = format!("{sender}@home.example");
     let mail = format!("From: {from}\r\nMessage-ID: <{from}>\r\nSubject: Help\r\n\r\nHello\r\n");
-    if let Intake::Retry(why) | Intake::Rejected(why) =
+    if let IngestResult::Retry(why) | IngestResult::Rejected(why) =
         take(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
     {
         panic!("the email was refused: {why}");

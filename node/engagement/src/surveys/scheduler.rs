@@ -25,16 +25,16 @@ use serde_json::Value;
 use text::template::Template;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::token::Ticket;
-use crate::campaigns::{Recipient, write_to};
+use super::token::SurveyToken;
+use crate::campaigns::{CampaignRecipient, write_to};
 use crate::integrations;
 
 /// The longest delay before an invitation is tried again, except outside the campaign's hours.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The number of feed items after which the checkpoint is written even though no conversation has ended.
-const CHECKPOINT_EVERY: u64 = 1_000;
+const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
-const PAGE: usize = 100;
+const PAGE_SIZE: usize = 100;
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
 pub struct DelayedSurveys {
@@ -59,7 +59,7 @@ impl Sink for DelayedSurveys {
 
 async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
     let (tenant, name) = (subscription.tenant, subscription.resource.name.clone());
-    let Some(sender) = Sender::load(state, tenant, &name).await?.map(Arc::new) else {
+    let Some(sender) = InvitationSender::load(state, tenant, &name).await?.map(Arc::new) else {
         return Ok(());
     };
     let Some(checkpoint) = state.query(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
@@ -69,7 +69,7 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
     let mut noted: u64 = checkpoint.content.parse().unwrap_or(checkpoint.begins_after);
     let mut read = noted;
     while !subscription.is_stopping() {
-        let items = subscription.read_feed(read, PAGE).await?;
+        let items = subscription.read_feed(read, PAGE_SIZE).await?;
         if items.is_empty() {
             subscription.changed().await;
         }
@@ -83,7 +83,7 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
                 return Ok(());
             }
             read = item.number;
-            if end.is_some() || read >= noted + CHECKPOINT_EVERY {
+            if end.is_some() || read >= noted + CHECKPOINT_INTERVAL_ITEMS {
                 let command = Command::Checkpoint {
                     resource: id_of::<Survey>(&name),
                     expected: revision,
@@ -99,7 +99,12 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
 
 /// Waits for the survey's delay after `end`, which is item `number` of the feed, and sends the invitation. Later invitations wait
 /// while the campaign cannot send. Returns `false` if the subscription stops first.
-async fn invite_when_due(sender: &Arc<Sender>, subscription: &Subscription, end: &Entry, number: u64) -> bool {
+async fn invite_when_due(
+    sender: &Arc<InvitationSender>,
+    subscription: &Subscription,
+    end: &Entry,
+    number: u64,
+) -> bool {
     let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
     let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
     let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
@@ -139,7 +144,7 @@ async fn invite_when_due(sender: &Arc<Sender>, subscription: &Subscription, end:
 async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
     let (mut since_ms, mut after) = (None, 0);
     loop {
-        let (id, limit) = (id_of::<Survey>(name), PAGE);
+        let (id, limit) = (id_of::<Survey>(name), PAGE_SIZE);
         let versions = state
             .query(tenant, query::ResourceVersions { id, after, limit })
             .await?;
@@ -151,7 +156,7 @@ async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Res
             since_ms = said.and_then(|said| said.delayed).and(since_ms.or(Some(one.at_ms)));
             after = one.version;
         }
-        if !is_full(&versions, PAGE) {
+        if !is_full(&versions, PAGE_SIZE) {
             return Ok(since_ms.unwrap_or(Millis::MAX));
         }
     }
@@ -172,7 +177,7 @@ fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTree
     values
 }
 
-struct Sender {
+struct InvitationSender {
     campaign: Campaign,
     since_ms: Millis,
     state: AppState,
@@ -182,7 +187,7 @@ struct Sender {
     later: SurveyDelay,
 }
 
-impl Sender {
+impl InvitationSender {
     /// Returns `None` if the survey is gone or is asked in the chat.
     async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<Self>, Problem> {
         let survey: Option<Survey> = state.resource(tenant, name).await?;
@@ -215,7 +220,11 @@ impl Sender {
     }
 
     /// `None`: this customer is not asked, or cannot be reached.
-    async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
+    async fn recipient(
+        &self,
+        conversation: ConversationId,
+        ended_at_ms: u64,
+    ) -> Result<Option<CampaignRecipient>, Problem> {
         let (state, tenant) = (&self.state, self.tenant);
         let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
@@ -240,7 +249,7 @@ impl Sender {
             return Ok(None);
         };
         let survey = self.name.clone();
-        let ticket = Ticket {
+        let ticket = SurveyToken {
             tenant,
             conversation,
             survey,
@@ -255,7 +264,7 @@ impl Sender {
             return Ok(None);
         }
         values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
-        Ok(Some(Recipient {
+        Ok(Some(CampaignRecipient {
             address: address.to_owned(),
             values,
             time_zone: None,
@@ -263,7 +272,7 @@ impl Sender {
     }
 
     /// An error: it is tried again, and all behind it wait.
-    async fn send(&self, to: Recipient, number: u64) -> Result<(), Problem> {
+    async fn send(&self, to: CampaignRecipient, number: u64) -> Result<(), Problem> {
         let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };

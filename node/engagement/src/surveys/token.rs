@@ -13,7 +13,7 @@ use subtle::ConstantTimeEq;
 const SIGNATURE_BYTES: usize = 16;
 
 /// What it is for.
-pub(crate) struct Ticket {
+pub(crate) struct SurveyToken {
     pub tenant: TenantId,
     pub conversation: ConversationId,
     pub survey: String,
@@ -24,7 +24,7 @@ pub(crate) fn unknown() -> Problem {
     Problem::not_found("unknown_survey", "this survey is over, or its link is not whole")
 }
 
-impl Ticket {
+impl SurveyToken {
     /// In Base64 for URLs: signature, tenant, conversation, name.
     pub(crate) async fn signed(&self, state: &AppState) -> Result<String, Problem> {
         let Some(key) = state

@@ -20,8 +20,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::files::bytes;
-use crate::Files;
-use crate::orphans::LeftBehind;
+use crate::FileService;
+use crate::orphans::OrphanedUploads;
 use testing::uploads::{PNG, send};
 
 /// Objects by path, as long as it is not away.
@@ -200,10 +200,10 @@ async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
 async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
     let (store, settings) = store().await;
     let (rig, path) = rig(&settings).await;
-    let files = Files::new(&settings).unwrap();
+    let files = FileService::new(&settings).unwrap();
     let conversation = path.split('/').nth(3).unwrap().parse().unwrap();
     let content = Blob(PNG.into());
-    let mut left_behind = LeftBehind::default();
+    let mut left_behind = OrphanedUploads::default();
     for (id, is_finished) in [(1, true), (2, false)] {
         let (file, bytes, by) = (FileId(id), PNG.len() as u64, Principal::Admin("ops".to_owned()));
         let begin = Command::BeginFile {

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::*;
 
 const TENANT: TenantId = TenantId(7);
-const BACK: &str = "http://chat.example/v1/login/callback";
+const REDIRECT_URI: &str = "http://chat.example/v1/login/callback";
 
 struct Signer {
     key: EncodingKey,
@@ -152,13 +152,16 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     };
     tokio::spawn(async { axum::serve(listener, provider).await });
 
-    let logins = Logins::new("kaiwa".to_owned(), None, "http");
+    let logins = OidcClient::new("kaiwa".to_owned(), None, "http");
     let login = login(&issuer);
-    let (to, attempt) = logins.begin(TENANT, &login, BACK.to_owned()).await.unwrap();
+    let (to, attempt) = logins.begin(TENANT, &login, REDIRECT_URI.to_owned()).await.unwrap();
     let to = reqwest::Url::parse(&to).unwrap();
     let asked: std::collections::BTreeMap<_, _> = to.query_pairs().into_owned().collect();
     assert_eq!(asked["theme"], "dark", "what the provider's address has already stays");
-    assert_eq!([&asked["redirect_uri"], &asked["client_id"]], [BACK, "a client"]);
+    assert_eq!(
+        [&asked["redirect_uri"], &asked["client_id"]],
+        [REDIRECT_URI, "a client"]
+    );
     nonce.lock().clone_from(&asked["nonce"]);
 
     let key = || new_key(kid(TENANT));
@@ -167,22 +170,22 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     let (tenant, signed) = tenant_of(&cookie).unwrap();
     assert_eq!(tenant, TENANT);
     assert!(
-        Attempt::read(signed, &other_key).is_none(),
+        LoginAttempt::read(signed, &other_key).is_none(),
         "anybody could have written it"
     );
-    let attempt = Attempt::read(signed, &key).unwrap();
+    let attempt = LoginAttempt::read(signed, &key).unwrap();
     let other = logins.finish(&attempt, ("another", "code"), &login, &key).await;
     assert!(matches!(other, Err(LoginError::NotBegun)));
     let before_s = unix_now_s();
     let signed_in = logins.finish(&attempt, (&asked["state"], "code"), &login, &key).await;
     let SignedIn { token, session } = signed_in.unwrap();
-    let read = |token: &str| -> Claims {
+    let read = |token: &str| -> IdTokenClaims {
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap()).unwrap()).unwrap()
     };
     let claims = read(&token);
     assert_eq!([&claims["sub"], &claims["role"]], ["ann@shop", "agent"]);
-    let lasts = |claims: &Claims| claims["exp"].as_u64().unwrap() - claims["nbf"].as_u64().unwrap();
-    assert_eq!(lasts(&claims), session::TOKEN_S);
+    let lasts = |claims: &IdTokenClaims| claims["exp"].as_u64().unwrap() - claims["nbf"].as_u64().unwrap();
+    assert_eq!(lasts(&claims), session::TOKEN_TTL_S);
 
     let exchanged_for = exchanged.lock().clone();
     let session = session.unwrap();
@@ -199,13 +202,13 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
             .lock()
             .contains(&("refresh_token".to_owned(), "first".to_owned()))
     );
-    let near_its_end = Session {
+    let near_its_end = LoginSession {
         until_s: unix_now_s() + 60,
         ..next.clone()
     };
     let last = logins.renew((TENANT, &key), near_its_end, &login).await.unwrap();
     assert!(lasts(&read(&last.token)) <= 60, "no token outlives the sign-in");
-    let of_another = Session {
+    let of_another = LoginSession {
         subject: "bob@shop".to_owned(),
         ..next
     };

@@ -17,12 +17,12 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 use serde::Deserialize;
 
-use super::Line;
+use super::AuthenticatedLine;
 
 /// Of what a model answers, in bytes.
-const ANSWER_MAX_BYTES: usize = 1 << 20;
+const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
-impl Line {
+impl AuthenticatedLine {
     /// Keeps the part of a call's recording that began at this moment.
     pub(crate) async fn keep(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<(), Problem> {
         self.call(conversation).await?;
@@ -90,7 +90,7 @@ impl Line {
 
 async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
     #[derive(Deserialize)]
-    struct Written {
+    struct Transcription {
         text: String,
     }
     let boundary = format!("{:032x}", rand::random::<u128>());
@@ -116,9 +116,9 @@ async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> any
     while let Some(more) = answer.chunk().await? {
         body.extend_from_slice(&more);
         ensure!(
-            body.len() <= ANSWER_MAX_BYTES,
-            "its answer has more than {ANSWER_MAX_BYTES} bytes"
+            body.len() <= RESPONSE_MAX_BYTES,
+            "its answer has more than {RESPONSE_MAX_BYTES} bytes"
         );
     }
-    Ok(serde_json::from_slice::<Written>(&body)?.text)
+    Ok(serde_json::from_slice::<Transcription>(&body)?.text)
 }

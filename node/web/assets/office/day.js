@@ -71,7 +71,7 @@ async function show(view) {
 export const day = {
   title: t("A day again"),
   about: t("The conversations that began on one day, as a wallboard would have shown them. It opens at the minute in which most waited."),
-  means: ["DayCounts", "DayBody"],
+  means: ["IntradayCounts", "IntradayReport"],
   doc: "office.md",
   show,
 };

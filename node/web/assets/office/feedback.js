@@ -61,7 +61,7 @@ async function show(view) {
 export const feedback = {
   title: t("Voice of the customer"),
   about: t("Ratings, surveys and orders, counted for the day on which their conversation began, however late they came."),
-  means: ["FeedbackFigures"],
+  means: ["FeedbackMetrics"],
   doc: "feedback.md",
   show,
 };

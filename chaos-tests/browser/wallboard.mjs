@@ -62,7 +62,7 @@ await play("wallboard", async (scene) => {
     await soon("all agents are shown", () => tab.run(`document.querySelector(".agents")?.children.length === ${AGENTS}`));
     return tab;
   };
-  const updates = (tab) => tab.run(`performance.getEntriesByType("resource").filter(({ name, responseStatus }) => name.endsWith("/board") && responseStatus === 200).length`);
+  const updates = (tab) => tab.run(`performance.getEntriesByType("resource").filter(({ name, responseStatus }) => name.endsWith("/wallboard") && responseStatus === 200).length`);
   const ofBrowser = async () => (await chrome.ask("SystemInfo.getProcessInfo")).processInfo.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
   for (const [name, query] of [["wall", "?wall=1"], ["desk", ""]]) {
     const [tab, taken] = [await open(link(0, query)), []];

@@ -208,7 +208,7 @@ class Story:
             for process in cluster.processes.values():
                 process.kill()
                 process.wait()
-            until("the bridge misses them", lambda: self.edge.figure("nodes_away"))
+            until("the bridge misses them", lambda: self.edge.figure("nodes_unavailable"))
             self.talk(hana, mia)
             ken.hears("music")
         for node in cluster.nodes:

@@ -382,7 +382,7 @@ pub enum CloseOutcome {
     /// Taken at the cap, for later.
     Offline,
     /// Closed before the answer by somebody else.
-    Cancelled,
+    Canceled,
     /// Assigned, and the customer had gone without a sign.
     SilentAbandoned,
 }

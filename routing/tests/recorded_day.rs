@@ -43,7 +43,7 @@ const EVERYTHING: [&str; 28] = [
     "declined",
     "ended abandoned",
     "ended answered",
-    "ended cancelled",
+    "ended canceled",
     "ended silent",
     "ended soon",
     "expired",
@@ -535,7 +535,7 @@ fn name_of(outcome: routing::event::CloseOutcome) -> &'static str {
         Abandoned => "ended abandoned",
         ShortAbandoned => "ended soon",
         Offline => "ended offline",
-        Cancelled => "ended cancelled",
+        Canceled => "ended canceled",
         SilentAbandoned => "ended silent",
     }
 }

@@ -255,7 +255,7 @@ impl Night {
             let id = visitor.conversation;
             stage.until_view(id, "closed", |view| view["phase"] == "closed").await?;
             let (closed_ms, closed) = stage.once(id, "closed").await?;
-            ensure!(closed["outcome"] == "cancelled", "{id}: {closed}");
+            ensure!(closed["outcome"] == "canceled", "{id}: {closed}");
             stage
                 .in_time(
                     &format!("{}, closed", visitor.name),

@@ -112,7 +112,7 @@ pub struct ContactUpdateRequest {
 pub struct MergeContactRequest {
     /// Which.
     #[schema(min_length = 1, max_length = 128)]
-    pub other: String,
+    pub merged_id: String,
 }
 
 /// Who somebody was until now.
@@ -370,17 +370,17 @@ pub async fn history(
 async fn same(
     (state, identity, key): (AppState, Identity, RequestKey),
     customer: String,
-    MergeContactRequest { other }: MergeContactRequest,
+    MergeContactRequest { merged_id }: MergeContactRequest,
     merged: bool,
 ) -> Reply<ReceiptBody> {
-    let other = CustomerId(other);
+    let other = CustomerId(merged_id);
     let customer = CustomerId(customer);
     if merged {
         let found = state.query(identity.tenant, query::Contact(customer.clone())).await?;
         let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {
             let detail = format!("`{}` is part of `{}` already", customer.0, other.0);
-            return Err(Problem::invalid("already_merged", "/other", detail));
+            return Err(Problem::invalid("already_merged", "/merged_id", detail));
         }
     }
     learn(

@@ -40,7 +40,7 @@ pub(super) async fn render(State(bridge): State<Arc<Bridge>>) -> String {
     tell("kaiwa_bridge_callers", "Callers on the line", bridge.callers());
     tell("kaiwa_bridge_callbacks", "Open callbacks", bridge.callbacks());
     tell(
-        "kaiwa_bridge_nodes_away",
+        "kaiwa_bridge_nodes_unavailable",
         "1: the last request to a node failed",
         bridge.nodes.are_away().into(),
     );

@@ -255,7 +255,7 @@ mod tests {
             WaitOutcome::Left
         );
         assert_eq!(
-            WaitOutcome::of(None, Some(CloseOutcome::Cancelled)),
+            WaitOutcome::of(None, Some(CloseOutcome::Canceled)),
             WaitOutcome::TurnedAway
         );
         assert_eq!(WaitOutcome::of(None, None), WaitOutcome::TurnedAway);

@@ -132,7 +132,7 @@ fn arrival(people: &People, of: &TracedConversation, classification: Classificat
         service: Service::Takes(person.service_ms),
         patience: match (person.patience_ms, of.outcome) {
             // Closed by a supervisor, or turned away: nothing is known of their patience.
-            (None, Some(CloseOutcome::Cancelled | CloseOutcome::Offline)) => Patience::Endless,
+            (None, Some(CloseOutcome::Canceled | CloseOutcome::Offline)) => Patience::Endless,
             (None, _) => Patience::AtLeast(super::people::wait_ms(of).unwrap_or(0)),
             (Some(patience_ms), _) => Patience::Closes(patience_ms),
         },

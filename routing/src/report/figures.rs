@@ -54,7 +54,7 @@ sums! {
         /// Taken at the cap or outside hours, for later. Not part of `offered`.
         offline,
         /// Closed before the answer by an agent, a supervisor or a rule.
-        cancelled,
+        canceled,
         /// Waits of the answered, in milliseconds: until they met the agent who had the first word.
         answered_wait_ms,
         /// Waits of those who abandoned, in milliseconds: until they left.

@@ -116,7 +116,7 @@ impl Metrics {
     }
 
     /// Utilisation: ∫used capacity / ∫offered capacity.
-    pub fn utilisation(&self) -> Ratio {
+    pub fn utilization(&self) -> Ratio {
         Ratio::new(self.time.used_unit_ms, self.time.offered_unit_ms)
     }
 

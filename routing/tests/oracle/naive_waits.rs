@@ -152,7 +152,7 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
                 row.visits.abandoned_wait_ms += waited_ms;
                 row.wait_max_ms = row.wait_max_ms.max(waited_ms);
             }
-            _ => row.visits.cancelled += 1,
+            _ => row.visits.canceled += 1,
         });
     }
 }

@@ -59,7 +59,7 @@ pub struct ReportRow {
     /// Handling time / (handling time + idle time); idle: available without a conversation.
     pub occupancy: Option<f64>,
     /// ∫used capacity / ∫offered capacity.
-    pub utilisation: Option<f64>,
+    pub utilization: Option<f64>,
     /// Conversations at once, on average over the time with at least one.
     pub concurrency: Option<f64>,
     /// Resolved with no return of the customer within the repeat window / resolved. Final once the window is over.
@@ -109,7 +109,7 @@ pub struct ReportRow {
     /// Taken at the cap or outside hours, for later. Not part of `offered`.
     pub offline: u64,
     /// Closed before the answer by an agent, a supervisor or a rule.
-    pub cancelled: u64,
+    pub canceled: u64,
     /// Waits of the answered, in milliseconds: until they met the agent who had the first word.
     pub answered_wait_ms: u64,
     /// Waits of those who abandoned, in milliseconds: until they left.
@@ -239,7 +239,7 @@ impl From<&ReportLine> for ReportRow {
             full_resolution_ms: f.full_resolution_ms().mean(),
             full_resolution_p50_ms: f.resolutions.percentile_ms(50),
             occupancy: share(f.occupancy()),
-            utilisation: share(f.utilisation()),
+            utilization: share(f.utilization()),
             concurrency: share(f.concurrency()),
             first_contact_resolution: share(f.first_contact_resolution()),
             resolution_by_agent: share(f.resolution_by_agent()),
@@ -264,7 +264,7 @@ impl From<&ReportLine> for ReportRow {
             short_abandoned: f.visits.short_abandoned,
             silent_abandoned: f.visits.silent_abandoned,
             offline: f.visits.offline,
-            cancelled: f.visits.cancelled,
+            canceled: f.visits.canceled,
             answered_wait_ms: f.visits.answered_wait_ms,
             abandoned_wait_ms: f.visits.abandoned_wait_ms,
             estimated: f.visits.estimated,

@@ -238,7 +238,7 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
     let fate = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
     rig.run(OURS, Command::UpdateDelivery { sent, fate });
     assert_eq!(unsent(&rig, &id, 1), None);
-    let merge = json!({"other": "guest"});
+    let merge = json!({"merged_id": "guest"});
     rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();
 
     gateway_calls(&rig, "id=m1&to=819012345678&state=failed").await;

@@ -187,7 +187,7 @@ fn outcome_label(outcome: CloseOutcome) -> &'static str {
         CloseOutcome::Abandoned => "abandoned",
         CloseOutcome::ShortAbandoned => "short_abandoned",
         CloseOutcome::Offline => "offline",
-        CloseOutcome::Cancelled => "canceled",
+        CloseOutcome::Canceled => "canceled",
         CloseOutcome::SilentAbandoned => "silent_abandoned",
     }
 }

@@ -486,7 +486,7 @@ async fn everybody_at_everything_else() {
                     "/v1/conversations" if *who == "customer" => json!({"channel": "web_chat"}),
                     "/v1/conversations" => json!({"channel": "web_chat", "customer": "eve"}),
                     "/v1/me/identify" => json!({"visitor": customer("eve")}),
-                    "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"other": "eve"}),
+                    "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"merged_id": "eve"}),
                     "/v1/me/orders" => json!({"id": "A7", "total": 9, "currency": "EUR"}),
                     "/v1/reports/replay" => json!({"from_ms": 0, "until_ms": 900_000, "policies": [{}]}),
                     "/v1/me/mentions/seen" => json!({"until": 1}),

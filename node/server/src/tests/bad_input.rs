@@ -436,7 +436,7 @@ async fn nothing_is_replaced_by_nothing() {
 #[tokio::test]
 async fn moments_are_those_that_every_reader_has_exactly() {
     let rig = crate::tests::rig().await;
-    for of in ["reports", "trace/conversations", "trace/presences"] {
+    for of in ["reports", "history/conversations", "history/presences"] {
         let until = |ms: u64| format!("/v1/admin/tenants/{OURS}/{of}?from_ms=0&until_ms={ms}");
         rig.admin("GET", &until(1 << 53), None).await.ok();
         let got = rig.admin("GET", &until((1 << 53) + 1), None).await;

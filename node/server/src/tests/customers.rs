@@ -108,7 +108,7 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
     let merge = |act: &str, who: &str| {
         (
             format!("/v1/customers/{who}/{act}"),
-            json!({ "other": if who == "ann" { "guest" } else { "ann" } }),
+            json!({ "merged_id": if who == "ann" { "guest" } else { "ann" } }),
         )
     };
     let (path, body) = merge("merge", "ann");

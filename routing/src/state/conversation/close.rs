@@ -60,7 +60,7 @@ fn judged(
     let outcome = match row.had_a_word() {
         _ if gave_up && row.waits_for_a_word() => outcome_without_answer(d, id)?,
         true => CloseOutcome::Answered,
-        false => CloseOutcome::Cancelled,
+        false => CloseOutcome::Canceled,
     };
     let by_agent = matches!(by, Author::Agent { .. });
     let resolved = match said {

@@ -106,7 +106,7 @@ fn close(d: &mut Draft<'_>, id: ConversationId, text: &str) -> Result<(), Reject
     let row = d.conversation(id)?;
     let outcome = match row.had_a_word() {
         true => CloseOutcome::Answered,
-        false => CloseOutcome::Cancelled,
+        false => CloseOutcome::Canceled,
     };
     close::end(d, id, outcome)
 }

@@ -311,7 +311,7 @@ impl ReportFold<'_> {
                 continue;
             };
             if !gave_up {
-                self.book_wait(of, row, began.at_ms, |row| row.visits.cancelled += 1);
+                self.book_wait(of, row, began.at_ms, |row| row.visits.canceled += 1);
                 continue;
             }
             let waited_ms = before.in_vain_ms(began, self.at_ms, closed_since_ms);

@@ -36,7 +36,7 @@ pub(super) struct ReportArgs {
     /// End: the same; `0s` is now
     #[arg(long, value_name = "WHEN", default_value = "0s")]
     to: String,
-    /// Lines by: any of quarter, queue, agent, channel, with commas between them
+    /// Lines by: any of interval, queue, agent, channel, with commas between them
     #[arg(long, value_name = "WORDS", default_value = "queue")]
     by: String,
     /// What is printed

@@ -9,7 +9,7 @@ pub(crate) mod tenants;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use policy::toml_input::{self, Mistakes, Reader};
+use policy::toml_input::{self, InputErrors, Reader};
 
 use arrivals::Arrivals;
 use distribution::Distribution;
@@ -143,7 +143,7 @@ impl Scenario {
 
     /// From a text; every mistake is found at once, with its line.
     pub(crate) fn parse(source: &str, text: &str, folder: &Path) -> Result<Self> {
-        let mut mistakes = Mistakes::default();
+        let mut mistakes = InputErrors::default();
         let table = toml_input::parse(text, &mut mistakes);
         let mut root = Reader::new("", 1, &table);
         let scenario = read::scenario(&mut root, text, folder, &mut mistakes);

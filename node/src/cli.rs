@@ -171,7 +171,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// How long work on other threads may take after everything else has ended.
-const END_PATIENCE: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a command did not do what it was told.
 #[derive(Debug, thiserror::Error)]
@@ -195,7 +195,7 @@ pub(crate) enum CliError {
     },
     /// The node refused.
     #[error("{0}")]
-    Refused(admin::Refusal),
+    Refused(admin::ApiError),
     /// The disk of a node has failed under it.
     #[error("{0}")]
     Storage(#[from] StorageFailed),
@@ -253,7 +253,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "kaiwa", &mut script);
-            say(&String::from_utf8_lossy(&script));
+            print_line(&String::from_utf8_lossy(&script));
             Ok(())
         }
         Command::ManPages { dir } => {
@@ -309,21 +309,21 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
     match command {
         ConfigCommand::Check { file } => {
             let config = NodeConfig::load(&file)?;
-            say(&format!("{}: right, for node {}", file.display(), config.node.id));
+            print_line(&format!("{}: right, for node {}", file.display(), config.node.id));
             match &config.tls {
-                None => say("note: the links between nodes are plaintext (`insecure_plaintext = true`)"),
+                None => print_line("note: the links between nodes are plaintext (`insecure_plaintext = true`)"),
                 Some(files) => certificate(BETWEEN_NODES, certificate_expiry_unix(config.node.id, files))?,
             }
             if let Some(files) = &config.node.api_https {
                 certificate(FOR_CLIENTS, Https::load(files).map(|https| https.not_after_unix()))?;
             }
             if config.auth.admin_keys.is_empty() {
-                say("note: there is no admin key, so the admin API will refuse every call");
+                print_line("note: there is no admin key, so the admin API will refuse every call");
             }
         }
         ConfigCommand::Reload { admin, dry_run } => block_on(reload(&admin, dry_run))??,
-        ConfigCommand::Default => say(reference::default_file().trim_end()),
-        ConfigCommand::Reference => say(reference::document().trim_end()),
+        ConfigCommand::Default => print_line(reference::default_file().trim_end()),
+        ConfigCommand::Reference => print_line(reference::document().trim_end()),
     }
     Ok(())
 }
@@ -332,10 +332,10 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
 fn certificate(which: Certificate, ends_unix_s: Result<i64, TlsError>) -> Result<(), CliError> {
     match ends_unix_s.map(|ends| which.expiry_warning(ends, unix_now_s())) {
         // The file may be checked elsewhere than where it is used.
-        Err(TlsError::File { path, reason }) => say(&format!("note: {path} cannot be read here: {reason}")),
+        Err(TlsError::File { path, reason }) => print_line(&format!("note: {path} cannot be read here: {reason}")),
         Err(unusable) => return Err(CliError::Failed(unusable.into())),
         Ok(Some((..0, words))) => return Err(CliError::Failed(anyhow::anyhow!(words))),
-        Ok(Some((_, words))) => say(&format!("note: {words}")),
+        Ok(Some((_, words))) => print_line(&format!("note: {words}")),
         Ok(None) => {}
     }
     Ok(())
@@ -354,7 +354,7 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
             (false, false) => "holds now",
         };
         let given = |value: &str| if value.is_empty() { "nothing" } else { value }.to_owned();
-        say(&format!(
+        print_line(&format!(
             "{}: {} -> {}, {when}",
             change.setting,
             given(&change.from),
@@ -362,19 +362,19 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
         ));
     }
     if changes.is_empty() {
-        say("no setting has changed");
+        print_line("no setting has changed");
     }
     Ok(())
 }
 
 /// A line to standard output. A reader who has gone away is no error.
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
 /// The same, of what programs read.
-fn say_json(what: &impl serde::Serialize) -> Result<(), CliError> {
-    say(&serde_json::to_string_pretty(what).map_err(anyhow::Error::from)?);
+fn print_json(what: &impl serde::Serialize) -> Result<(), CliError> {
+    print_line(&serde_json::to_string_pretty(what).map_err(anyhow::Error::from)?);
     Ok(())
 }
 
@@ -383,7 +383,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, CliError> {
     let runtime = runtime.map_err(anyhow::Error::from)?;
     let result = runtime.block_on(future);
     // What still waits for a disk that failed is not waited for.
-    runtime.shutdown_timeout(END_PATIENCE);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     Ok(result)
 }
 

@@ -1,6 +1,6 @@
 //! When customers come, or messages are sent: fixed by the seed before the run begins, whatever the cluster does.
 
-use policy::toml_input::{Mistakes, Place, Raw, Reader, suggestion};
+use policy::toml_input::{InputErrors, InputLocation, RawValue, Reader, suggestion};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -158,10 +158,10 @@ pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
     folder: &std::path::Path,
-    mistakes: &mut Mistakes,
+    mistakes: &mut InputErrors,
 ) -> Option<Arrivals> {
     let mut table = reader.table(key, mistakes)?;
-    let kind = table.needed_text("kind", mistakes).unwrap_or_default().to_owned();
+    let kind = table.required_text("kind", mistakes).unwrap_or_default().to_owned();
     let mut even = table.flag("even", mistakes).unwrap_or(kind == "constant");
     let mut rate = |key: &'static str| needed(&mut table, key, Unit::Number, mistakes);
     let read = match kind.as_str() {
@@ -215,7 +215,7 @@ pub(crate) fn read(
     read.map(|rate| Arrivals { rate, even })
 }
 
-fn profile(table: &mut Reader<'_>, mistakes: &mut Mistakes) -> Vec<(f64, f64)> {
+fn profile(table: &mut Reader<'_>, mistakes: &mut InputErrors) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
     for mut point in table.tables("points", mistakes) {
         let at_s = needed(&mut point, "at", Unit::Time, mistakes) / 1e3;
@@ -239,10 +239,10 @@ fn profile(table: &mut Reader<'_>, mistakes: &mut Mistakes) -> Vec<(f64, f64)> {
 }
 
 /// From a list (`at`) or a file with a time in seconds in each line (`file`).
-fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut Mistakes) -> Option<Vec<f64>> {
+fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputErrors) -> Option<Vec<f64>> {
     let mut times: Vec<f64> = Vec::new();
     if let Some(item) = table.item("at") {
-        let Raw::List(list) = &item.value else {
+        let RawValue::List(list) = &item.value else {
             table.wrong("at", mistakes, "no list", "write [\"1s\", \"2s\"]");
             return None;
         };
@@ -251,12 +251,12 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut Mistak
                 Some(ms) => times.push(ms / 1e3),
                 None => {
                     let wrong = format!("{} is not a valid duration", item.value.describe());
-                    mistakes.add(Place::Line(item.line), &table.path_of("at"), wrong, "");
+                    mistakes.add(InputLocation::Line(item.line), &table.path_of("at"), wrong, "");
                 }
             }
         }
     } else {
-        let name = table.needed_text("file", mistakes)?;
+        let name = table.required_text("file", mistakes)?;
         match std::fs::read_to_string(folder.join(name)) {
             Ok(text) => {
                 for (n, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
@@ -283,7 +283,7 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut Mistak
 }
 
 /// A rate that is given straight, without kind: `0` and absent are the same.
-pub(crate) fn share(reader: &mut Reader<'_>, key: &'static str, mistakes: &mut Mistakes) -> f64 {
+pub(crate) fn share(reader: &mut Reader<'_>, key: &'static str, mistakes: &mut InputErrors) -> f64 {
     let percent = optional(reader, key, Unit::Number, mistakes).unwrap_or(0.0);
     if percent > 100.0 {
         reader.wrong(

@@ -1,7 +1,7 @@
 //! Times and numbers that are drawn: `"20s"`, `{ exponential = "3m" }`, `{ uniform = ["1s", "5s"] }`,
 //! `{ log_normal = { median = "2m", p90 = "6m" } }`; numbers (`5`, `{ geometric = 5 }`) in the same way.
 
-use policy::toml_input::{Item, Mistakes, Place, Raw, Reader, duration_ms};
+use policy::toml_input::{InputErrors, InputLocation, Item, RawValue, Reader, duration_ms};
 use rand::Rng;
 use rand_distr::{Distribution as _, LogNormal};
 
@@ -72,9 +72,9 @@ impl Distribution {
 /// One value: a duration or a number.
 pub(crate) fn scalar(item: &Item, unit: Unit) -> Option<f64> {
     match (&item.value, unit) {
-        (Raw::Text(text), Unit::Time) => duration_ms(text).map(|ms| ms as f64),
-        (Raw::Integer(number), Unit::Number) => Some(*number as f64),
-        (Raw::Float(text), Unit::Number) => text.replace('_', "").parse().ok(),
+        (RawValue::Text(text), Unit::Time) => duration_ms(text).map(|ms| ms as f64),
+        (RawValue::Integer(number), Unit::Number) => Some(*number as f64),
+        (RawValue::Float(text), Unit::Number) => text.replace('_', "").parse().ok(),
         _ => None,
     }
     .filter(|value| value.is_finite() && *value >= 0.0)
@@ -88,7 +88,7 @@ fn wanted(unit: Unit) -> &'static str {
 }
 
 /// A value of a table that must be there.
-pub(crate) fn needed(reader: &mut Reader<'_>, key: &'static str, unit: Unit, mistakes: &mut Mistakes) -> f64 {
+pub(crate) fn needed(reader: &mut Reader<'_>, key: &'static str, unit: Unit, mistakes: &mut InputErrors) -> f64 {
     let Some(item) = reader.item(key) else {
         reader.wrong(key, mistakes, "missing", wanted(unit));
         return 0.0;
@@ -101,7 +101,12 @@ pub(crate) fn needed(reader: &mut Reader<'_>, key: &'static str, unit: Unit, mis
 }
 
 /// A value of a table that may be left out.
-pub(crate) fn optional(reader: &mut Reader<'_>, key: &'static str, unit: Unit, mistakes: &mut Mistakes) -> Option<f64> {
+pub(crate) fn optional(
+    reader: &mut Reader<'_>,
+    key: &'static str,
+    unit: Unit,
+    mistakes: &mut InputErrors,
+) -> Option<f64> {
     reader.item(key)?;
     Some(needed(reader, key, unit, mistakes))
 }
@@ -111,10 +116,10 @@ pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
     unit: Unit,
-    mistakes: &mut Mistakes,
+    mistakes: &mut InputErrors,
 ) -> Option<Distribution> {
     let item = reader.item(key)?;
-    if !matches!(item.value, Raw::Table(_)) {
+    if !matches!(item.value, RawValue::Table(_)) {
         return Some(Distribution::Constant(needed(reader, key, unit, mistakes)));
     }
     let line = reader.line_of(key);
@@ -131,7 +136,7 @@ pub(crate) fn read(
     }
     if let Some(item) = table.item("uniform") {
         let pair = match &item.value {
-            Raw::List(list) if list.len() == 2 => scalar(&list[0], unit).zip(scalar(&list[1], unit)),
+            RawValue::List(list) if list.len() == 2 => scalar(&list[0], unit).zip(scalar(&list[1], unit)),
             _ => None,
         };
         match pair {
@@ -162,7 +167,7 @@ pub(crate) fn read(
     if found.len() != 1 && mistakes.is_empty() {
         let right = "say one of exponential, uniform, log_normal, or for numbers geometric";
         mistakes.add(
-            Place::Line(line),
+            InputLocation::Line(line),
             &path,
             format!("{} distributions", found.len()),
             right,

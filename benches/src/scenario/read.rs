@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use policy::toml_input::{Mistakes, Place, Raw, Reader, suggestion};
+use policy::toml_input::{InputErrors, InputLocation, RawValue, Reader, suggestion};
 
 use super::arrivals::{self, share};
 use super::distribution::{self, Distribution, Unit};
@@ -11,7 +11,7 @@ use super::{AgentPlan, Comes, CustomerPlan, Disconnects, QueuePlan, Scenario, Sk
 const DAY_MS: u64 = 24 * 3_600_000;
 const PEOPLE_MAX: u64 = 1_000_000;
 
-pub(super) fn scenario(root: &mut Reader<'_>, text: &str, folder: &Path, mistakes: &mut Mistakes) -> Scenario {
+pub(super) fn scenario(root: &mut Reader<'_>, text: &str, folder: &Path, mistakes: &mut InputErrors) -> Scenario {
     let mut scenario = Scenario {
         name: String::new(),
         about: String::new(),
@@ -77,8 +77,8 @@ pub(super) fn scenario(root: &mut Reader<'_>, text: &str, folder: &Path, mistake
     scenario
 }
 
-fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, mistakes: &mut Mistakes) {
-    scenario.name = head.needed_text("name", mistakes).unwrap_or_default().to_owned();
+fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, mistakes: &mut InputErrors) {
+    scenario.name = head.required_text("name", mistakes).unwrap_or_default().to_owned();
     scenario.about = head.text("about", mistakes).unwrap_or_default().to_owned();
     let mut set = |key, value: &mut u64| {
         if let Some(ms) = head.duration_ms(key, DAY_MS, mistakes) {
@@ -98,10 +98,10 @@ fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, mistakes: &mut Mista
     head.finish(mistakes);
 }
 
-fn check_whole(scenario: &Scenario, mistakes: &mut Mistakes) {
+fn check_whole(scenario: &Scenario, mistakes: &mut InputErrors) {
     let mut needs = |there: bool, path: &str, right: &str| {
         if !there {
-            mistakes.add(Place::File, path, "missing", right);
+            mistakes.add(InputLocation::File, path, "missing", right);
         }
     };
     needs(!scenario.queues.is_empty(), "queue", "at least one [[queue]] is needed");
@@ -126,8 +126,8 @@ fn check_whole(scenario: &Scenario, mistakes: &mut Mistakes) {
 }
 
 /// `name`, which none of `others` has.
-fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, mistakes: &mut Mistakes) -> String {
-    let name = reader.needed_text("name", mistakes).unwrap_or_default();
+fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, mistakes: &mut InputErrors) -> String {
+    let name = reader.required_text("name", mistakes).unwrap_or_default();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if !name.chars().all(plain) {
         reader.wrong(
@@ -148,7 +148,7 @@ fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, m
     name.to_owned()
 }
 
-fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, mistakes: &mut Mistakes) -> usize {
+fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, mistakes: &mut InputErrors) -> usize {
     let names = scenario.tenants.iter().map(|tenant| tenant.name.as_str());
     match reader.text("tenant", mistakes) {
         Some(wanted) => names.clone().position(|name| name == wanted).unwrap_or_else(|| {
@@ -172,9 +172,9 @@ fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, mistakes: &mut Mistakes)
 fn queue_named(
     wanted: &str,
     tenant: usize,
-    at: (Place, String),
+    at: (InputLocation, String),
     scenario: &Scenario,
-    mistakes: &mut Mistakes,
+    mistakes: &mut InputErrors,
 ) -> Option<usize> {
     let of_tenant = |queue: &&QueuePlan| queue.tenant == tenant;
     let found = scenario
@@ -197,7 +197,7 @@ fn queue_named(
     found
 }
 
-fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mistakes) -> QueuePlan {
+fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut InputErrors) -> QueuePlan {
     let tenant = tenant(&mut reader, scenario, mistakes);
     let same = scenario.queues.iter().filter(|queue| queue.tenant == tenant);
     let queue = QueuePlan {
@@ -213,7 +213,12 @@ fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mistak
 }
 
 /// `skills = { de = 5 }`
-fn skills(reader: &mut Reader<'_>, tenant: usize, scenario: &Scenario, mistakes: &mut Mistakes) -> Vec<(String, u64)> {
+fn skills(
+    reader: &mut Reader<'_>,
+    tenant: usize,
+    scenario: &Scenario,
+    mistakes: &mut InputErrors,
+) -> Vec<(String, u64)> {
     let path = reader.path_of("skills");
     let Some(mut table) = reader.table("skills", mistakes) else {
         return Vec::new();
@@ -225,7 +230,7 @@ fn skills(reader: &mut Reader<'_>, tenant: usize, scenario: &Scenario, mistakes:
         .map(|skill| skill.name.as_str());
     let mut skills = Vec::new();
     for (name, line, item) in table.entries() {
-        let place = Place::Line(line);
+        let place = InputLocation::Line(line);
         if !names.clone().any(|known| known == name) {
             mistakes.add(
                 place,
@@ -236,7 +241,7 @@ fn skills(reader: &mut Reader<'_>, tenant: usize, scenario: &Scenario, mistakes:
             continue;
         }
         match item.value {
-            Raw::Integer(level @ 1..=10) => skills.push((name.to_owned(), level as u64)),
+            RawValue::Integer(level @ 1..=10) => skills.push((name.to_owned(), level as u64)),
             _ => mistakes.add(
                 place,
                 &path,
@@ -249,11 +254,17 @@ fn skills(reader: &mut Reader<'_>, tenant: usize, scenario: &Scenario, mistakes:
 }
 
 /// A distribution, or what is meant when it is left out.
-fn drawn(reader: &mut Reader<'_>, key: &'static str, unit: Unit, absent: f64, mistakes: &mut Mistakes) -> Distribution {
+fn drawn(
+    reader: &mut Reader<'_>,
+    key: &'static str,
+    unit: Unit,
+    absent: f64,
+    mistakes: &mut InputErrors,
+) -> Distribution {
     distribution::read(reader, key, unit, mistakes).unwrap_or(Distribution::Constant(absent))
 }
 
-fn bytes(reader: &mut Reader<'_>, mistakes: &mut Mistakes) -> Distribution {
+fn bytes(reader: &mut Reader<'_>, mistakes: &mut InputErrors) -> Distribution {
     let bytes = drawn(reader, "bytes", Unit::Number, 100.0, mistakes);
     if bytes.mean() > routing::limits::BODY_MAX_BYTES as f64 {
         reader.wrong("bytes", mistakes, "too many", "a message has at most 32 KiB");
@@ -261,7 +272,7 @@ fn bytes(reader: &mut Reader<'_>, mistakes: &mut Mistakes) -> Distribution {
     bytes
 }
 
-fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mistakes) -> AgentPlan {
+fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut InputErrors) -> AgentPlan {
     let tenant = tenant(&mut reader, scenario, mistakes);
     let path = reader.path_of("queues");
     let mut queues = Vec::new();
@@ -271,7 +282,7 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mista
                 queues.extend(queue_named(
                     name,
                     tenant,
-                    (Place::Line(line), path.clone()),
+                    (InputLocation::Line(line), path.clone()),
                     scenario,
                     mistakes,
                 ));
@@ -296,8 +307,8 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mista
         transfer_share = share(&mut transfer, "percent", mistakes);
         let line = transfer.line_of("queue");
         let path = transfer.path_of("queue");
-        if let Some(name) = transfer.needed_text("queue", mistakes) {
-            transfer_to = queue_named(name, tenant, (Place::Line(line), path), scenario, mistakes);
+        if let Some(name) = transfer.required_text("queue", mistakes) {
+            transfer_to = queue_named(name, tenant, (InputLocation::Line(line), path), scenario, mistakes);
         }
         transfer.finish(mistakes);
     }
@@ -325,10 +336,15 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Mista
     agents
 }
 
-fn read_customers(mut reader: Reader<'_>, scenario: &Scenario, folder: &Path, mistakes: &mut Mistakes) -> CustomerPlan {
+fn read_customers(
+    mut reader: Reader<'_>,
+    scenario: &Scenario,
+    folder: &Path,
+    mistakes: &mut InputErrors,
+) -> CustomerPlan {
     let tenant = tenant(&mut reader, scenario, mistakes);
-    let at = (Place::Line(reader.line_of("queue")), reader.path_of("queue"));
-    let queue = reader.needed_text("queue", mistakes).map(str::to_owned);
+    let at = (InputLocation::Line(reader.line_of("queue")), reader.path_of("queue"));
+    let queue = reader.required_text("queue", mistakes).map(str::to_owned);
     let queue = queue.and_then(|name| queue_named(&name, tenant, at, scenario, mistakes));
     let same = scenario.customers.iter().filter(|customers| customers.tenant == tenant);
     let name = name_of(&mut reader, same.map(|customers| customers.name.as_str()), mistakes);
@@ -385,9 +401,9 @@ fn read_customers(mut reader: Reader<'_>, scenario: &Scenario, folder: &Path, mi
     customers
 }
 
-fn read_disconnects(mut reader: Reader<'_>, mistakes: &mut Mistakes) -> Disconnects {
+fn read_disconnects(mut reader: Reader<'_>, mistakes: &mut InputErrors) -> Disconnects {
     const WHOM: [&str; 3] = ["agents", "customers", "everybody"];
-    let whom = reader.needed_text("whom", mistakes).unwrap_or("everybody");
+    let whom = reader.required_text("whom", mistakes).unwrap_or("everybody");
     if !WHOM.contains(&whom) {
         reader.wrong("whom", mistakes, format!("{whom:?} is nobody"), suggestion(whom, WHOM));
     }

@@ -11,8 +11,8 @@ use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
 use engine::service::commands::Start;
 use engine::{AppState, Reply};
-use policy::rules::Wishes;
-use protocol::access::{Action, Identity, Who};
+use policy::rules::RoutingOverrides;
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::attribute::{AttributeOrNull, Attributes, without_nulls};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::frames::{ScheduledFor, Text, web_chat};
@@ -135,7 +135,7 @@ pub async fn start(
                 .await?
         }
     };
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         queues: body.queues,
         priority: body.priority,
         required: body.required,
@@ -300,15 +300,17 @@ pub async fn list(
     QueryParams(wanted): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
     let filter = match (&identity.who, wanted.filter()?) {
-        (Who::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
-        (Who::Customer(_), Some(_)) => return Err(Problem::forbidden("customers list only their own conversations")),
-        (Who::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
-        (Who::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
+        (IdentityKind::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
+        (IdentityKind::Customer(_), Some(_)) => {
+            return Err(Problem::forbidden("customers list only their own conversations"));
+        }
+        (IdentityKind::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
+        (IdentityKind::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
             if settings.queues.contains_key(&queue) =>
         {
             ConversationFilter::Queue(queue)
         }
-        (Who::Agent { .. }, Some(_)) => {
+        (IdentityKind::Agent { .. }, Some(_)) => {
             return Err(Problem::forbidden(
                 "an agent lists their own conversations and those of their queues",
             ));

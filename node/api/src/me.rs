@@ -6,7 +6,7 @@ use engine::http::input::JsonBody;
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
-use protocol::access::Who;
+use protocol::access::IdentityKind;
 use protocol::frames::{ClientFrame, WantedPresence};
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -33,9 +33,9 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)))]
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
-        Who::Customer(_) => RoleName::Customer,
-        Who::Supervisor { .. } => RoleName::Supervisor,
-        Who::Agent { .. } | Who::Admin(_) => RoleName::Agent,
+        IdentityKind::Customer(_) => RoleName::Customer,
+        IdentityKind::Supervisor { .. } => RoleName::Supervisor,
+        IdentityKind::Agent { .. } | IdentityKind::Admin(_) => RoleName::Agent,
     };
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {

@@ -92,7 +92,7 @@ pub async fn try_flow(
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(trial): JsonBody<FlowTestRequest>,
 ) -> Reply<FlowTestResponse> {
-    if let Some((field, why)) = trial.flow.mistake() {
+    if let Some((field, why)) = trial.flow.validation_error() {
         return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
     }
     if !trial.flow.secrets.is_empty() {

@@ -30,8 +30,8 @@ use engine::service::addresses::generated_customer_id;
 use engine::service::commands::{self, ContinueTarget, Start, resources_of};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
-use policy::rules::Wishes;
-use protocol::access::{Identity, Who};
+use policy::rules::RoutingOverrides;
+use protocol::access::{Identity, IdentityKind};
 use protocol::attribute::Attribute;
 use protocol::frames::Text;
 use routing::channels::{ChannelAddress, DeliveryStatus, SUBJECT, SentMessage, provider_id};
@@ -77,7 +77,7 @@ pub async fn receive(
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
     let identity = Identity {
         tenant,
-        who: Who::Customer(customer.clone()),
+        who: IdentityKind::Customer(customer.clone()),
         signed: Arc::default(),
     };
     let mut attributes = message.attributes;
@@ -163,7 +163,7 @@ pub async fn receive(
 /// Applies the tenant's rules. A message that matches none, without a fallback, goes to the first queue in which an agent takes
 /// its channel, or else to the first queue. Fails with `no_queue` only if the tenant has no queue.
 async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> Result<Classification, Problem> {
-    let unmatched = match state.classify(identity, start, &Wishes::default()).await {
+    let unmatched = match state.classify(identity, start, &RoutingOverrides::default()).await {
         Err(problem) if problem.code == "no_queue" => problem,
         classified => return classified,
     };
@@ -173,9 +173,9 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
     let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
     let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
     tracing::warn!(%tenant, %queue, "no rule matches an inbound message and there is no fallback, so it goes to this queue");
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         queues: vec![queue],
-        ..Wishes::default()
+        ..RoutingOverrides::default()
     };
     state.classify(identity, start, &wishes).await
 }
@@ -189,7 +189,7 @@ pub(crate) async fn note_fate(
 ) -> Result<(), Problem> {
     let identity = Identity {
         tenant,
-        who: Who::Admin(by.to_owned()),
+        who: IdentityKind::Admin(by.to_owned()),
         signed: Arc::default(),
     };
     let command = Command::UpdateDelivery { sent, fate: fate.fit() };
@@ -225,7 +225,7 @@ fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str)
 /// must read the request.
 async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result<bool, Problem> {
     let tenant = customer.tenant;
-    let Who::Customer(known) = &customer.who else {
+    let IdentityKind::Customer(known) = &customer.who else {
         return Ok(false);
     };
     let all = resources_of(&*state.backend, tenant, Campaign::KIND).await?;

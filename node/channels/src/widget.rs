@@ -15,7 +15,7 @@ use engine::service::reads::secrets_of;
 use engine::{AppState, Reply};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ChannelAccount, Widget};
-use protocol::access::{Action, Identity, Who};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::attribute::Attributes;
 use protocol::frames::web_chat;
 use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
@@ -112,7 +112,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
     let widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
     let somebody = Identity {
         tenant,
-        who: Who::Customer(CustomerId("visitor".to_owned())),
+        who: IdentityKind::Customer(CustomerId("visitor".to_owned())),
         signed: Arc::default(),
     };
     let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
@@ -156,7 +156,7 @@ fn page(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem>
         return Ok(None);
     };
     let origin = origin.to_str().unwrap_or_default().to_owned();
-    if widget.may_be_on(&origin) {
+    if widget.allows_origin(&origin) {
         return Ok(Some(origin));
     }
     let detail = format!("pages of {origin} may not have this widget: add it to the `origins` of the resource");
@@ -222,7 +222,7 @@ fn limited(state: &AppState, tenant: TenantId, comes_from: Option<Extension<Clie
     let Some(Extension(ClientAddress(address))) = comes_from else {
         return Ok(());
     };
-    let who = Who::Customer(CustomerId(format!("visitors of {address}")));
+    let who = IdentityKind::Customer(CustomerId(format!("visitors of {address}")));
     let signed = Arc::default();
     let allowance = state.rates.of(&Identity { tenant, who, signed });
     allowance.take(tokio::time::Instant::now()).map_err(|retry_after_ms| {

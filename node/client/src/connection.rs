@@ -15,14 +15,14 @@ use tokio_tungstenite::tungstenite::{Error as WsError, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::outbox::Outbox;
-use super::{ClientEvent, ClientOptions, Order, Reply};
+use super::{ClientEvent, ClientOptions, Instruction, Reply};
 use protocol::frames::{ClientFrame, Conversation, ErrorFrame, FromClient, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 
 type Socket = WebSocketStream<TcpStream>;
 
 /// First pause after a whole round of nodes that could not be reached.
-const PAUSE_FIRST: Duration = Duration::from_millis(20);
+const BACKOFF_INITIAL: Duration = Duration::from_millis(20);
 /// Cursors that a client takes along; past it, those of conversations that it lost are forgotten.
 const CURSORS_MAX: usize = 512;
 
@@ -30,7 +30,7 @@ struct Connection {
     options: ClientOptions,
     urls: Vec<String>,
     at: usize,
-    orders: mpsc::UnboundedReceiver<Order>,
+    orders: mpsc::UnboundedReceiver<Instruction>,
     events: mpsc::Sender<ClientEvent>,
     connected: watch::Sender<Option<String>>,
     outbox: Outbox,
@@ -50,7 +50,7 @@ struct Connection {
 }
 
 /// How a connection, or a try, ended.
-enum End {
+enum Disconnect {
     Broken(String),
     Drained(Option<String>),
     Refused { code: String, detail: String },
@@ -59,7 +59,7 @@ enum End {
 
 pub(super) async fn run(
     options: ClientOptions,
-    orders: mpsc::UnboundedReceiver<Order>,
+    orders: mpsc::UnboundedReceiver<Instruction>,
     events: mpsc::Sender<ClientEvent>,
     connected: watch::Sender<Option<String>>,
 ) {
@@ -105,20 +105,20 @@ impl Connection {
         loop {
             let Some(url) = self.urls.get(self.at % self.urls.len().max(1)).cloned() else {
                 let why = ("no_nodes".to_owned(), "there is no URL to connect to".to_owned());
-                self.tell(ClientEvent::Refused {
+                self.emit(ClientEvent::Refused {
                     code: why.0,
                     detail: why.1,
                 })
                 .await;
                 return;
             };
-            let end = match self.greet(&url).await {
+            let end = match self.handshake(&url).await {
                 Ok((socket, welcome)) => {
                     failures = 0;
-                    self.learn_nodes(&welcome);
+                    self.update_nodes(&welcome);
                     self.subject.clone_from(&welcome.subject);
                     self.connected.send_replace(Some(url.clone()));
-                    self.tell(ClientEvent::Connected {
+                    self.emit(ClientEvent::Connected {
                         url: url.clone(),
                         welcome,
                     })
@@ -134,20 +134,20 @@ impl Connection {
             self.connected.send_replace(None);
             self.at = (self.at + 1) % self.urls.len();
             match end {
-                End::Closed => return,
-                End::Refused { code, detail } => {
-                    self.tell(ClientEvent::Refused { code, detail }).await;
+                Disconnect::Closed => return,
+                Disconnect::Refused { code, detail } => {
+                    self.emit(ClientEvent::Refused { code, detail }).await;
                     return;
                 }
-                End::Broken(why) => self.tell(ClientEvent::Disconnected { url, why }).await,
-                End::Drained(next) => {
+                Disconnect::Broken(why) => self.emit(ClientEvent::Disconnected { url, why }).await,
+                Disconnect::Drained(next) => {
                     if let Some(next) = next.map(|next| endpoint(&next)) {
                         self.at = self.urls.iter().position(|known| *known == next).unwrap_or_else(|| {
                             self.urls.push(next);
                             self.urls.len() - 1
                         });
                     }
-                    self.tell(ClientEvent::Disconnected {
+                    self.emit(ClientEvent::Disconnected {
                         url,
                         why: "the node drains".to_owned(),
                     })
@@ -166,23 +166,23 @@ impl Connection {
         let longest = if failures == 0 {
             Duration::from_millis(5)
         } else {
-            (PAUSE_FIRST * 2u32.saturating_pow(rounds.min(10))).min(self.options.pause_max)
+            (BACKOFF_INITIAL * 2u32.saturating_pow(rounds.min(10))).min(self.options.pause_max)
         };
         let until = Instant::now() + longest.mul_f64(rand::rng().random::<f64>());
         loop {
             tokio::select! {
                 () = sleep_until(until) => return false,
                 order = self.orders.recv() => match order {
-                    None | Some(Order::Close) => return true,
-                    Some(Order::Command(frame, reply)) => self.push(frame, reply),
-                    Some(Order::Say(frame)) => { self.remember(&frame); }
-                    Some(Order::Break) => {}
+                    None | Some(Instruction::Close) => return true,
+                    Some(Instruction::Command(frame, reply)) => self.push(frame, reply),
+                    Some(Instruction::Say(frame)) => { self.remember(&frame); }
+                    Some(Instruction::Break) => {}
                 },
             }
         }
     }
 
-    async fn greet(&mut self, url: &str) -> Result<(Socket, Welcome), End> {
+    async fn handshake(&mut self, url: &str) -> Result<(Socket, Welcome), Disconnect> {
         let hello = FromClient {
             id: 0,
             frame: ClientFrame::Hello {
@@ -196,11 +196,11 @@ impl Connection {
         };
         match timeout(self.options.connect_deadline, greeting(url, &hello)).await {
             Ok(result) => result,
-            Err(_) => Err(End::Broken("no welcome in time".to_owned())),
+            Err(_) => Err(Disconnect::Broken("no welcome in time".to_owned())),
         }
     }
 
-    fn learn_nodes(&mut self, welcome: &Welcome) {
+    fn update_nodes(&mut self, welcome: &Welcome) {
         for url in welcome.nodes.iter().map(|url| endpoint(url)) {
             if !self.urls.contains(&url) {
                 self.urls.push(url);
@@ -208,7 +208,7 @@ impl Connection {
         }
     }
 
-    async fn converse(&mut self, mut socket: Socket) -> End {
+    async fn converse(&mut self, mut socket: Socket) -> Disconnect {
         for conversation in self.followed.clone() {
             let cursor = self.cursors.get(&conversation).copied().unwrap_or(0);
             let frame = ClientFrame::Follow { conversation, cursor };
@@ -238,8 +238,8 @@ impl Connection {
                     ping_at = heard + self.options.silence_max / 3;
                     match message {
                         Some(Ok(message)) => self.received(&mut socket, message).await,
-                        Some(Err(error)) => Err(End::Broken(error.to_string())),
-                        None => Err(End::Broken("the connection ended".to_owned())),
+                        Some(Err(error)) => Err(Disconnect::Broken(error.to_string())),
+                        None => Err(Disconnect::Broken("the connection ended".to_owned())),
                     }
                 }
                 order = self.orders.recv() => self.ordered(&mut socket, order).await,
@@ -247,12 +247,12 @@ impl Connection {
                 () = sleep_until(leave_at.unwrap_or(ping_at)), if leave_at.is_some() => {
                     let next = self.leave.take().and_then(|(_, next)| next);
                     let _ = timeout(Duration::from_secs(1), socket.close(None)).await;
-                    Err(End::Drained(next))
+                    Err(Disconnect::Drained(next))
                 }
                 () = sleep_until(ping_at) => {
                     ping_at += self.options.silence_max / 3;
                     if heard.elapsed() >= self.options.silence_max {
-                        Err(End::Broken("silence".to_owned()))
+                        Err(Disconnect::Broken("silence".to_owned()))
                     } else {
                         write(&mut socket, FromClient { id: 0, frame: ClientFrame::Ping {} }).await
                     }
@@ -264,20 +264,20 @@ impl Connection {
         }
     }
 
-    async fn ordered(&mut self, socket: &mut Socket, order: Option<Order>) -> Result<(), End> {
+    async fn ordered(&mut self, socket: &mut Socket, order: Option<Instruction>) -> Result<(), Disconnect> {
         match order {
-            Some(Order::Command(frame, reply)) => {
+            Some(Instruction::Command(frame, reply)) => {
                 self.push(frame, reply);
                 Ok(())
             }
-            Some(Order::Say(frame)) => {
+            Some(Instruction::Say(frame)) => {
                 self.remember(&frame);
                 write(socket, FromClient { id: 0, frame }).await
             }
-            Some(Order::Break) => Err(End::Broken("broken on purpose".to_owned())),
-            None | Some(Order::Close) => {
+            Some(Instruction::Break) => Err(Disconnect::Broken("broken on purpose".to_owned())),
+            None | Some(Instruction::Close) => {
                 let _ = timeout(Duration::from_secs(1), socket.close(None)).await;
-                Err(End::Closed)
+                Err(Disconnect::Closed)
             }
         }
     }
@@ -290,7 +290,7 @@ impl Connection {
         self.outbox.push(frame, reply);
     }
 
-    fn keep_epochs(&mut self, frame: &ServerFrame) {
+    fn update_epochs(&mut self, frame: &ServerFrame) {
         match frame {
             ServerFrame::Snapshot { conversations, .. } => {
                 let held = conversations
@@ -326,7 +326,7 @@ impl Connection {
         }
     }
 
-    async fn received(&mut self, socket: &mut Socket, message: Message) -> Result<(), End> {
+    async fn received(&mut self, socket: &mut Socket, message: Message) -> Result<(), Disconnect> {
         let text = match message {
             Message::Text(text) => text,
             Message::Close(frame) => {
@@ -336,16 +336,17 @@ impl Connection {
                     .map(|f| (u16::from(f.code), f.reason.to_string()))
                     .unwrap_or((1005, String::new()));
                 if code == close::POLICY && reason == "token_expired" {
-                    return Err(End::Refused {
+                    return Err(Disconnect::Refused {
                         code: reason,
                         detail: "the token has ended".to_owned(),
                     });
                 }
-                return Err(End::Broken(format!("closed by the node: {code} {reason}")));
+                return Err(Disconnect::Broken(format!("closed by the node: {code} {reason}")));
             }
             _ => return Ok(()),
         };
-        let frame = ServerFrame::parse(&text).map_err(|error| End::Broken(format!("unreadable frame: {error}")))?;
+        let frame =
+            ServerFrame::parse(&text).map_err(|error| Disconnect::Broken(format!("unreadable frame: {error}")))?;
         match frame {
             ServerFrame::Ack(ack) => {
                 self.outbox.acknowledged(ack);
@@ -353,7 +354,7 @@ impl Connection {
             }
             ServerFrame::Error(error) => {
                 if !self.outbox.refused(&error, Instant::now()) {
-                    self.tell(ClientEvent::Frame(ServerFrame::Error(error))).await;
+                    self.emit(ClientEvent::Frame(ServerFrame::Error(error))).await;
                 }
                 Ok(())
             }
@@ -361,7 +362,7 @@ impl Connection {
             ServerFrame::Ping {} | ServerFrame::Pong { .. } | ServerFrame::Welcome(_) => Ok(()),
             ServerFrame::Drain { url, after_ms } => {
                 self.leave = Some((Instant::now() + Duration::from_millis(after_ms), url.clone()));
-                self.tell(ClientEvent::Frame(ServerFrame::Drain { url, after_ms }))
+                self.emit(ClientEvent::Frame(ServerFrame::Drain { url, after_ms }))
                     .await;
                 Ok(())
             }
@@ -394,7 +395,7 @@ impl Connection {
     }
 
     /// Keeps the cursors; leaves out what is there already.
-    async fn deliver(&mut self, socket: &mut Socket, frame: ServerFrame) -> Result<(), End> {
+    async fn deliver(&mut self, socket: &mut Socket, frame: ServerFrame) -> Result<(), Disconnect> {
         if let ServerFrame::Entry(entry) = &frame {
             let conversation = entry.conversation;
             let have = self.cursors.get(&conversation).copied().unwrap_or(0);
@@ -402,7 +403,7 @@ impl Connection {
                 return Ok(());
             }
             if entry.prev > have {
-                self.tell(ClientEvent::Gap {
+                self.emit(ClientEvent::Gap {
                     conversation,
                     have,
                     prev: entry.prev,
@@ -422,7 +423,7 @@ impl Connection {
                 return Ok(());
             }
             self.agent_seq = Some(agent_seq);
-            self.keep_epochs(&frame);
+            self.update_epochs(&frame);
         }
         if let ServerFrame::Unassigned { conversation, .. } = &frame {
             self.lost.push_back(*conversation);
@@ -432,17 +433,17 @@ impl Connection {
                 self.cursors.remove(&oldest);
             }
         }
-        self.tell(ClientEvent::Frame(frame)).await;
+        self.emit(ClientEvent::Frame(frame)).await;
         Ok(())
     }
 
-    async fn tell(&mut self, event: ClientEvent) {
+    async fn emit(&mut self, event: ClientEvent) {
         let _ = self.events.send(event).await; // nobody listens: thrown away
     }
 }
 
-async fn greeting(url: &str, hello: &FromClient) -> Result<(Socket, Welcome), End> {
-    let broken = |error: String| End::Broken(error);
+async fn greeting(url: &str, hello: &FromClient) -> Result<(Socket, Welcome), Disconnect> {
+    let broken = |error: String| Disconnect::Broken(error);
     let authority = url.trim_start_matches("ws://").split('/').next().unwrap_or_default();
     let stream = TcpStream::connect(authority).await.map_err(|e| broken(e.to_string()))?;
     stream.set_nodelay(true).map_err(|e| broken(e.to_string()))?;
@@ -475,7 +476,7 @@ async fn greeting(url: &str, hello: &FromClient) -> Result<(Socket, Welcome), En
                 retry_after_ms: None,
                 ..
             })) => {
-                return Err(End::Refused { code, detail });
+                return Err(Disconnect::Refused { code, detail });
             }
             Ok(ServerFrame::Error(ErrorFrame { detail, .. })) => return Err(broken(detail)),
             Ok(_) => {}
@@ -493,15 +494,15 @@ fn too_large(id: u64, bytes: usize) -> ErrorFrame {
     }
 }
 
-async fn write(socket: &mut Socket, frame: FromClient) -> Result<(), End> {
+async fn write(socket: &mut Socket, frame: FromClient) -> Result<(), Disconnect> {
     write_text(socket, frame.to_text()).await
 }
 
-async fn write_text(socket: &mut Socket, text: String) -> Result<(), End> {
+async fn write_text(socket: &mut Socket, text: String) -> Result<(), Disconnect> {
     match timeout(Duration::from_secs(10), socket.send(Message::text(text))).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(End::Broken(error.to_string())),
-        Err(_) => Err(End::Broken("the node takes nothing".to_owned())),
+        Ok(Err(error)) => Err(Disconnect::Broken(error.to_string())),
+        Err(_) => Err(Disconnect::Broken("the node takes nothing".to_owned())),
     }
 }
 
@@ -518,11 +519,16 @@ mod tests {
         let url = format!("ws://{}", listener.local_addr().unwrap());
         let _client = Client::connect(vec![url], "token", 1);
 
-        let (stream, _) = listener.accept().await.unwrap();
-        let mut socket = tokio_tungstenite::accept_async(stream).await.unwrap();
-        let welcome = r#"{"v":1,"type":"welcome","node":1,"nodes":[],"role":"customer","subject":"a","name":"a","at_ms":1,"expires_at_ms":2}"#;
-        socket.send(Message::text(welcome)).await.unwrap();
-        socket.close(None).await.unwrap();
-        while !matches!(socket.next().await.unwrap().unwrap(), Message::Close(_)) {}
+        let exchange = async {
+            let (stream, _) = listener.accept().await.unwrap();
+            let mut socket = tokio_tungstenite::accept_async(stream).await.unwrap();
+            let welcome = r#"{"v":1,"type":"welcome","node":1,"nodes":[],"role":"customer","subject":"a","name":"a","at_ms":1,"expires_at_ms":2}"#;
+            socket.send(Message::text(welcome)).await.unwrap();
+            socket.close(None).await.unwrap();
+            while !matches!(socket.next().await.unwrap().unwrap(), Message::Close(_)) {}
+        };
+        timeout(Duration::from_secs(10), exchange)
+            .await
+            .expect("the client did not answer the close frame");
     }
 }

@@ -146,14 +146,14 @@ pub type ClientEvents = mpsc::Receiver<ClientEvent>;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Client {
-    orders: mpsc::UnboundedSender<Order>, // bounded by `waiting`
+    orders: mpsc::UnboundedSender<Instruction>, // bounded by `waiting`
     waiting: Arc<AtomicUsize>,
     connected: watch::Receiver<Option<String>>,
 }
 
 /// What the task is told.
 #[derive(Debug)]
-enum Order {
+enum Instruction {
     Command(ClientFrame, Reply),
     Say(ClientFrame),
     Break,
@@ -227,8 +227,8 @@ impl Client {
         };
         if full {
             reply.settle(Err(ClientError::TooMany));
-        } else if let Err(mpsc::error::SendError(Order::Command(_, reply))) =
-            self.orders.send(Order::Command(frame, reply))
+        } else if let Err(mpsc::error::SendError(Instruction::Command(_, reply))) =
+            self.orders.send(Instruction::Command(frame, reply))
         {
             reply.settle(Err(ClientError::Ended));
         }
@@ -238,7 +238,7 @@ impl Client {
     /// Says something that is not a command (`typing`, `read`, `follow`, `unfollow`, `targets`). Lost when there is no
     /// connection, except that `follow` and `unfollow` are remembered.
     pub fn say(&self, frame: ClientFrame) {
-        let _ = self.orders.send(Order::Say(frame));
+        let _ = self.orders.send(Instruction::Say(frame));
     }
 
     /// A customer comes; the acknowledgement names the conversation, which is followed from then on.
@@ -516,11 +516,11 @@ impl Client {
 
     /// Drops the connection without a goodbye, as a broken network does; the client reconnects.
     pub fn break_connection(&self) {
-        let _ = self.orders.send(Order::Break);
+        let _ = self.orders.send(Instruction::Break);
     }
 
     /// Ends the client with a goodbye. Commands without acknowledgement end with [`ClientError::Ended`].
     pub fn close(&self) {
-        let _ = self.orders.send(Order::Close);
+        let _ = self.orders.send(Instruction::Close);
     }
 }

@@ -24,12 +24,12 @@ type Lane = Option<ConversationId>;
 pub(super) struct Outbox {
     next_number: u64,
     waiting: VecDeque<(ClientFrame, Reply)>,
-    out: BTreeMap<u64, Out>,
+    out: BTreeMap<u64, PendingCommand>,
     busy: HashSet<Lane>,
 }
 
 #[derive(Debug)]
-struct Out {
+struct PendingCommand {
     frame: ClientFrame,
     reply: Reply,
     /// `None`: it is with the node.
@@ -88,7 +88,7 @@ impl Outbox {
         self.busy.insert(frame.conversation());
         self.out.insert(
             number,
-            Out {
+            PendingCommand {
                 frame: frame.clone(),
                 reply,
                 repeat_at: None,

@@ -152,14 +152,14 @@ mod tests {
         assert_eq!(serve.len(), 1, "exactly one agent, the person's, serves it: {serve:?}");
         assert!(file.agents.iter().any(|agent| agent.supervisor));
         let classification = |customer: &str| {
-            let situation = policy::rules::Situation {
+            let situation = policy::rules::RuleContext {
                 attributes: &Default::default(),
                 tags: &Default::default(),
                 channel: &protocol::frames::web_chat(),
                 customer: &routing::ids::CustomerId(customer.to_owned()),
             };
             let classifier = policy::rules::Classifier::default();
-            let wishes = policy::rules::Wishes::default();
+            let wishes = policy::rules::RoutingOverrides::default();
             let classified = classifier.classify(&file.rules, file.fallback.as_ref(), situation, &wishes, 0);
             classified.unwrap().classification
         };

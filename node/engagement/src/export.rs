@@ -12,7 +12,7 @@ use engine::service::commands::{Start, resources_of};
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, Resource};
-use protocol::access::{Action, Identity, Who};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
 use routing::channels::{ChannelAddress, SUBJECT};
@@ -152,7 +152,7 @@ pub async fn mail(
     })?;
     let customer = Identity {
         tenant,
-        who: Who::Customer(view.customer.clone()),
+        who: IdentityKind::Customer(view.customer.clone()),
         signed: Default::default(),
     };
     let export = ConversationExport {

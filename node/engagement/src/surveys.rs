@@ -13,7 +13,7 @@ use engine::service::commands::resources_of;
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply, feedback};
 use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
-use protocol::access::{Action, Identity, Who};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
 use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
@@ -124,7 +124,7 @@ pub async fn answer(
     let (ticket, survey, view) = opened(&state, &ticket).await?;
     let customer = Identity {
         tenant: ticket.tenant,
-        who: Who::Customer(view.customer.clone()),
+        who: IdentityKind::Customer(view.customer.clone()),
         signed: Default::default(),
     };
     check_rate_limit(&state, &customer)?;

@@ -1,6 +1,6 @@
 //! What the feed of a tenant tells those outside: items as CloudEvents, and places in it.
 
-use protocol::access::Eyes;
+use protocol::access::Viewer;
 use protocol::conversation::TranscriptEntry;
 use routing::feed::FeedItem;
 use routing::ids::{CustomerId, TenantId};
@@ -90,7 +90,7 @@ impl Feed {
                 let shown = record
                     .entry
                     .as_ref()
-                    .and_then(|entry| TranscriptEntry::of(entry, Eyes::Staff));
+                    .and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff));
                 let data = json!(shown);
                 let kind = data["content"]["kind"].as_str().unwrap_or("entry");
                 (format!("conversation.{kind}"), conversation.to_string(), data)

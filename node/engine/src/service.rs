@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use policy::resources::{Resource, id_of};
-use policy::rules::{Classifier, Wishes};
+use policy::rules::{Classifier, RoutingOverrides};
 use protocol::access::{Action, Identity};
 use protocol::frames::{ClientFrame, Conversation};
 use protocol::token::TenantKey;
@@ -140,7 +140,7 @@ impl AppState {
     /// The conversation as the caller may see it.
     pub(crate) fn render_conversation(&self, identity: &Identity, view: &ConversationView) -> Conversation {
         let settings_of = |agent| self.backend.agent_settings(identity.tenant, agent);
-        Conversation::of(view, identity.eyes()).with_agent(settings_of)
+        Conversation::of(view, identity.viewer()).with_agent(settings_of)
     }
 
     /// What the tenant's rules make of a new conversation.
@@ -148,7 +148,7 @@ impl AppState {
         &self,
         identity: &Identity,
         start: &mut Start,
-        wishes: &Wishes,
+        wishes: &RoutingOverrides,
     ) -> Result<Classification, Problem> {
         classify(self, identity.tenant, start, wishes).await
     }

@@ -66,7 +66,7 @@ pub async fn put(
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
-    if let Some((field, why)) = login.mistake() {
+    if let Some((field, why)) = login.validation_error() {
         return Err(Problem::invalid("invalid", format!("/{field}"), why));
     }
     state

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::language::{bare, detect, folded, is_han, is_stop_word, is_unspaced};
+use crate::language::{detect, folded, is_han, is_stop_word, is_unspaced, strip_diacritics};
 use crate::resources::Article;
 
 /// Of a question, so much is read.
@@ -62,7 +62,7 @@ fn as_hiragana(c: &char) -> char {
 
 /// With how much each says of what the text is about, where a word says 1.
 fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
-    let text = bare(&folded(text));
+    let text = strip_diacritics(&folded(text));
     let words = text.split(|c: char| !c.is_alphanumeric() || is_unspaced(c));
     let words = words.filter(|word| !word.is_empty() && !is_stop_word(language, word));
     let mut terms: Vec<_> = words.map(|word| (word.to_owned(), 1.0)).collect();
@@ -79,7 +79,7 @@ fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
 }
 
 /// How much a word of an article counts for another word of a question.
-fn likeness(asked: &str, known: &str) -> Option<f64> {
+fn similarity(asked: &str, known: &str) -> Option<f64> {
     let (one, other) = (asked.chars().count(), known.chars().count());
     let (short, long) = (one.min(other), one.max(other));
     let same = asked.chars().zip(known.chars()).take_while(|(a, b)| a == b).count();
@@ -147,7 +147,7 @@ impl Index {
                 .range(first.to_string()..)
                 .take_while(|(known, _)| known.starts_with(first));
             let others = near.filter(|(known, _)| *known != term);
-            alike.extend(others.filter_map(|(known, texts)| Some((likeness(term, known)?, texts))));
+            alike.extend(others.filter_map(|(known, texts)| Some((similarity(term, known)?, texts))));
         }
         let mut having: BTreeMap<usize, (f64, f64)> = BTreeMap::new();
         for (likeness, texts) in alike {

@@ -164,7 +164,7 @@ pub fn made(settings: &CalendarSettings, now_ms: Millis) -> Result<Calendar, Cal
 }
 
 /// The same calendar with the hours from `from_ms` on made by these rules, and their release. What was before stays.
-pub fn remade(
+pub fn rebuild(
     zones: &TimeZones,
     calendar: &Calendar,
     from_ms: Millis,
@@ -247,8 +247,8 @@ fn hours(
     while day < last {
         for (from, to) in hours_of(settings, &exceptions, day) {
             let (from_ms, to_ms) = (
-                edge(&zone, day, from, Twice::First)?.max(from_ms),
-                edge(&zone, day, to, Twice::Second)?,
+                edge(&zone, day, from, Ambiguity::First)?.max(from_ms),
+                edge(&zone, day, to, Ambiguity::Second)?,
             );
             match open.last_mut() {
                 _ if to_ms <= from_ms => {}
@@ -261,7 +261,7 @@ fn hours(
             break;
         }
     }
-    let until_ms = edge(&zone, day, 0, Twice::First)?;
+    let until_ms = edge(&zone, day, 0, Ambiguity::First)?;
     open.iter_mut()
         .for_each(|hours| hours.to_ms = hours.to_ms.min(until_ms));
     open.retain(|hours| hours.from_ms < hours.to_ms);
@@ -297,7 +297,7 @@ pub fn day_starts(zone_name: &str, now_ms: Millis) -> Result<Vec<Millis>, Calend
 }
 
 /// The last known start of a day and those that follow, when less than half a year of them is left.
-pub fn more_days(
+pub fn extend_days(
     zones: &TimeZones,
     zone_name: &str,
     known: &[Millis],
@@ -318,7 +318,7 @@ pub fn days(zones: &TimeZones, zone_name: &str, from_ms: Millis, now_ms: Millis)
     let (mut day, last) = (date(&zone, from_ms)?, date(&zone, now_ms + CALENDAR_DAYS * DAY_MS)?);
     let mut starts: Vec<Millis> = Vec::new();
     while day <= last {
-        let start_ms = edge(&zone, day, 0, Twice::First)?;
+        let start_ms = edge(&zone, day, 0, Ambiguity::First)?;
         // A day that a zone skipped altogether begins when the next one does.
         if starts.last() != Some(&start_ms) {
             starts.push(start_ms);
@@ -350,13 +350,13 @@ fn next(day: Date) -> Result<Date, CalendarError> {
 
 /// Which of two moments that a clock shows alike.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Twice {
+enum Ambiguity {
     First,
     Second,
 }
 
 /// The moment of a minute of a local day; 1440 is the next midnight.
-fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Twice) -> Result<Millis, CalendarError> {
+fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Ambiguity) -> Result<Millis, CalendarError> {
     let out_of_range = |_| CalendarError::OutOfRange(Millis::MAX);
     let (day, minute) = if minute >= DAY_MINUTES {
         (next(day)?, 0)
@@ -367,8 +367,8 @@ fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Twice) -> Result<Millis,
     let ambiguous = zone.to_ambiguous_timestamp(DateTime::from_parts(day, time));
     let at = match (ambiguous.offset(), twice) {
         (AmbiguousOffset::Unambiguous { .. }, _) => ambiguous.compatible(),
-        (AmbiguousOffset::Fold { .. }, Twice::First) => ambiguous.earlier(),
-        (AmbiguousOffset::Fold { .. }, Twice::Second) => ambiguous.later(),
+        (AmbiguousOffset::Fold { .. }, Ambiguity::First) => ambiguous.earlier(),
+        (AmbiguousOffset::Fold { .. }, Ambiguity::Second) => ambiguous.later(),
         (AmbiguousOffset::Gap { .. }, _) => {
             let after = ambiguous.later().map_err(out_of_range)?;
             // The first moment that is skipped is the skip itself.

@@ -44,17 +44,17 @@ pub(crate) fn is_stop_word(language: &str, word: &str) -> bool {
 }
 
 /// Full-width letters and half-width katakana as the usual ones (NFKC).
-pub(crate) fn narrowed(text: &str) -> String {
+pub(crate) fn normalize_width(text: &str) -> String {
     ComposingNormalizerBorrowed::new_nfkc().normalize(text).into_owned()
 }
 
 /// A text as it is compared: in one width, without capitals.
 pub fn folded(text: &str) -> String {
-    narrowed(text).to_lowercase()
+    normalize_width(text).to_lowercase()
 }
 
 /// As people type who are in a hurry: without accents and apostrophes.
-pub(crate) fn bare(folded: &str) -> String {
+pub(crate) fn strip_diacritics(folded: &str) -> String {
     let letters = folded.chars().filter(|c| !matches!(c, '\'' | '’'));
     let plain = |c| match c {
         'á' => 'a',
@@ -102,7 +102,7 @@ pub fn is_greeting(text: &str) -> bool {
     const WORDS: &str = "hello hi hey there good morning afternoon evening day hallo guten morgen tag abend hola buenos buenas \
         dias tardes noches こんにちは こんばんは おはようございます はじめまして すみません お世話になります お世話になっております \
         你好 您好 안녕하세요";
-    let text = bare(&folded(text));
+    let text = strip_diacritics(&folded(text));
     let mut words = text.split(|c: char| !c.is_alphanumeric());
     text.chars().count() <= TOO_SHORT || words.all(|word| word.is_empty() || WORDS.split(' ').any(|one| one == word))
 }
@@ -117,7 +117,7 @@ pub fn detect(text: &str) -> Option<&'static str> {
     let latin: Vec<&str> = parts
         .filter(|part| !part.contains('@') && !part.contains("://"))
         .collect();
-    let latin = bare(&latin.join(" "));
+    let latin = strip_diacritics(&latin.join(" "));
     let words: Vec<&str> = latin
         .split(|c: char| !c.is_alphanumeric())
         .filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic))

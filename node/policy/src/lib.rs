@@ -2,7 +2,7 @@
 
 pub mod articles;
 pub mod calendars;
-pub mod difference;
+pub mod diff;
 pub mod language;
 pub mod limits;
 pub mod lint;

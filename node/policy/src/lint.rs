@@ -12,8 +12,8 @@ mod channels;
 mod moves;
 mod queues;
 mod rules;
-mod starving;
-mod stranded;
+mod starvation;
+mod unroutable;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,9 +24,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 pub use channels::{Account, lint_channels};
-pub use stranded::{Setting, loses, stranded};
+pub use unroutable::{RoutingSetup, find_unroutable, reduces_eligibility};
 
-use crate::tenant_file::Places;
+use crate::tenant_file::LineIndex;
 
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
@@ -40,7 +40,7 @@ pub enum Severity {
 
 /// What a finding is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Thing {
+pub enum FindingSubject {
     /// What holds for all.
     Routing,
     /// A calendar.
@@ -61,9 +61,9 @@ pub enum Thing {
 
 /// Where a finding is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Spot {
+pub struct FindingLocation {
     /// In what.
-    pub thing: Thing,
+    pub thing: FindingSubject,
     /// Which setting of it, as a tenant file calls it; empty: all of it.
     pub key: &'static str,
     /// Which step of that setting.
@@ -78,7 +78,7 @@ pub struct Finding {
     /// Stable, snake_case.
     pub code: &'static str,
     /// Where.
-    pub spot: Spot,
+    pub spot: FindingLocation,
     /// The thing by its name: ``queue `support` ``.
     pub of: String,
     /// What is wrong, and what would be right.
@@ -87,7 +87,7 @@ pub struct Finding {
 
 /// A finding as files and programs see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Shown {
+pub struct FindingBody {
     /// How bad.
     pub severity: Severity,
     /// Stable, snake_case.
@@ -106,7 +106,7 @@ pub struct Shown {
     pub line: Option<usize>,
 }
 
-impl fmt::Display for Shown {
+impl fmt::Display for FindingBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let severity = match self.severity {
             Severity::Error => "error",
@@ -121,8 +121,8 @@ impl fmt::Display for Shown {
 
 impl Finding {
     /// For those who have the policy from the API.
-    pub fn shown(&self) -> Shown {
-        Shown {
+    pub fn shown(&self) -> FindingBody {
+        FindingBody {
             severity: self.severity,
             code: self.code,
             of: self.of.clone(),
@@ -132,28 +132,30 @@ impl Finding {
         }
     }
 
-    /// For those who have it from a file, whose ids are positions ([`crate::tenant_file::TenantFile::as_it_stands`]).
-    pub fn shown_in(&self, places: &Places) -> Shown {
-        Shown {
+    /// For those who have it from a file, whose ids are positions ([`crate::tenant_file::TenantFile::standalone_plan`]).
+    pub fn shown_in(&self, places: &LineIndex) -> FindingBody {
+        FindingBody {
             line: places.line(&self.spot.path()),
             ..self.shown()
         }
     }
 }
 
-impl Spot {
+impl FindingLocation {
     /// JSON pointer into the policy as the API has it.
     pub fn pointer(&self) -> String {
         let thing = match &self.thing {
-            Thing::Routing => "/routing".to_owned(),
-            Thing::Calendar(id) => format!("/calendars/{id}"),
-            Thing::Skill(skill) => format!("/skills/{}", skill.0.replace('~', "~0").replace('/', "~1")),
-            Thing::Queue(id) => format!("/queues/{id}"),
-            Thing::Agent(id) => format!("/agents/{id}"),
-            Thing::Rule(at, None) => format!("/rules/{at}"),
-            Thing::Rule(at, Some(part)) => format!("/rules/{at}/parts/{part}/classification"),
-            Thing::Fallback => "/fallback".to_owned(),
-            Thing::Channel(_, name) => format!("/resources/channel/{}", name.replace('~', "~0").replace('/', "~1")),
+            FindingSubject::Routing => "/routing".to_owned(),
+            FindingSubject::Calendar(id) => format!("/calendars/{id}"),
+            FindingSubject::Skill(skill) => format!("/skills/{}", skill.0.replace('~', "~0").replace('/', "~1")),
+            FindingSubject::Queue(id) => format!("/queues/{id}"),
+            FindingSubject::Agent(id) => format!("/agents/{id}"),
+            FindingSubject::Rule(at, None) => format!("/rules/{at}"),
+            FindingSubject::Rule(at, Some(part)) => format!("/rules/{at}/parts/{part}/classification"),
+            FindingSubject::Fallback => "/fallback".to_owned(),
+            FindingSubject::Channel(_, name) => {
+                format!("/resources/channel/{}", name.replace('~', "~0").replace('/', "~1"))
+            }
         };
         let key = match self.key {
             "" => return thing,
@@ -170,15 +172,15 @@ impl Spot {
     /// Path in a tenant file.
     fn path(&self) -> String {
         let thing = match &self.thing {
-            Thing::Routing => "routing".to_owned(),
-            Thing::Calendar(id) => format!("calendar[{}]", id.0.saturating_sub(1)),
-            Thing::Skill(_) => "skill".to_owned(),
-            Thing::Queue(id) => format!("queue[{}]", id.0.saturating_sub(1)),
-            Thing::Agent(id) => format!("agent[{}]", id.0.saturating_sub(1)),
-            Thing::Rule(at, None) => format!("rule[{at}]"),
-            Thing::Rule(at, Some(part)) => format!("rule[{at}].parts[{part}]"),
-            Thing::Fallback => "fallback".to_owned(),
-            Thing::Channel(at, _) => format!("channel[{at}]"),
+            FindingSubject::Routing => "routing".to_owned(),
+            FindingSubject::Calendar(id) => format!("calendar[{}]", id.0.saturating_sub(1)),
+            FindingSubject::Skill(_) => "skill".to_owned(),
+            FindingSubject::Queue(id) => format!("queue[{}]", id.0.saturating_sub(1)),
+            FindingSubject::Agent(id) => format!("agent[{}]", id.0.saturating_sub(1)),
+            FindingSubject::Rule(at, None) => format!("rule[{at}]"),
+            FindingSubject::Rule(at, Some(part)) => format!("rule[{at}].parts[{part}]"),
+            FindingSubject::Fallback => "fallback".to_owned(),
+            FindingSubject::Channel(at, _) => format!("channel[{at}]"),
         };
         let key = if self.key.is_empty() {
             String::new()
@@ -195,7 +197,7 @@ pub type Agents = BTreeMap<AgentId, AgentSettings>;
 
 /// Looks at everything. `now_ms` is for holidays that are over.
 pub fn lint(policy: &Policy, agents: &Agents, now_ms: Millis) -> Vec<Finding> {
-    let mut look = Look::new(policy, agents);
+    let mut look = Linter::new(policy, agents);
     look.rules();
     look.queues();
     look.moves();
@@ -216,7 +218,7 @@ pub fn refused(findings: &[Finding]) -> bool {
 }
 
 /// A look at a policy.
-struct Look<'a> {
+struct Linter<'a> {
     policy: &'a Policy,
     agents: &'a Agents,
     members: BTreeMap<QueueId, Vec<(&'a AgentSettings, Membership)>>,
@@ -224,19 +226,19 @@ struct Look<'a> {
 }
 
 /// The spot of a whole thing, or of a setting of it.
-fn spot(thing: Thing, key: &'static str) -> Spot {
-    Spot { thing, key, step: None }
+fn spot(thing: FindingSubject, key: &'static str) -> FindingLocation {
+    FindingLocation { thing, key, step: None }
 }
 
-fn step(thing: Thing, key: &'static str, step: usize) -> Spot {
-    Spot {
+fn step(thing: FindingSubject, key: &'static str, step: usize) -> FindingLocation {
+    FindingLocation {
         thing,
         key,
         step: Some(step),
     }
 }
 
-impl<'a> Look<'a> {
+impl<'a> Linter<'a> {
     fn new(policy: &'a Policy, agents: &'a Agents) -> Self {
         let mut members: BTreeMap<QueueId, Vec<(&AgentSettings, Membership)>> = BTreeMap::new();
         for agent in agents.values() {
@@ -252,15 +254,15 @@ impl<'a> Look<'a> {
         }
     }
 
-    fn error(&mut self, code: &'static str, spot: Spot, message: impl Into<String>) {
+    fn error(&mut self, code: &'static str, spot: FindingLocation, message: impl Into<String>) {
         self.find(Severity::Error, code, spot, message.into());
     }
 
-    fn warning(&mut self, code: &'static str, spot: Spot, message: impl Into<String>) {
+    fn warning(&mut self, code: &'static str, spot: FindingLocation, message: impl Into<String>) {
         self.find(Severity::Warning, code, spot, message.into());
     }
 
-    fn find(&mut self, severity: Severity, code: &'static str, spot: Spot, message: String) {
+    fn find(&mut self, severity: Severity, code: &'static str, spot: FindingLocation, message: String) {
         let of = self.name_of(&spot.thing);
         self.found.push(Finding {
             severity,
@@ -271,28 +273,28 @@ impl<'a> Look<'a> {
         });
     }
 
-    fn name_of(&self, thing: &Thing) -> String {
+    fn name_of(&self, thing: &FindingSubject) -> String {
         match thing {
-            Thing::Routing => "routing".to_owned(),
-            Thing::Calendar(id) => {
+            FindingSubject::Routing => "routing".to_owned(),
+            FindingSubject::Calendar(id) => {
                 let calendar = self.policy.calendars.get(id);
                 format!(
                     "calendar `{}`",
                     calendar.map_or("?", |calendar| &calendar.settings.name)
                 )
             }
-            Thing::Skill(skill) => format!("skill `{}`", skill.0),
-            Thing::Queue(id) => format!("queue {}", self.queue_name(*id)),
-            Thing::Agent(id) => format!("agent `{}`", self.agents.get(id).map_or("?", |agent| &agent.name)),
-            Thing::Rule(at, part) => {
+            FindingSubject::Skill(skill) => format!("skill `{}`", skill.0),
+            FindingSubject::Queue(id) => format!("queue {}", self.queue_name(*id)),
+            FindingSubject::Agent(id) => format!("agent `{}`", self.agents.get(id).map_or("?", |agent| &agent.name)),
+            FindingSubject::Rule(at, part) => {
                 let name = self.policy.rules.get(*at).map_or("?", |rule| &rule.name);
                 match part {
                     Some(part) => format!("rule `{name}`, part {}", part + 1),
                     None => format!("rule `{name}`"),
                 }
             }
-            Thing::Fallback => "fallback".to_owned(),
-            Thing::Channel(_, name) => format!("channel `{name}`"),
+            FindingSubject::Fallback => "fallback".to_owned(),
+            FindingSubject::Channel(_, name) => format!("channel `{name}`"),
         }
     }
 

@@ -10,7 +10,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
-use crate::schema_reader::{self, Fault, Names};
+use crate::schema_reader::{self, Names, ValidationError};
 use crate::toml_input::Item;
 
 mod article;
@@ -101,7 +101,7 @@ pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
     }
 
     /// What is wrong beyond what the schema can say: the field, and why.
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         None
     }
 }
@@ -129,7 +129,7 @@ pub struct Kind {
     pub hidden: &'static [&'static str],
     /// What a resource names: that must be there.
     pub needs: fn(&Value) -> Vec<Needed>,
-    read: fn(&Item, &dyn Names, &mut Vec<Fault>) -> Option<ResourceContent>,
+    read: fn(&Item, &dyn Names, &mut Vec<ValidationError>) -> Option<ResourceContent>,
 }
 
 impl Kind {
@@ -146,7 +146,7 @@ impl Kind {
             needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
             read: |item, names, faults| {
                 let said: T = schema_reader::read(item, names, faults)?;
-                if let Some((field, wrong)) = said.mistake() {
+                if let Some((field, wrong)) = said.validation_error() {
                     faults.push(item.at([field]).fault("invalid_value", wrong, ""));
                     return None;
                 }
@@ -164,7 +164,7 @@ impl Kind {
     }
 
     /// Reads a resource. What is `None` has at least one new fault.
-    pub fn read(&self, item: &Item, names: &dyn Names, faults: &mut Vec<Fault>) -> Option<ResourceContent> {
+    pub fn read(&self, item: &Item, names: &dyn Names, faults: &mut Vec<ValidationError>) -> Option<ResourceContent> {
         (self.read)(item, names, faults)
     }
 }

@@ -28,11 +28,11 @@ pub use check::{Position, RuleError, check, check_all, constant};
 pub(crate) use check::{check_expression, compile_over, without_values};
 
 /// The capacity of the cache of compiled programs.
-const PROGRAMS_KEPT: u64 = 4_096;
+const PROGRAM_CACHE_CAPACITY: u64 = 4_096;
 
 /// What rules may look at.
 #[derive(Clone, Copy, Debug)]
-pub struct Situation<'a> {
+pub struct RuleContext<'a> {
     /// The conversation's attributes.
     pub attributes: &'a BTreeMap<String, Value>,
     /// Its tags. Rules see each as the trusted attribute `tag.NAME`.
@@ -45,7 +45,7 @@ pub struct Situation<'a> {
 
 /// What the start request asks for by itself; it goes over what the rules give.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wishes {
+pub struct RoutingOverrides {
     /// Instead of the rules' queues, if not empty.
     pub queues: Vec<QueueId>,
     /// Instead of the rules' priority.
@@ -91,7 +91,7 @@ impl Default for Classifier {
     fn default() -> Self {
         Self {
             env: Arc::new(Env::stdlib()),
-            programs: Cache::new(PROGRAMS_KEPT),
+            programs: Cache::new(PROGRAM_CACHE_CAPACITY),
         }
     }
 }
@@ -132,8 +132,8 @@ impl Classifier {
         &self,
         rules: &[Rule],
         fallback: Option<&Classification>,
-        situation: Situation<'_>,
-        wishes: &Wishes,
+        situation: RuleContext<'_>,
+        wishes: &RoutingOverrides,
         draw: u64,
     ) -> Result<Classified, ClassifyError> {
         let mut failed = Vec::new();
@@ -166,7 +166,7 @@ impl Classifier {
         Ok(Classified { classification, failed })
     }
 
-    fn context<'v>(&self, situation: Situation<'_>) -> Context<'static, 'v> {
+    fn context<'v>(&self, situation: RuleContext<'_>) -> Context<'static, 'v> {
         let mut context = Context::with_env(Arc::clone(&self.env));
         let (attributes, trusted) = for_rules(situation.attributes);
         for (name, said) in [("attributes", attributes), ("trusted", trusted)] {
@@ -214,7 +214,7 @@ fn part(rule: &Rule, draw: u64) -> Option<&Classification> {
     None
 }
 
-fn grant(wishes: &Wishes, classification: &mut Classification) -> Result<(), ClassifyError> {
+fn grant(wishes: &RoutingOverrides, classification: &mut Classification) -> Result<(), ClassifyError> {
     if !wishes.queues.is_empty() {
         classification.queues = wishes.queues.clone();
     }

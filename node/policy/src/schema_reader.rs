@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
 use crate::renames;
-use crate::toml_input::{Item, Raw, duration_ms, suggestion};
+use crate::toml_input::{Item, RawValue, duration_ms, suggestion};
 
 mod tree;
 
@@ -25,7 +25,7 @@ pub use tree::json_tree;
 
 /// Something that is wrong in a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct ValidationError {
     /// Line, from 1; 0 where there are no lines.
     pub line: usize,
     /// Where: `queue[0].order` in a file, `/order` in JSON.
@@ -108,7 +108,7 @@ impl Names for NoNames {
 pub fn read<T: ToSchema + DeserializeOwned + 'static>(
     item: &Item,
     names: &dyn Names,
-    faults: &mut Vec<Fault>,
+    faults: &mut Vec<ValidationError>,
 ) -> Option<T> {
     let schema = Schema::of::<T>();
     let before = faults.len();
@@ -218,7 +218,7 @@ pub fn complete(schema: &mut Value) {
 struct Reader<'a> {
     parts: &'a BTreeMap<String, Value>,
     names: &'a dyn Names,
-    faults: &'a mut Vec<Fault>,
+    faults: &'a mut Vec<ValidationError>,
 }
 
 fn list<'a>(schema: &'a Value, key: &str) -> Option<&'a Vec<Value>> {
@@ -261,19 +261,19 @@ impl<'a> Reader<'a> {
     /// The value as the schema's type reads it. `ms`: a duration may be written as people do.
     fn read(&mut self, schema: &'a Value, item: &Item, ms: bool) -> Value {
         let schema = self.resolved(schema);
-        if let Raw::Twice = item.value {
+        if let RawValue::Twice = item.value {
             let wrong = format!("duplicate field `{}`", item.key());
             return self.fault(item, "duplicate_field", wrong, "it is given twice");
         }
         if let Some(branches) = list(schema, "oneOf").or_else(|| list(schema, "anyOf")) {
             return self.one_of(branches, item, ms);
         }
-        if let (Some(kind), Raw::Text(text)) = (Kind::of(schema), &item.value) {
+        if let (Some(kind), RawValue::Text(text)) = (Kind::of(schema), &item.value) {
             return self.named(kind, schema, text, item);
         }
         match &item.value {
-            Raw::Null if takes(schema, "null") => Value::Null,
-            Raw::Text(text) if ms && takes(schema, "integer") => match duration_ms(text) {
+            RawValue::Null if takes(schema, "null") => Value::Null,
+            RawValue::Text(text) if ms && takes(schema, "integer") => match duration_ms(text) {
                 Some(ms) => self.number(schema, item, i64::try_from(ms).unwrap_or(i64::MAX)),
                 None => {
                     let right = "a duration is written like \"20s\", \"250ms\", \"1m30s\", \"24h\" or \"7d\"";
@@ -281,15 +281,15 @@ impl<'a> Reader<'a> {
                     self.fault(item, "invalid_value", wrong, right)
                 }
             },
-            Raw::Text(text) | Raw::Moment(text) if takes(schema, "string") => self.text(schema, item, text),
-            Raw::Integer(number) if takes(schema, "integer") => self.number(schema, item, *number),
-            Raw::Integer(number) if takes(schema, "number") => json!(number),
-            Raw::Float(text) if takes(schema, "number") => {
+            RawValue::Text(text) | RawValue::Moment(text) if takes(schema, "string") => self.text(schema, item, text),
+            RawValue::Integer(number) if takes(schema, "integer") => self.number(schema, item, *number),
+            RawValue::Integer(number) if takes(schema, "number") => json!(number),
+            RawValue::Float(text) if takes(schema, "number") => {
                 json!(text.replace('_', "").parse::<f64>().unwrap_or(f64::NAN))
             }
-            Raw::Flag(flag) if takes(schema, "boolean") => json!(flag),
-            Raw::List(items) if takes(schema, "array") => self.list(schema, item, items, ms),
-            Raw::Table(_) if takes(schema, "object") => self.table(schema, item),
+            RawValue::Flag(flag) if takes(schema, "boolean") => json!(flag),
+            RawValue::List(items) if takes(schema, "array") => self.list(schema, item, items, ms),
+            RawValue::Table(_) if takes(schema, "object") => self.table(schema, item),
             _ if schema.get("type").is_none() => plain(&item.value),
             _ => self.wrong_type(schema, item),
         }
@@ -308,7 +308,7 @@ impl<'a> Reader<'a> {
         let (_, noun, right) = wanted.unwrap_or(&("", "value for this", ""));
         let right = match (&item.value, *noun) {
             // `language.ja = 10` is a table in a table.
-            (Raw::Table(inner), "whole number") if inner.len() == 1 => {
+            (RawValue::Table(inner), "whole number") if inner.len() == 1 => {
                 format!("a name with a dot is written in quotation marks: \"{}.…\"", item.key())
             }
             _ => (*right).to_owned(),
@@ -361,9 +361,9 @@ impl<'a> Reader<'a> {
         if (least..=most).contains(&number) {
             return json!(number);
         }
-        let is_duration = matches!(item.value, Raw::Text(_));
+        let is_duration = matches!(item.value, RawValue::Text(_));
         let right = match most {
-            _ if is_duration => format!("at most {} is allowed", crate::toml_input::humane(most as u64)),
+            _ if is_duration => format!("at most {} is allowed", crate::toml_input::format_duration(most as u64)),
             i64::MAX => format!("a whole number from {least} is wanted"),
             _ => format!("a whole number from {least} to {most} is wanted"),
         };
@@ -405,7 +405,7 @@ impl<'a> Reader<'a> {
     }
 
     fn table(&mut self, schema: &'a Value, item: &Item) -> Value {
-        let Raw::Table(table) = &item.value else {
+        let RawValue::Table(table) = &item.value else {
             return Value::Null;
         };
         let (properties, others) = (schema["properties"].as_object(), schema.get("additionalProperties"));
@@ -450,7 +450,7 @@ impl<'a> Reader<'a> {
         let named = Item {
             line: value.line,
             path: value.path.clone(),
-            value: Raw::Text(key.to_owned()),
+            value: RawValue::Text(key.to_owned()),
         };
         let id = self.named(kind, names, key, &named);
         id.as_str().unwrap_or(key).to_owned()
@@ -459,7 +459,7 @@ impl<'a> Reader<'a> {
     /// One of several forms: a word, a table with the name of its form as the only key or in a field, or another kind of value.
     fn one_of(&mut self, branches: &'a [Value], item: &Item, ms: bool) -> Value {
         let resolved: Vec<&Value> = branches.iter().map(|branch| self.resolved(branch)).collect();
-        if let Raw::Null = item.value
+        if let RawValue::Null = item.value
             && resolved.iter().any(|branch| takes(branch, "null"))
         {
             return Value::Null;
@@ -467,7 +467,7 @@ impl<'a> Reader<'a> {
         let forms: Vec<&'a Value> = resolved.into_iter().filter(|branch| branch["type"] != "null").collect();
         match (forms.as_slice(), &item.value) {
             ([one], _) => self.read(one, item, ms),
-            (_, Raw::Table(table)) => {
+            (_, RawValue::Table(table)) => {
                 if let Some((tag, _)) = forms.iter().find_map(|form| tag_of(form)) {
                     return self.tagged(&forms, tag, item);
                 }
@@ -493,7 +493,7 @@ impl<'a> Reader<'a> {
                     }
                 }
             }
-            (_, Raw::Text(text)) => {
+            (_, RawValue::Text(text)) => {
                 let words: Vec<&str> = forms.iter().flat_map(|form| words(form)).collect();
                 if words.contains(&text.as_str())
                     || forms
@@ -512,10 +512,10 @@ impl<'a> Reader<'a> {
             }
             (forms, value) => {
                 let kind = match value {
-                    Raw::Integer(_) => "integer",
-                    Raw::Float(_) => "number",
-                    Raw::Flag(_) => "boolean",
-                    Raw::List(_) => "array",
+                    RawValue::Integer(_) => "integer",
+                    RawValue::Float(_) => "number",
+                    RawValue::Flag(_) => "boolean",
+                    RawValue::List(_) => "array",
                     _ => "",
                 };
                 let wider = if kind == "integer" { "number" } else { kind };
@@ -533,7 +533,7 @@ impl<'a> Reader<'a> {
 
     /// Forms that name themselves in a field.
     fn tagged(&mut self, forms: &[&'a Value], tag: &str, item: &Item) -> Value {
-        let Raw::Table(table) = &item.value else {
+        let RawValue::Table(table) = &item.value else {
             return Value::Null;
         };
         let all = || forms.iter().filter_map(|form| Some(tag_of(form)?.1));
@@ -543,7 +543,7 @@ impl<'a> Reader<'a> {
                 Value::Null
             }
             Some(given) => match &given.value {
-                Raw::Text(word) => match forms.iter().find(|form| tag_of(form) == Some((tag, word))) {
+                RawValue::Text(word) => match forms.iter().find(|form| tag_of(form) == Some((tag, word))) {
                     Some(form) => self.table(form, item),
                     None => self.unknown_word(given, word, all()),
                 },
@@ -589,15 +589,15 @@ fn names_of(forms: &[&Value]) -> String {
 }
 
 /// As it is.
-pub(crate) fn plain(raw: &Raw) -> Value {
+pub(crate) fn plain(raw: &RawValue) -> Value {
     match raw {
-        Raw::Null | Raw::Twice => Value::Null,
-        Raw::Text(text) | Raw::Moment(text) => json!(text),
-        Raw::Integer(number) => json!(number),
-        Raw::Float(text) => json!(text.parse::<f64>().unwrap_or(f64::NAN)),
-        Raw::Flag(flag) => json!(flag),
-        Raw::List(items) => items.iter().map(|item| plain(&item.value)).collect(),
-        Raw::Table(table) => {
+        RawValue::Null | RawValue::Twice => Value::Null,
+        RawValue::Text(text) | RawValue::Moment(text) => json!(text),
+        RawValue::Integer(number) => json!(number),
+        RawValue::Float(text) => json!(text.parse::<f64>().unwrap_or(f64::NAN)),
+        RawValue::Flag(flag) => json!(flag),
+        RawValue::List(items) => items.iter().map(|item| plain(&item.value)).collect(),
+        RawValue::Table(table) => {
             let entries = table.iter().map(|(key, (_, item))| (key.clone(), plain(&item.value)));
             Map::from_iter(entries).into()
         }

@@ -12,7 +12,7 @@
 
 mod plan;
 mod read;
-mod short;
+mod shorthand;
 mod show;
 mod write;
 
@@ -27,7 +27,7 @@ pub use plan::{Existing, Plan, PlanError};
 pub use write::Named;
 
 use crate::schema_reader::plain;
-use crate::toml_input::{self, Item, Mistake, Mistakes};
+use crate::toml_input::{self, InputError, InputErrors, Item};
 use protocol::login::Login;
 use protocol::token::TenantKey;
 
@@ -76,24 +76,24 @@ pub struct TenantFile {
     /// What holds for all. The starts of its days are made when the file is loaded.
     pub routing: RoutingSettings,
     /// What is set beside routing.
-    pub resources: Vec<Written>,
+    pub resources: Vec<DeclaredResource>,
     /// What queues, agents and calendars were called before.
-    pub were: Were,
+    pub were: PreviousNames,
     /// Agents that a policy file names and does not declare; their positions follow those of [`TenantFile::agents`].
     pub agents_elsewhere: Vec<String>,
     /// Where everything is.
-    pub places: Places,
+    pub places: LineIndex,
 }
 
 /// A resource as it is written: what it names has an id only when the file is loaded.
 #[derive(Clone, Debug)]
-pub struct Written {
+pub struct DeclaredResource {
     /// Which.
     pub resource: ResourceId,
     item: Item,
 }
 
-impl PartialEq for Written {
+impl PartialEq for DeclaredResource {
     fn eq(&self, other: &Self) -> bool {
         (&self.resource, plain(&self.item.value)) == (&other.resource, plain(&other.item.value))
     }
@@ -101,7 +101,7 @@ impl PartialEq for Written {
 
 /// Old names by new ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Were {
+pub struct PreviousNames {
     /// The tenant itself.
     pub tenant: Option<String>,
     /// Of queues.
@@ -114,9 +114,9 @@ pub struct Were {
 
 /// Lines of a file by the path of what is there: `queue[3].rings[0].after`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Places(BTreeMap<String, usize>);
+pub struct LineIndex(BTreeMap<String, usize>);
 
-impl Places {
+impl LineIndex {
     fn of(table: &toml_input::Table) -> Self {
         let mut places = Self::default();
         places.take("", table);
@@ -136,8 +136,8 @@ impl Places {
 
     fn item(&mut self, path: String, line: usize, item: &toml_input::Item) {
         match &item.value {
-            toml_input::Raw::Table(inner) => self.take(&path, inner),
-            toml_input::Raw::List(list) => {
+            toml_input::RawValue::Table(inner) => self.take(&path, inner),
+            toml_input::RawValue::List(list) => {
                 for (at, item) in list.iter().enumerate() {
                     self.item(format!("{path}[{at}]"), item.line, item);
                 }
@@ -165,7 +165,7 @@ pub struct TenantFileErrors {
     /// The file.
     pub source: String,
     /// Every mistake.
-    pub mistakes: Vec<Mistake>,
+    pub mistakes: Vec<InputError>,
 }
 
 impl fmt::Display for TenantFileErrors {
@@ -190,7 +190,7 @@ impl TenantFile {
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, TenantFileErrors> {
         let environment = environment.into_iter().collect();
-        let mut mistakes = Mistakes::default();
+        let mut mistakes = InputErrors::default();
         let table = toml_input::parse(text, &mut mistakes);
         let file = read::read(table, &environment, &mut mistakes);
         if mistakes.is_empty() {

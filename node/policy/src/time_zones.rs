@@ -11,10 +11,10 @@ use std::time::Instant;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use parking_lot::Mutex;
 
-use crate::limits::TIME_ZONES_LOOK;
+use crate::limits::TIME_ZONES_CHECK_INTERVAL;
 
 /// Where hosts have them, unless `TZDIR` says so.
-const FOLDERS: [&str; 3] = ["/usr/share/zoneinfo", "/usr/share/lib/zoneinfo", "/etc/zoneinfo"];
+const DIRECTORIES: [&str; 3] = ["/usr/share/zoneinfo", "/usr/share/lib/zoneinfo", "/etc/zoneinfo"];
 /// Files of such a folder that name its release in their first line.
 const NAMED_IN: [&str; 2] = ["+VERSION", "tzdata.zi"];
 /// Of a first line.
@@ -103,11 +103,13 @@ pub fn current() -> Arc<TimeZones> {
     static CURRENT: Mutex<Option<(Instant, Arc<TimeZones>)>> = Mutex::new(None);
     let mut current = CURRENT.lock();
     let before = match &*current {
-        Some((looked, zones)) if looked.elapsed() < TIME_ZONES_LOOK => return Arc::clone(zones),
+        Some((looked, zones)) if looked.elapsed() < TIME_ZONES_CHECK_INTERVAL => return Arc::clone(zones),
         before => before.as_ref().map(|(_, zones)| Arc::clone(zones)),
     };
     let given = std::env::var_os("TZDIR").map(PathBuf::from);
-    let zones = Arc::new(TimeZones::newest(given.into_iter().chain(FOLDERS.map(PathBuf::from))));
+    let zones = Arc::new(TimeZones::newest(
+        given.into_iter().chain(DIRECTORIES.map(PathBuf::from)),
+    ));
     if let Some(before) = before.filter(|before| before.release != zones.release) {
         tracing::info!(
             release = zones.release,

@@ -7,7 +7,7 @@ use toml::de::{DeTable, DeValue};
 
 /// Where a mistake is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum InputLocation {
     /// In the file as a whole.
     File,
     /// In a line, from 1.
@@ -16,7 +16,7 @@ pub enum Place {
     Env(String),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for InputLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File => f.write_str("file"),
@@ -28,9 +28,9 @@ impl fmt::Display for Place {
 
 /// One mistake: where, what was given, what would be right.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mistake {
+pub struct InputError {
     /// Where.
-    pub place: Place,
+    pub place: InputLocation,
     /// Path of the key, `node.id`; empty when no key is meant.
     pub path: String,
     /// What is wrong, with what was given.
@@ -39,7 +39,7 @@ pub struct Mistake {
     pub right: String,
 }
 
-impl fmt::Display for Mistake {
+impl fmt::Display for InputError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.place)?;
         if !self.path.is_empty() {
@@ -55,14 +55,14 @@ impl fmt::Display for Mistake {
 
 /// All mistakes of one input, in the order of the file.
 #[derive(Clone, Debug, Default)]
-pub struct Mistakes {
-    found: Vec<Mistake>,
+pub struct InputErrors {
+    found: Vec<InputError>,
 }
 
-impl Mistakes {
+impl InputErrors {
     /// Adds one.
-    pub fn add(&mut self, place: Place, path: &str, wrong: impl Into<String>, right: impl Into<String>) {
-        self.found.push(Mistake {
+    pub fn add(&mut self, place: InputLocation, path: &str, wrong: impl Into<String>, right: impl Into<String>) {
+        self.found.push(InputError {
             place,
             path: path.to_owned(),
             wrong: wrong.into(),
@@ -76,7 +76,7 @@ impl Mistakes {
     }
 
     /// All, sorted by place.
-    pub fn into_sorted(mut self) -> Vec<Mistake> {
+    pub fn into_sorted(mut self) -> Vec<InputError> {
         self.found.sort_by(|a, b| a.place.cmp(&b.place));
         self.found
     }
@@ -90,12 +90,12 @@ pub struct Item {
     /// Path as it was written: `queue[0].order` in a file, `/order` in JSON.
     pub path: String,
     /// The value.
-    pub value: Raw,
+    pub value: RawValue,
 }
 
 /// A TOML value.
 #[derive(Clone, Debug)]
-pub enum Raw {
+pub enum RawValue {
     /// Text.
     Text(String),
     /// Whole number.
@@ -119,7 +119,7 @@ pub enum Raw {
 /// A table: key to (line of the key, value).
 pub type Table = BTreeMap<String, (usize, Item)>;
 
-impl Raw {
+impl RawValue {
     /// What was given, in words short enough for an error. Never used for secrets.
     pub fn describe(&self) -> String {
         match self {
@@ -158,20 +158,20 @@ fn shortened(text: &str) -> String {
 }
 
 /// Parses a file. Syntax errors are added to `mistakes`; what could be read is returned all the same.
-pub fn parse(text: &str, mistakes: &mut Mistakes) -> Table {
+pub fn parse(text: &str, mistakes: &mut InputErrors) -> Table {
     let lines = Lines::of(text);
     let (table, errors) = DeTable::parse_recoverable(text);
     for error in errors {
         let place = error
             .span()
-            .map_or(Place::File, |span| Place::Line(lines.line(span.start)));
+            .map_or(InputLocation::File, |span| InputLocation::Line(lines.line(span.start)));
         mistakes.add(place, "", format!("not TOML: {}", error.message().trim()), "");
     }
     table_of(table.get_ref(), &lines, "")
 }
 
 /// Parses one TOML value, as an environment variable may hold it.
-pub fn parse_value(text: &str) -> Option<Raw> {
+pub fn parse_value(text: &str) -> Option<RawValue> {
     let value = DeValue::parse(text).ok()?;
     Some(value_of(value.get_ref(), &Lines::of(""), ""))
 }
@@ -211,17 +211,17 @@ fn table_of(table: &DeTable<'_>, lines: &Lines, path: &str) -> Table {
     table.iter().map(entry).collect()
 }
 
-fn value_of(value: &DeValue<'_>, lines: &Lines, path: &str) -> Raw {
+fn value_of(value: &DeValue<'_>, lines: &Lines, path: &str) -> RawValue {
     match value {
-        DeValue::String(text) => Raw::Text(text.to_string()),
+        DeValue::String(text) => RawValue::Text(text.to_string()),
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
-            Ok(number) => Raw::Integer(number),
-            Err(_) => Raw::Float(number.as_str().to_owned()),
+            Ok(number) => RawValue::Integer(number),
+            Err(_) => RawValue::Float(number.as_str().to_owned()),
         },
-        DeValue::Float(number) => Raw::Float(number.as_str().to_owned()),
-        DeValue::Boolean(flag) => Raw::Flag(*flag),
-        DeValue::Datetime(moment) => Raw::Moment(moment.to_string()),
-        DeValue::Array(list) => Raw::List(
+        DeValue::Float(number) => RawValue::Float(number.as_str().to_owned()),
+        DeValue::Boolean(flag) => RawValue::Flag(*flag),
+        DeValue::Datetime(moment) => RawValue::Moment(moment.to_string()),
+        DeValue::Array(list) => RawValue::List(
             list.iter()
                 .enumerate()
                 .map(|(at, item)| {
@@ -232,7 +232,7 @@ fn value_of(value: &DeValue<'_>, lines: &Lines, path: &str) -> Raw {
                 })
                 .collect(),
         ),
-        DeValue::Table(table) => Raw::Table(table_of(table, lines, path)),
+        DeValue::Table(table) => RawValue::Table(table_of(table, lines, path)),
     }
 }
 
@@ -323,8 +323,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Adds a mistake about a key of this table.
-    pub fn wrong(&self, key: &str, mistakes: &mut Mistakes, wrong: impl Into<String>, right: impl Into<String>) {
-        mistakes.add(Place::Line(self.line_of(key)), &self.path_of(key), wrong, right);
+    pub fn wrong(&self, key: &str, mistakes: &mut InputErrors, wrong: impl Into<String>, right: impl Into<String>) {
+        mistakes.add(InputLocation::Line(self.line_of(key)), &self.path_of(key), wrong, right);
     }
 
     /// The value of a key, if it is there.
@@ -334,9 +334,9 @@ impl<'a> Reader<'a> {
     }
 
     /// A text.
-    pub fn text(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<&'a str> {
+    pub fn text(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<&'a str> {
         let item = self.item(key)?;
-        if let Raw::Text(text) = &item.value {
+        if let RawValue::Text(text) = &item.value {
             return Some(text);
         }
         self.wrong(
@@ -349,7 +349,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A text that must be there and must not be empty.
-    pub fn needed_text(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<&'a str> {
+    pub fn required_text(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<&'a str> {
         if !self.table.contains_key(key) {
             self.known.push(key);
             self.wrong(key, mistakes, "missing", "a text is needed");
@@ -368,10 +368,10 @@ impl<'a> Reader<'a> {
         &mut self,
         key: &'static str,
         range: std::ops::RangeInclusive<u64>,
-        mistakes: &mut Mistakes,
+        mistakes: &mut InputErrors,
     ) -> Option<u64> {
         let item = self.item(key)?;
-        if let Raw::Integer(number) = item.value
+        if let RawValue::Integer(number) = item.value
             && let Ok(number) = u64::try_from(number)
             && range.contains(&number)
         {
@@ -383,9 +383,9 @@ impl<'a> Reader<'a> {
     }
 
     /// True or false.
-    pub fn flag(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<bool> {
+    pub fn flag(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<bool> {
         let item = self.item(key)?;
-        if let Raw::Flag(flag) = item.value {
+        if let RawValue::Flag(flag) = item.value {
             return Some(flag);
         }
         self.wrong(
@@ -398,16 +398,16 @@ impl<'a> Reader<'a> {
     }
 
     /// A duration (`"20s"`, `"1m30s"`, `"250ms"`, `"24h"`, `"30d"`), in milliseconds, at most `most_ms`.
-    pub fn duration_ms(&mut self, key: &'static str, most_ms: u64, mistakes: &mut Mistakes) -> Option<u64> {
+    pub fn duration_ms(&mut self, key: &'static str, most_ms: u64, mistakes: &mut InputErrors) -> Option<u64> {
         let item = self.item(key)?;
         let parsed = match &item.value {
-            Raw::Text(text) => duration_ms(text),
+            RawValue::Text(text) => duration_ms(text),
             _ => None,
         };
         match parsed {
             Some(ms) if ms <= most_ms => return Some(ms),
             Some(_) => {
-                let right = format!("at most {} is allowed", humane(most_ms));
+                let right = format!("at most {} is allowed", format_duration(most_ms));
                 self.wrong(key, mistakes, format!("{} is too long", item.value.describe()), right);
             }
             None => {
@@ -424,9 +424,9 @@ impl<'a> Reader<'a> {
     }
 
     /// A list of texts, each with its line.
-    pub fn texts(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<Vec<(usize, &'a str)>> {
+    pub fn texts(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<Vec<(usize, &'a str)>> {
         let item = self.item(key)?;
-        let Raw::List(list) = &item.value else {
+        let RawValue::List(list) = &item.value else {
             self.wrong(
                 key,
                 mistakes,
@@ -438,11 +438,11 @@ impl<'a> Reader<'a> {
         let mut texts = Vec::new();
         for item in list {
             match &item.value {
-                Raw::Text(text) => texts.push((item.line, text.as_str())),
+                RawValue::Text(text) => texts.push((item.line, text.as_str())),
                 other => {
                     let wrong = format!("{} is not a text", other.describe());
                     mistakes.add(
-                        Place::Line(item.line),
+                        InputLocation::Line(item.line),
                         &self.path_of(key),
                         wrong,
                         "write it in quotation marks",
@@ -454,10 +454,10 @@ impl<'a> Reader<'a> {
     }
 
     /// A table under a key.
-    pub fn table(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<Reader<'a>> {
+    pub fn table(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<Reader<'a>> {
         let line = self.line_of(key);
         let item = self.item(key)?;
-        if let Raw::Table(table) = &item.value {
+        if let RawValue::Table(table) = &item.value {
             return Some(Reader::new(self.path_of(key), line, table));
         }
         let right = format!("write a table, `[{}]` or `{{ … }}`", self.path_of(key));
@@ -471,11 +471,11 @@ impl<'a> Reader<'a> {
     }
 
     /// A list of tables under a key (`[[key]]`).
-    pub fn tables(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Vec<Reader<'a>> {
+    pub fn tables(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Vec<Reader<'a>> {
         let Some(item) = self.item(key) else { return Vec::new() };
         let path = self.path_of(key);
         let right = format!("write `[[{path}]]`");
-        let Raw::List(list) = &item.value else {
+        let RawValue::List(list) = &item.value else {
             self.wrong(
                 key,
                 mistakes,
@@ -487,10 +487,10 @@ impl<'a> Reader<'a> {
         let mut readers = Vec::new();
         for (at, item) in list.iter().enumerate() {
             match &item.value {
-                Raw::Table(table) => readers.push(Reader::new(format!("{path}[{at}]"), item.line, table)),
+                RawValue::Table(table) => readers.push(Reader::new(format!("{path}[{at}]"), item.line, table)),
                 other => {
                     let wrong = format!("{} is not a table", other.describe());
-                    mistakes.add(Place::Line(item.line), &path, wrong, right.clone());
+                    mistakes.add(InputLocation::Line(item.line), &path, wrong, right.clone());
                 }
             }
         }
@@ -503,11 +503,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Reports every key that was not asked for.
-    pub fn finish(self, mistakes: &mut Mistakes) {
+    pub fn finish(self, mistakes: &mut InputErrors) {
         for (key, (line, _)) in self.table {
             if !self.known.contains(&key.as_str()) {
                 let right = suggestion(key, self.known.iter().copied());
-                mistakes.add(Place::Line(*line), &self.path_of(key), "unknown key", right);
+                mistakes.add(InputLocation::Line(*line), &self.path_of(key), "unknown key", right);
             }
         }
     }
@@ -545,7 +545,7 @@ pub fn duration_ms(text: &str) -> Option<u64> {
 }
 
 /// Writes milliseconds as [`duration_ms`] reads them.
-pub fn humane(ms: u64) -> String {
+pub fn format_duration(ms: u64) -> String {
     if ms == 0 {
         return "0s".to_owned();
     }
@@ -581,7 +581,7 @@ mod tests {
             ("7d", 604_800_000),
         ] {
             assert_eq!(duration_ms(text), Some(ms), "{text}");
-            assert_eq!(duration_ms(&humane(ms)), Some(ms), "{text}");
+            assert_eq!(duration_ms(&format_duration(ms)), Some(ms), "{text}");
         }
         for text in [
             "",
@@ -610,19 +610,19 @@ mod tests {
 
     #[test]
     fn every_syntax_error_has_a_line() {
-        let mut mistakes = Mistakes::default();
+        let mut mistakes = InputErrors::default();
         parse("a = 1\nb = = 2\nc = 3\nd = 'x\n", &mut mistakes);
         let found = mistakes.into_sorted();
-        assert!(found.iter().any(|m| m.place == Place::Line(2)), "{found:?}");
-        assert!(found.iter().any(|m| m.place == Place::Line(4)), "{found:?}");
+        assert!(found.iter().any(|m| m.place == InputLocation::Line(2)), "{found:?}");
+        assert!(found.iter().any(|m| m.place == InputLocation::Line(4)), "{found:?}");
     }
 
     #[test]
     fn all_mistakes_of_a_table_are_reported() {
-        let mut mistakes = Mistakes::default();
+        let mut mistakes = InputErrors::default();
         let table = parse("name = 3\nsise = 4\nfast = \"yes\"\nwait = \"20 s\"\n", &mut mistakes);
         let mut reader = Reader::new("", 1, &table);
-        reader.needed_text("name", &mut mistakes);
+        reader.required_text("name", &mut mistakes);
         reader.integer("size", 1..=9, &mut mistakes);
         reader.flag("fast", &mut mistakes);
         reader.duration_ms("wait", 1_000, &mut mistakes);

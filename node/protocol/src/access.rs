@@ -15,7 +15,7 @@
 //!
 //! The tenant is not a parameter: it is the identity's, and every query and command is made in it.
 //!
-//! What of a conversation is shown to whom is a third question, and answered by [`Eyes`].
+//! What of a conversation is shown to whom is a third question, and answered by [`Viewer`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,10 +26,10 @@ use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::settings::AgentSettings;
 
 mod rights;
-mod sight;
+mod visibility;
 
 pub use self::rights::RightsVersion;
-pub use self::sight::{Eyes, Writer, changes_hands};
+pub use self::visibility::{MessageAuthor, Viewer, changes_assignee};
 
 /// Who calls, after their token has been checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,14 +37,14 @@ pub struct Identity {
     /// From the token (for an administrator: from the path).
     pub tenant: TenantId,
     /// Who.
-    pub who: Who,
+    pub who: IdentityKind,
     /// What their token says of them beside that ([`crate::attribute::origin`]).
     pub signed: Arc<BTreeMap<String, Value>>,
 }
 
 /// Who calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum IdentityKind {
     /// A customer.
     Customer(CustomerId),
     /// An agent.
@@ -167,9 +167,9 @@ impl Identity {
     /// Who stands behind commands.
     pub fn principal(&self) -> Principal {
         match &self.who {
-            Who::Customer(customer) => Principal::Customer(customer.clone()),
-            Who::Agent { agent, .. } | Who::Supervisor { agent, .. } => Principal::Agent(*agent),
-            Who::Admin(name) => Principal::Admin(name.clone()),
+            IdentityKind::Customer(customer) => Principal::Customer(customer.clone()),
+            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Principal::Agent(*agent),
+            IdentityKind::Admin(name) => Principal::Admin(name.clone()),
         }
     }
 
@@ -185,39 +185,39 @@ impl Identity {
     /// Whose read cursor and typing are theirs (administrators have none).
     pub fn reader(&self) -> Option<Reader> {
         match &self.who {
-            Who::Customer(_) => Some(Reader::Customer),
-            Who::Agent { agent, .. } | Who::Supervisor { agent, .. } => Some(Reader::Agent(*agent)),
-            Who::Admin(_) => None,
+            IdentityKind::Customer(_) => Some(Reader::Customer),
+            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Some(Reader::Agent(*agent)),
+            IdentityKind::Admin(_) => None,
         }
     }
 
     /// The agent (a supervisor is one).
     pub fn agent(&self) -> Option<AgentId> {
         match &self.who {
-            Who::Agent { agent, .. } | Who::Supervisor { agent, .. } => Some(*agent),
-            Who::Customer(_) | Who::Admin(_) => None,
+            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Some(*agent),
+            IdentityKind::Customer(_) | IdentityKind::Admin(_) => None,
         }
     }
 
     /// The customer.
     pub fn customer(&self) -> Option<&CustomerId> {
         match &self.who {
-            Who::Customer(customer) => Some(customer),
+            IdentityKind::Customer(customer) => Some(customer),
             _ => None,
         }
     }
 
     /// Sees all of the tenant: supervisor or administrator.
     pub fn oversees(&self) -> bool {
-        matches!(self.who, Who::Supervisor { .. } | Who::Admin(_))
+        matches!(self.who, IdentityKind::Supervisor { .. } | IdentityKind::Admin(_))
     }
 
     /// Whether `author(epoch)` gives an act that the state itself fences by agent and epoch.
     pub fn is_fenced(&self, epoch: Option<Epoch>) -> bool {
         match &self.who {
-            Who::Agent { .. } => true,
-            Who::Supervisor { .. } => epoch.is_some(),
-            Who::Customer(_) | Who::Admin(_) => false,
+            IdentityKind::Agent { .. } => true,
+            IdentityKind::Supervisor { .. } => epoch.is_some(),
+            IdentityKind::Customer(_) | IdentityKind::Admin(_) => false,
         }
     }
 
@@ -225,12 +225,12 @@ impl Identity {
     /// (from above), a customer and an administrator without.
     pub fn author(&self, epoch: Option<Epoch>) -> Result<Author, Denied> {
         match (&self.who, epoch) {
-            (Who::Customer(_), _) => Ok(Author::Customer),
-            (Who::Agent { agent, .. } | Who::Supervisor { agent, .. }, Some(epoch)) => {
+            (IdentityKind::Customer(_), _) => Ok(Author::Customer),
+            (IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. }, Some(epoch)) => {
                 Ok(Author::Agent { agent: *agent, epoch })
             }
-            (Who::Agent { .. }, None) => Err(Denied::EpochMissing),
-            (Who::Supervisor { .. } | Who::Admin(_), None) | (Who::Admin(_), Some(_)) => {
+            (IdentityKind::Agent { .. }, None) => Err(Denied::EpochMissing),
+            (IdentityKind::Supervisor { .. } | IdentityKind::Admin(_), None) | (IdentityKind::Admin(_), Some(_)) => {
                 Ok(Author::Supervisor(self.principal()))
             }
         }
@@ -242,7 +242,7 @@ impl Identity {
     pub fn speaker(&self, epoch: Option<Epoch>, view: Option<&ConversationView>) -> Result<Author, Denied> {
         let takes_part = |agent: AgentId| match view {
             Some(view) => view.agent != Some(agent) && role_in(agent, view).is_some(),
-            None => matches!(self.who, Who::Agent { .. }),
+            None => matches!(self.who, IdentityKind::Agent { .. }),
         };
         match (self.agent(), epoch) {
             (Some(agent), None) if takes_part(agent) => Ok(Author::Participant { agent }),
@@ -254,8 +254,8 @@ impl Identity {
     /// When staff reads another's, the audit log has it.
     pub fn is_theirs(&self, view: &ConversationView) -> bool {
         match &self.who {
-            Who::Customer(customer) => *customer == view.customer,
-            Who::Agent { agent, .. } | Who::Supervisor { agent, .. } => {
+            IdentityKind::Customer(customer) => *customer == view.customer,
+            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => {
                 owns(*agent, view)
                     || view.also_offered.contains(agent)
                     || role_in(*agent, view).is_some()
@@ -263,20 +263,20 @@ impl Identity {
                     || view.schedule.is_some_and(|schedule| waits_for(*agent, &schedule))
                     || is_mentioned(*agent, view)
             }
-            Who::Admin(_) => false,
+            IdentityKind::Admin(_) => false,
         }
     }
 
     /// Whether they may know that the conversation exists.
     pub fn may_see(&self, view: &ConversationView) -> bool {
         match &self.who {
-            Who::Customer(_) => self.is_theirs(view),
-            Who::Agent { settings, .. } => {
+            IdentityKind::Customer(_) => self.is_theirs(view),
+            IdentityKind::Agent { settings, .. } => {
                 self.is_theirs(view)
                     || (matches!(view.phase, Phase::Waiting | Phase::Scheduled)
                         && view.queue.is_some_and(|queue| settings.queues.contains_key(&queue)))
             }
-            Who::Supervisor { .. } | Who::Admin(_) => true,
+            IdentityKind::Supervisor { .. } | IdentityKind::Admin(_) => true,
         }
     }
 }
@@ -337,22 +337,25 @@ pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
     use Action::*;
     match (&identity.who, action) {
         (_, Read) => Ok(()),
-        (Who::Customer(_), PostMessage | MarkRead | Typing | SetAttributes | Close | Reopen | Resume) => Ok(()),
-        (Who::Customer(_), Schedule | CancelSchedule | RequestCallback | WantPerson | Rate | SetPushSubscription) => {
+        (IdentityKind::Customer(_), PostMessage | MarkRead | Typing | SetAttributes | Close | Reopen | Resume) => {
             Ok(())
         }
-        (Who::Customer(_), _) => Err(Denied::Forbidden("customers cannot do this")),
+        (
+            IdentityKind::Customer(_),
+            Schedule | CancelSchedule | RequestCallback | WantPerson | Rate | SetPushSubscription,
+        ) => Ok(()),
+        (IdentityKind::Customer(_), _) => Err(Denied::Forbidden("customers cannot do this")),
         (_, WantPerson | SetPushSubscription) => Err(Denied::Forbidden("this is for customers to say")),
         (_, Rate) => Err(Denied::Forbidden("customers rate their own conversations")),
-        (Who::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
+        (IdentityKind::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
             Err(Denied::Forbidden("this needs a supervisor"))
         }
-        (Who::Agent { settings, .. }, Pull) if !settings.can_self_assign => Err(Denied::Forbidden(
+        (IdentityKind::Agent { settings, .. }, Pull) if !settings.can_self_assign => Err(Denied::Forbidden(
             "this agent may not take conversations out of a queue",
         )),
-        (Who::Agent { .. } | Who::Supervisor { .. }, _) => Ok(()),
-        (Who::Admin(_), Override | AssignByHand | Why | Close) => Ok(()),
-        (Who::Admin(_), _) => Err(Denied::Forbidden("an API key takes no part in conversations")),
+        (IdentityKind::Agent { .. } | IdentityKind::Supervisor { .. }, _) => Ok(()),
+        (IdentityKind::Admin(_), Override | AssignByHand | Why | Close) => Ok(()),
+        (IdentityKind::Admin(_), _) => Err(Denied::Forbidden("an API key takes no part in conversations")),
     }
 }
 
@@ -372,8 +375,8 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
     }
     permit(identity, action)?;
     match &identity.who {
-        Who::Agent { agent, .. } if owns(*agent, view) => Ok(()),
-        Who::Agent { .. }
+        IdentityKind::Agent { agent, .. } if owns(*agent, view) => Ok(()),
+        IdentityKind::Agent { .. }
             if matches!(
                 action,
                 Action::Read | Action::Pull | Action::Why | Action::AnswerInvitation
@@ -382,14 +385,14 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
             Ok(())
         }
         // Who was asked answers.
-        Who::Agent { agent, .. } if action == Action::PostNote && is_mentioned(*agent, view) => Ok(()),
-        Who::Agent { agent, .. } => match role_in(*agent, view) {
+        IdentityKind::Agent { agent, .. } if action == Action::PostNote && is_mentioned(*agent, view) => Ok(()),
+        IdentityKind::Agent { agent, .. } => match role_in(*agent, view) {
             Some(role) if role_permits(role, action) => Ok(()),
             Some(_) => Err(Denied::Forbidden("their role in the conversation does not allow it")),
             None => Err(Denied::Forbidden("the conversation is not this agent's")),
         },
         // Who listens unseen is not to be seen typing.
-        Who::Supervisor { agent, .. } if action == Action::Typing && !owns(*agent, view) => {
+        IdentityKind::Supervisor { agent, .. } if action == Action::Typing && !owns(*agent, view) => {
             match role_in(*agent, view) {
                 Some(role) if !role.speaks() => {
                     Err(Denied::Forbidden("their role in the conversation does not allow it"))

@@ -9,7 +9,7 @@ use routing::settings::AgentSettings;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::access::{Eyes, Writer};
+use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 use crate::frames::Text;
 
@@ -46,12 +46,12 @@ pub enum Party {
     Device,
 }
 
-impl From<Writer> for Party {
-    fn from(writer: Writer) -> Self {
+impl From<MessageAuthor> for Party {
+    fn from(writer: MessageAuthor) -> Self {
         match writer {
-            Writer::Customer => Self::Customer,
-            Writer::Agent(agent) | Writer::Participant(agent) => Self::Agent { agent },
-            Writer::Supervisor(who) => {
+            MessageAuthor::Customer => Self::Customer,
+            MessageAuthor::Agent(agent) | MessageAuthor::Participant(agent) => Self::Agent { agent },
+            MessageAuthor::Supervisor(who) => {
                 let (agent, api_key) = match who {
                     Some(Principal::Agent(agent)) => (Some(agent), None),
                     Some(Principal::Admin(name)) => (None, Some(name)),
@@ -59,8 +59,8 @@ impl From<Writer> for Party {
                 };
                 Self::Supervisor { agent, api_key }
             }
-            Writer::System => Self::System,
-            Writer::External(name) => Self::External { name },
+            MessageAuthor::System => Self::System,
+            MessageAuthor::External(name) => Self::External { name },
         }
     }
 }
@@ -233,7 +233,7 @@ pub enum EntryContent {
 
 impl TranscriptEntry {
     /// As these eyes see it; `None`: not at all.
-    pub fn of(entry: &Entry, eyes: Eyes) -> Option<Self> {
+    pub fn of(entry: &Entry, eyes: Viewer) -> Option<Self> {
         if !eyes.see(entry) {
             return None;
         }
@@ -252,7 +252,7 @@ impl TranscriptEntry {
             },
             EntryKind::Left { agent, reason } => EntryContent::Left {
                 agent: *agent,
-                reason: eyes.why_left(reason).cloned(),
+                reason: eyes.leave_reason(reason).cloned(),
             },
             EntryKind::TookOver { agent } => EntryContent::TookOver { agent: *agent },
             EntryKind::Moved { queue } => EntryContent::Moved { queue: *queue },
@@ -495,8 +495,8 @@ pub struct ReadCursor {
 
 impl Conversation {
     /// As these eyes see it.
-    pub fn of(view: &ConversationView, eyes: Eyes) -> Self {
-        let (view, staff) = (&*eyes.conversation(view), eyes == Eyes::Staff);
+    pub fn of(view: &ConversationView, eyes: Viewer) -> Self {
+        let (view, staff) = (&*eyes.conversation(view), eyes == Viewer::Staff);
         Self {
             conversation: view.conversation,
             channel: view.channel.clone(),
@@ -531,7 +531,7 @@ impl Conversation {
             callback: view.callback.clone(),
             rating: view.rating,
             waiting: None,
-            // Empty for customers: see `Eyes::conversation`.
+            // Empty for customers: see `Viewer::conversation`.
             queue: view.queue,
             priority: staff.then_some(view.priority),
             epoch: staff.then_some(view.epoch),

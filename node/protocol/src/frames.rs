@@ -4,9 +4,9 @@
 //! grow: a client ignores what it does not know.
 
 mod convert;
+mod fast_path;
 mod from_client;
 mod from_server;
-mod usual;
 
 pub use crate::attribute::Attribute;
 pub use crate::conversation::{

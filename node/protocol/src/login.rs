@@ -77,7 +77,7 @@ impl fmt::Debug for Login {
 
 impl Login {
     /// What is wrong with it: the field, and why.
-    pub fn mistake(&self) -> Option<(&'static str, String)> {
+    pub fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_here = ["http://127.0.0.1:", "http://localhost:", "http://[::1]:"];
         let is_safe = self.issuer.starts_with("https://") || is_here.iter().any(|here| self.issuer.starts_with(here));
         let texts = [

@@ -15,7 +15,7 @@ use super::metrics::{Collector, Queues, RunMetrics};
 use super::people::People;
 use super::trace::{Trace, TracedConversation};
 use policy::calendars::{CalendarError, prepare};
-use policy::rules::{Classifier, Situation, Wishes, fallback_of, split_draw};
+use policy::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of, split_draw};
 
 /// More offers of one conversation that came to nothing are not played again.
 const OFFERS_FAILED_MAX: u32 = 16;
@@ -180,7 +180,7 @@ fn classification(
         return Some(given);
     }
     let customer = CustomerId(of.conversation.to_string());
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &of.attributes,
         tags: &of.tags,
         channel: &of.channel,
@@ -192,7 +192,7 @@ fn classification(
         &policy.rules,
         fallback.as_ref(),
         situation,
-        &Wishes::default(),
+        &RoutingOverrides::default(),
         split_draw(of.conversation),
     );
     let found = found.ok().map(|found| found.classification);

@@ -20,7 +20,7 @@ use std::time::Duration;
 use cluster::config::{RaftTimeouts, TlsFiles};
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
-use policy::toml_input::{self, Item, Mistake, Mistakes, Place, Raw, Table};
+use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, RawValue, Table};
 
 use self::settings::{SECTIONS, SETTINGS, Setting};
 
@@ -230,7 +230,7 @@ pub struct ConfigErrors {
     /// The file, or what stands for it.
     pub source: String,
     /// Every mistake.
-    pub mistakes: Vec<Mistake>,
+    pub mistakes: Vec<InputError>,
 }
 
 impl fmt::Display for ConfigErrors {
@@ -254,8 +254,8 @@ impl NodeConfig {
         match std::fs::read_to_string(path) {
             Ok(text) => Self::parse(&source, &text, std::env::vars()),
             Err(error) => {
-                let mut mistakes = Mistakes::default();
-                mistakes.add(Place::File, "", format!("cannot be read: {error}"), "");
+                let mut mistakes = InputErrors::default();
+                mistakes.add(InputLocation::File, "", format!("cannot be read: {error}"), "");
                 Err(ConfigErrors {
                     source,
                     mistakes: mistakes.into_sorted(),
@@ -271,7 +271,7 @@ impl NodeConfig {
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigErrors> {
         let environment: Vec<(String, String)> = environment.into_iter().collect();
-        let mut mistakes = Mistakes::default();
+        let mut mistakes = InputErrors::default();
         let table = toml_input::parse(text, &mut mistakes);
         let mut draft = Draft::new(&environment);
         draft.read_table(&table, &mut mistakes);
@@ -322,7 +322,7 @@ pub struct Draft<'a> {
     pub api_https: (Option<PathBuf>, Option<PathBuf>),
     /// Variables, for `key_env`.
     pub environment: &'a [(String, String)],
-    given: Vec<(&'static Setting, Place)>,
+    given: Vec<(&'static Setting, InputLocation)>,
 }
 
 /// `[tls]` as written.
@@ -359,21 +359,21 @@ impl<'a> Draft<'a> {
         draft
     }
 
-    fn read_table(&mut self, table: &Table, mistakes: &mut Mistakes) {
+    fn read_table(&mut self, table: &Table, mistakes: &mut InputErrors) {
         for (section, (line, item)) in table {
             let Some((known, _)) = SECTIONS.iter().find(|(name, _)| name == section) else {
                 let names = SECTIONS.iter().map(|(name, _)| *name);
                 mistakes.add(
-                    Place::Line(*line),
+                    InputLocation::Line(*line),
                     section,
                     "unknown section",
                     toml_input::suggestion(section, names),
                 );
                 continue;
             };
-            let Raw::Table(keys) = &item.value else {
+            let RawValue::Table(keys) = &item.value else {
                 let wrong = format!("{} is not a section", item.value.describe());
-                mistakes.add(Place::Line(*line), section, wrong, format!("write `[{known}]`"));
+                mistakes.add(InputLocation::Line(*line), section, wrong, format!("write `[{known}]`"));
                 continue;
             };
             for (key, (line, item)) in keys {
@@ -382,9 +382,9 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn read_key(&mut self, section: &str, key: &str, line: usize, item: &Item, mistakes: &mut Mistakes) {
+    fn read_key(&mut self, section: &str, key: &str, line: usize, item: &Item, mistakes: &mut InputErrors) {
         let path = format!("{section}.{key}");
-        let place = Place::Line(line);
+        let place = InputLocation::Line(line);
         if let Some(new) = settings::renamed(section, key) {
             mistakes.add(place, &path, "this key was renamed", format!("use `{}`", new.path()));
             return;
@@ -395,13 +395,13 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn read_environment(&mut self, mistakes: &mut Mistakes) {
+    fn read_environment(&mut self, mistakes: &mut InputErrors) {
         for (name, value) in self.environment {
             let Some((section, key)) = name.strip_prefix("KAIWA_").and_then(|rest| rest.split_once("__")) else {
                 continue;
             };
             let (section, key) = (section.to_lowercase(), key.to_lowercase());
-            let place = Place::Env(name.clone());
+            let place = InputLocation::Env(name.clone());
             if let Some(new) = settings::renamed(&section, &key) {
                 let (path, right) = (format!("{section}.{key}"), format!("use {}", new.variable()));
                 mistakes.add(place, &path, "this variable was renamed", right);
@@ -422,7 +422,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn set(&mut self, setting: &'static Setting, value: &Raw, place: Place, mistakes: &mut Mistakes) {
+    fn set(&mut self, setting: &'static Setting, value: &RawValue, place: InputLocation, mistakes: &mut InputErrors) {
         self.given.push((setting, place.clone()));
         match setting.kind.read(value, self) {
             Ok(()) => _ = self.config.given.insert(setting.path(), setting.kind.shown(value)),
@@ -431,16 +431,16 @@ impl<'a> Draft<'a> {
     }
 
     /// Where a setting was written last.
-    fn place_of(&self, path: &str) -> Place {
+    fn place_of(&self, path: &str) -> InputLocation {
         let last = self.given.iter().rev().find(|(setting, _)| setting.path() == path);
-        last.map_or(Place::File, |(_, place)| place.clone())
+        last.map_or(InputLocation::File, |(_, place)| place.clone())
     }
 
-    fn finish(mut self, mistakes: &mut Mistakes) -> Option<NodeConfig> {
+    fn finish(mut self, mistakes: &mut InputErrors) -> Option<NodeConfig> {
         for setting in SETTINGS.iter().filter(|setting| setting.needed) {
             if !self.given.iter().any(|(given, _)| given.path() == setting.path()) {
                 let right = format!("needed: {}", setting.kind.expected());
-                mistakes.add(Place::File, &setting.path(), "missing", right);
+                mistakes.add(InputLocation::File, &setting.path(), "missing", right);
             }
         }
         self.finish_addresses(mistakes);
@@ -451,14 +451,19 @@ impl<'a> Draft<'a> {
         mistakes.is_empty().then_some(self.config)
     }
 
-    fn finish_addresses(&mut self, mistakes: &mut Mistakes) {
+    fn finish_addresses(&mut self, mistakes: &mut InputErrors) {
         let node = &mut self.config.node;
         node.api_https = match self.api_https.clone() {
             (Some(certificate), Some(key)) => Some(HttpsFiles { certificate, key }),
             (None, None) => None,
             (given, _) => {
                 let missing = ["node.api_tls_cert_file", "node.api_tls_key_file"][usize::from(given.is_some())];
-                mistakes.add(Place::File, missing, "missing", "a certificate and its key go together");
+                mistakes.add(
+                    InputLocation::File,
+                    missing,
+                    "missing",
+                    "a certificate and its key go together",
+                );
                 None
             }
         };
@@ -498,7 +503,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn finish_times(&self, mistakes: &mut Mistakes) {
+    fn finish_times(&self, mistakes: &mut InputErrors) {
         let raft = &self.config.cluster.raft;
         if raft.election_min_ms < 2 * raft.heartbeat_ms {
             mistakes.add(
@@ -525,7 +530,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Browsers send scheme, host and port: anything else would never be met.
-    fn finish_origins(&self, mistakes: &mut Mistakes) {
+    fn finish_origins(&self, mistakes: &mut InputErrors) {
         for origin in &self.config.auth.allowed_origins {
             let host = origin.split_once("://").map(|(_, host)| host);
             if origin != "*" && host.is_none_or(|host| host.is_empty() || host.contains(['/', '?', '#'])) {
@@ -537,14 +542,14 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn finish_files(&self, mistakes: &mut Mistakes) {
+    fn finish_files(&self, mistakes: &mut InputErrors) {
         let files = &self.config.files;
         let keys = [
             ("files.access_key", files.access_key.is_some()),
             ("files.secret_key", files.secret_key.is_some()),
         ];
         for (path, _) in keys.iter().filter(|(_, given)| files.bucket.is_some() && !given) {
-            mistakes.add(Place::File, path, "missing", "a store lets nobody in without");
+            mistakes.add(InputLocation::File, path, "missing", "a store lets nobody in without");
         }
         let has_port = |at: &String| at.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         if let Some(clamd) = files.clamd.as_ref().filter(|at| !at.starts_with('/') && !has_port(at)) {
@@ -556,7 +561,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn finish_tls(&mut self, mistakes: &mut Mistakes) {
+    fn finish_tls(&mut self, mistakes: &mut InputErrors) {
         let tls = self.tls.clone();
         let files = [
             ("ca_file", &tls.authority),
@@ -577,7 +582,7 @@ impl<'a> Draft<'a> {
         }
         for (key, _) in files.iter().filter(|(_, file)| file.is_none()) {
             let right = "make the files with `kaiwa cluster certs`, or write `insecure_plaintext = true` to do without";
-            mistakes.add(Place::File, &format!("tls.{key}"), "missing", right);
+            mistakes.add(InputLocation::File, &format!("tls.{key}"), "missing", right);
         }
         if let TlsDraft {
             authority: Some(authority),

@@ -109,12 +109,12 @@ mod tests {
     use routing::ids::CustomerId;
 
     use super::*;
-    use protocol::access::Who;
+    use protocol::access::IdentityKind;
 
     fn customer(name: &str) -> Identity {
         Identity {
             tenant: TenantId(1),
-            who: Who::Customer(CustomerId(name.to_owned())),
+            who: IdentityKind::Customer(CustomerId(name.to_owned())),
             signed: Arc::default(),
         }
     }

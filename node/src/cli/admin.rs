@@ -12,13 +12,13 @@ use serde_json::Value;
 use super::CliError;
 
 /// Membership changes copy state; everything else is quick.
-const CALL_DEADLINE: Duration = Duration::from_secs(600);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// A backup may be large.
-const DOWNLOAD_DEADLINE: Duration = Duration::from_secs(24 * 3_600);
-const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a call that may be repeated is repeated while the cluster has no leader.
-const REPEATED_FOR: Duration = Duration::from_secs(20);
-const REPEATED_EVERY: Duration = Duration::from_millis(300);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Which node is asked, and as whom.
 #[derive(Clone, Debug, Args)]
@@ -56,11 +56,11 @@ impl fmt::Debug for KeyArg {
 /// What a node said instead of doing it.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Refusal {
+pub(crate) struct ApiError {
     status: u16,
     code: String,
     detail: String,
-    errors: Vec<FieldRefusal>,
+    errors: Vec<FieldError>,
     /// When to ask again, if the same may then go well.
     #[serde(skip)]
     retry_after: Option<Duration>,
@@ -68,12 +68,12 @@ pub(crate) struct Refusal {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct FieldRefusal {
+struct FieldError {
     pointer: String,
     detail: String,
 }
 
-impl Refusal {
+impl ApiError {
     /// The stable code.
     pub(crate) fn code(&self) -> &str {
         &self.code
@@ -85,7 +85,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "refused: {} ({}, {})", self.detail, self.code, self.status)?;
         for error in self.errors.iter().filter(|error| error.detail != self.detail) {
@@ -116,8 +116,8 @@ impl Admin {
             ));
         };
         let http = reqwest::Client::builder()
-            .timeout(CALL_DEADLINE)
-            .connect_timeout(CONNECT_DEADLINE)
+            .timeout(REQUEST_TIMEOUT)
+            .connect_timeout(CONNECT_TIMEOUT)
             .no_proxy()
             // The machine's certificates take longer to read than most calls.
             .tls_built_in_root_certs(url.starts_with("https://"))
@@ -169,7 +169,7 @@ impl Admin {
                 CliError::Failed(anyhow::anyhow!("{} gave an answer that is not JSON: {error}", self.url))
             });
         }
-        Err(CliError::Refused(Refusal {
+        Err(CliError::Refused(ApiError {
             retry_after,
             ..refusal(status, &text)
         }))
@@ -178,7 +178,7 @@ impl Admin {
     /// Writes an answer of any length as it comes, and gives back where to.
     pub(super) async fn download<W: Write>(&self, path: &str, mut to: W) -> Result<W, CliError> {
         let request = self.http.get(format!("{}{path}", self.url)).bearer_auth(&self.key);
-        let request = request.timeout(DOWNLOAD_DEADLINE);
+        let request = request.timeout(DOWNLOAD_TIMEOUT);
         let mut answer = request.send().await.map_err(|error| self.unreachable(&error))?;
         let status = answer.status();
         if !status.is_success() {
@@ -198,7 +198,7 @@ impl Admin {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, CliError> {
-        let end = Instant::now() + REPEATED_FOR;
+        let end = Instant::now() + RETRY_TIMEOUT;
         loop {
             let refused = match self.call(method.clone(), path, body).await {
                 Err(CliError::Refused(refused)) => refused,
@@ -208,7 +208,7 @@ impl Admin {
             if !passing || Instant::now() > end {
                 return Err(CliError::Refused(refused));
             }
-            tokio::time::sleep(REPEATED_EVERY).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -231,17 +231,17 @@ pub(super) fn read<T: serde::de::DeserializeOwned>(answer: Value) -> Result<T, C
         .map_err(|error| CliError::Failed(anyhow::anyhow!("the node speaks another version: {error}")))
 }
 
-fn refusal(status: StatusCode, text: &str) -> Refusal {
-    let parsed: Option<Refusal> = serde_json::from_str(text).ok();
+fn refusal(status: StatusCode, text: &str) -> ApiError {
+    let parsed: Option<ApiError> = serde_json::from_str(text).ok();
     let mut refusal = parsed
         .filter(|refusal| !refusal.code.is_empty())
-        .unwrap_or_else(|| Refusal {
+        .unwrap_or_else(|| ApiError {
             code: "unexpected".to_owned(),
             detail: format!(
                 "the answer is not one of kaiwa's: {:?}",
                 text.chars().take(120).collect::<String>()
             ),
-            ..Refusal::default()
+            ..ApiError::default()
         });
     refusal.status = status.as_u16();
     refusal

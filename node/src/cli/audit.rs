@@ -10,7 +10,7 @@ use routing::audit::AuditVerifier;
 
 use super::admin::{Admin, AdminArgs};
 use super::tenant::named;
-use super::{CliError, block_on, say};
+use super::{CliError, block_on, print_line};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AuditCommand {
@@ -74,11 +74,11 @@ fn verify(from: impl BufRead, name: &str) -> Result<(), CliError> {
         return Err(CliError::Failed(anyhow!("{name}: there is no record in it")));
     }
     if first > 1 {
-        say(&format!(
+        print_line(&format!(
             "note: it begins with record {first}: what is older is not in it, or kept no longer"
         ));
     }
-    say(&format!(
+    print_line(&format!(
         "records {first} to {last} are as they were written; the last hash is {}",
         verifier.hash()
     ));

@@ -16,10 +16,10 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use routing::command::FORMAT;
 
-use self::store::{Kept, Store};
+use self::store::{BackupFile, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
-use super::{CliError, block_on, say};
+use super::{CliError, block_on, print_line};
 use engine::metadata::TenantRecord;
 use engine::metadata::read_state;
 use engine::replicas::METADATA_SHARD;
@@ -155,7 +155,7 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
         if let Some(BackupInfo { index, at_ms, .. }) = last {
             let bytes: u64 = files.iter().map(|file| file.bytes).sum();
             let (count, megabytes, at) = (files.len(), bytes.div_ceil(1 << 20), when(at_ms));
-            say(&format!(
+            print_line(&format!(
                 "shard {shard}: whole up to entry {index}, {at}; {count} files, {megabytes} MiB"
             ));
         }
@@ -164,7 +164,7 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
 }
 
 /// Those of all shards.
-async fn some_files(store: &Store, location: &str) -> Result<BTreeMap<ShardId, Vec<Kept>>, CliError> {
+async fn some_files(store: &Store, location: &str) -> Result<BTreeMap<ShardId, Vec<BackupFile>>, CliError> {
     let files = store.files().await?;
     match files.is_empty() {
         true => Err(CliError::Failed(anyhow!("{location}: there is no backup"))),
@@ -220,7 +220,7 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
 /// Fails if `store` holds a backup with another data format. No build could restore a mix of two formats.
 async fn refuse_other_format(
     store: &Store,
-    files: &BTreeMap<ShardId, Vec<Kept>>,
+    files: &BTreeMap<ShardId, Vec<BackupFile>>,
     secret: Option<&str>,
 ) -> anyhow::Result<()> {
     let Some(newest) = files.get(&METADATA_SHARD).and_then(|files| files.last()) else {
@@ -263,7 +263,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         if about.cluster.to_string() != cluster {
             return Err(CliError::Failed(anyhow!("the answer is of another cluster")));
         }
-        let file = Kept {
+        let file = BackupFile {
             shard,
             index: about.index,
             bytes: written.metadata().map_err(anyhow::Error::from)?.len(),
@@ -271,12 +271,12 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         // Nothing has come since: the one that is there says as much, or more.
         if !full && newest.is_some_and(|newest| newest.index == file.index) {
             fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
-            say(&format!("shard {shard}: nothing new since entry {after}"));
+            print_line(&format!("shard {shard}: nothing new since entry {after}"));
             continue;
         }
-        store.keep(draft, &file).await?;
+        store.commit(draft, &file).await?;
         let kibibytes = file.bytes.div_ceil(1 << 10);
-        say(&format!(
+        print_line(&format!(
             "shard {shard}: entries {after} to {}, {kibibytes} KiB",
             file.index
         ));
@@ -297,8 +297,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let made = restore_node(&config.to_cluster_config(), &nodes, streams, part);
     let cluster = made.map_err(|error: RestoreError| CliError::Failed(error.into()))?;
     let folder = config.node.data_dir.display();
-    say(&format!("{folder}: node {} of cluster {cluster}", config.node.id));
-    say("restore the other nodes in the same way, with the same --node, and start them all");
+    print_line(&format!("{folder}: node {} of cluster {cluster}", config.node.id));
+    print_line("restore the other nodes in the same way, with the same --node, and start them all");
     Ok(())
 }
 

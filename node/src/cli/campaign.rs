@@ -11,14 +11,14 @@ use reqwest::Method;
 use routing::channels::provider_id;
 use serde_json::{Map, Value, json};
 
-use super::admin::{Admin, AdminArgs, Refusal};
+use super::admin::{Admin, AdminArgs, ApiError};
 use super::tenant::{escaped, named};
-use super::{CliError, block_on, say};
+use super::{CliError, block_on, print_line};
 
 /// Between two looks at whom it is not time for yet.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// How long nobody may answer.
-const AWAY_MAX: Duration = Duration::from_secs(120);
+const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub(super) struct CampaignArgs {
@@ -111,7 +111,7 @@ enum Outcome {
     /// They have it, or may have it.
     Sent(&'static str),
     /// They will not get it, for a reason of their own.
-    Refused(Refusal),
+    Refused(ApiError),
     /// It is night where they are.
     Asleep,
 }
@@ -137,7 +137,7 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
     }
     if left.len() < all {
         let (had, path) = (all - left.len(), journal.path.display());
-        say(&format!(
+        print_line(&format!(
             "{had} of {all} have had it already, or stand there twice; to begin anew, remove {path}"
         ));
     }
@@ -155,7 +155,7 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
                 // Not noted: with the next run it may be mended.
                 Outcome::Refused(refused) => {
                     if refused.code() != "no_consent" {
-                        say(&format!("line {line}: {refused}"));
+                        print_line(&format!("line {line}: {refused}"));
                     }
                     *outcomes.entry(refused.code().to_owned()).or_default() += 1;
                 }
@@ -163,16 +163,16 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
             }
             if told.elapsed() > Duration::from_secs(10) {
                 told = Instant::now();
-                say(&summary(&outcomes, later.len()));
+                print_line(&summary(&outcomes, later.len()));
             }
         }
         left = later;
         if !left.is_empty() {
-            say(&summary(&outcomes, left.len()));
-            tokio::time::sleep(LOOK_EVERY).await;
+            print_line(&summary(&outcomes, left.len()));
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-    say(&summary(&outcomes, 0));
+    print_line(&summary(&outcomes, 0));
     Ok(())
 }
 
@@ -187,7 +187,7 @@ async fn to_one(admin: &Admin, path: &str, person: u64, recipient: &Value) -> Re
             Ok(_) => return Ok(Outcome::Sent("sent")),
             Err(CliError::Refused(refused)) => refused,
             // A server died: another takes its address, or it comes back.
-            Err(CliError::Unreachable { .. }) if away.elapsed() < AWAY_MAX => {
+            Err(CliError::Unreachable { .. }) if away.elapsed() < UNAVAILABLE_MAX => {
                 may_have_left = true;
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 continue;

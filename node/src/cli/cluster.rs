@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::admin::{Admin, AdminArgs};
-use super::{CliError, block_on, say, status};
+use super::{CliError, block_on, print_line, status};
 use runtime::config::NodeConfig;
 
 #[derive(Debug, Subcommand)]
@@ -134,13 +134,13 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             Admin::new(&admin)?
                 .call(Method::POST, "/v1/admin/cluster/nodes", Some(&body))
                 .await?;
-            say(&format!("node {id} is a member"));
+            print_line(&format!("node {id} is a member"));
             Ok(())
         }
         ClusterCommand::RemoveNode { id, admin } => {
             let path = format!("/v1/admin/cluster/nodes/{id}");
             Admin::new(&admin)?.call(Method::DELETE, &path, None).await?;
-            say(&format!(
+            print_line(&format!(
                 "node {id} is in no shard any more; stop it, and never use its number again"
             ));
             Ok(())
@@ -153,7 +153,7 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             let held = replicas
                 .0
                 .map_or_else(|| "every node".to_owned(), |count| format!("{count} nodes"));
-            say(&format!(
+            print_line(&format!(
                 "each shard is to be held by {held}: `kaiwa cluster status` shows where they are"
             ));
             Ok(())
@@ -163,14 +163,14 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             Admin::new(&admin)?
                 .call(Method::POST, &path, Some(&json!({ "node": node })))
                 .await?;
-            say(&format!("node {node} leads shard {shard}"));
+            print_line(&format!("node {node} leads shard {shard}"));
             Ok(())
         }
         ClusterCommand::Upgrade { to, admin } => {
             let switched = Admin::new(&admin)?
                 .call(Method::POST, "/v1/admin/cluster/version", Some(&json!({ "to": to })))
                 .await?;
-            say(&format!("version {} is on", switched["version"]));
+            print_line(&format!("version {} is on", switched["version"]));
             Ok(())
         }
         ClusterCommand::Drain { admin } => {
@@ -178,7 +178,7 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             admin
                 .call(Method::POST, "/v1/admin/node/drain", Some(&json!({})))
                 .await?;
-            say(&format!("the node at {} drains", admin.url()));
+            print_line(&format!("the node at {} drains", admin.url()));
             Ok(())
         }
         ClusterCommand::Status(args) => status::run(&args).await,
@@ -203,13 +203,13 @@ async fn init(args: &InitArgs) -> Result<(), CliError> {
     let admin = Admin::new(&args.admin)?;
     let made = admin.call(Method::POST, "/v1/admin/cluster/init", Some(&body)).await?;
     let cluster = made["cluster"].as_str().unwrap_or("?");
-    say(&format!(
+    print_line(&format!(
         "cluster {cluster}: {} nodes, {} shards and the directory",
         nodes.len(),
         made["shards"]
     ));
     if nodes.len() < 3 {
-        say("note: fewer than three nodes survive the loss of none; good for development");
+        print_line("note: fewer than three nodes survive the loss of none; good for development");
     }
     Ok(())
 }
@@ -243,37 +243,37 @@ fn recover(file: &Path, accept_data_loss: bool) -> Result<(), CliError> {
         },
     ) in inspect(&config).map_err(failed)?
     {
-        say(&format!(
+        print_line(&format!(
             "shard {shard}: entries up to {last_index}, of which {committed_index} are known to be at a majority"
         ));
     }
     if !accept_data_loss {
-        say(
+        print_line(
             "\nNothing was changed. Of the servers that are left, take the one with the highest numbers; what only the lost ones had will be gone.",
         );
-        say(&format!(
+        print_line(&format!(
             "With --accept-data-loss node {node} goes on alone, as a new cluster."
         ));
         return Ok(());
     }
     let cluster = force_new_cluster(&config).map_err(failed)?;
-    say(&format!(
+    print_line(&format!(
         "\nnode {node} is cluster {cluster}, alone: start it, and add others with empty disks and new numbers"
     ));
-    say("(`kaiwa cluster add-node`). Never start the others of before again.");
+    print_line("(`kaiwa cluster add-node`). Never start the others of before again.");
     Ok(())
 }
 
 fn certs(args: &CertsArgs) -> Result<(), CliError> {
     let failed = |error: CertificateError| CliError::Failed(error.into());
     if args.dir.join("ca.pem").exists() {
-        say(&format!(
+        print_line(&format!(
             "{}: the authority that is there",
             args.dir.join("ca.pem").display()
         ));
     } else {
         make_authority(&args.dir).map_err(failed)?;
-        say(&format!(
+        print_line(&format!(
             "{}: a new authority; keep ca.key away from the nodes",
             args.dir.join("ca.pem").display()
         ));
@@ -288,7 +288,7 @@ fn certs(args: &CertsArgs) -> Result<(), CliError> {
             .map(str::to_owned)
             .collect();
         let files = issue_node(&args.dir, NodeId(id), &names).map_err(failed)?;
-        say(&format!("{}, {}", files.certificate.display(), files.key.display()));
+        print_line(&format!("{}, {}", files.certificate.display(), files.key.display()));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use routing::ids::{AgentId, ConversationId, TenantId};
 use serde::Deserialize;
 
 use super::admin::{Admin, AdminArgs, read};
-use super::{CliError, say, say_json, tenant};
+use super::{CliError, print_json, print_line, tenant};
 
 #[derive(Debug, Args)]
 pub(super) struct ExplainArgs {
@@ -29,7 +29,7 @@ pub(super) struct ExplainArgs {
 /// What a node answers, as far as it is printed.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Answer {
+pub(super) struct ExplainResponse {
     summary: String,
     sentences: Vec<String>,
     position: Option<u64>,
@@ -53,9 +53,9 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), CliError> {
     }
     let answer = admin.call_until_done(Method::GET, &path, None).await?;
     if args.json {
-        return say_json(&answer);
+        return print_json(&answer);
     }
-    say(&render(&read(answer)?, args.agent.is_some()));
+    print_line(&render(&read(answer)?, args.agent.is_some()));
     Ok(())
 }
 
@@ -87,7 +87,7 @@ async fn agent_named(admin: &Admin, tenant: TenantId, wanted: &str) -> Result<Ag
 }
 
 /// The sentences; of a node that gives none, what it gives.
-pub(super) fn render(answer: &Answer, about_one: bool) -> String {
+pub(super) fn render(answer: &ExplainResponse, about_one: bool) -> String {
     let mut lines = if answer.sentences.is_empty() {
         vec![answer.summary.clone()]
     } else {

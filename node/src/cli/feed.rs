@@ -5,7 +5,7 @@ use reqwest::Method;
 
 use super::admin::{Admin, AdminArgs};
 use super::tenant::{escaped, named};
-use super::{CliError, block_on, say};
+use super::{CliError, block_on, print_line};
 
 /// For each request, in seconds.
 const WAIT_S: u64 = 30;
@@ -48,7 +48,7 @@ async fn read(args: &FeedArgs) -> Result<(), CliError> {
             .call_until_done(Method::GET, &format!("{path}{}", cursor.collect::<String>()), None)
             .await?;
         let events = page["events"].as_array().map_or(&[][..], Vec::as_slice);
-        events.iter().for_each(|event| say(&event.to_string()));
+        events.iter().for_each(|event| print_line(&event.to_string()));
         if events.is_empty() && !args.follow {
             return Ok(());
         }

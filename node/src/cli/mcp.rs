@@ -19,8 +19,8 @@ use serde_json::{Map, Value, json};
 
 use super::{CliError, block_on};
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(60);
-const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const DRAFT: &str = "draft_reply";
 const SEND: &str = "send_reply";
 
@@ -104,8 +104,8 @@ pub(super) fn run(args: McpArgs) -> Result<(), CliError> {
     let token = std::env::var(&args.token_env).map_err(missing)?;
     Ok(block_on(async {
         let http = Client::builder()
-            .timeout(ANSWER_WITHIN)
-            .connect_timeout(CONNECT_WITHIN)
+            .timeout(REQUEST_TIMEOUT)
+            .connect_timeout(CONNECT_TIMEOUT)
             .build()?;
         let serving = Tools { args, token, http }.serve((tokio::io::stdin(), tokio::io::stdout()));
         serving

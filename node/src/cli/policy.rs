@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, escaped, existing, named, parse};
-use super::{CliError, block_on, say, say_json};
-use policy::difference::Change;
-use policy::lint::{Severity, Shown, lint, lint_channels};
+use super::{CliError, block_on, print_json, print_line};
+use policy::diff::Change;
+use policy::lint::{FindingBody, Severity, lint, lint_channels};
 use policy::settings::PolicyBody;
 use policy::tenant_file::{Named, TenantFile};
 use runtime::clock;
@@ -132,8 +132,8 @@ pub(super) fn run(command: PolicyCommand) -> Result<(), CliError> {
 }
 
 /// Looks at a file as it stands, with its agents; gives the number of errors.
-pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(Shown)) -> usize {
-    let plan = file.as_it_stands();
+pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) -> usize {
+    let plan = file.standalone_plan();
     let accounts = plan.channel_accounts();
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
     let mut findings = lint(&plan.policy, &agents, clock::now_ms());
@@ -151,10 +151,10 @@ fn lint_command(args: &LintArgs) -> Result<(), CliError> {
     let warnings = findings.len() - errors;
     if args.json {
         let whole = json!({ "errors": errors, "warnings": warnings, "findings": findings });
-        say_json(&whole)?;
+        print_json(&whole)?;
     } else {
-        findings.iter().for_each(|finding| say(&finding.to_string()));
-        say(&format!(
+        findings.iter().for_each(|finding| print_line(&finding.to_string()));
+        print_line(&format!(
             "{}: {errors} errors, {warnings} warnings",
             args.file.display()
         ));
@@ -167,17 +167,17 @@ fn lint_command(args: &LintArgs) -> Result<(), CliError> {
 }
 
 /// A tenant and how to ask for it.
-struct Asked {
+struct TenantApi {
     admin: Admin,
     tenant: TenantId,
     name: String,
     base: String,
 }
 
-async fn ask(args: &TenantArgs) -> Result<Asked, CliError> {
+async fn ask(args: &TenantArgs) -> Result<TenantApi, CliError> {
     let admin = Admin::new(&args.admin)?;
     let row = named(&admin, &args.tenant).await?;
-    Ok(Asked {
+    Ok(TenantApi {
         admin,
         tenant: row.id,
         base: format!("/v1/admin/tenants/{}/policy", row.id),
@@ -196,14 +196,14 @@ fn fits(body: &Value) -> Result<(), CliError> {
 }
 
 /// A file's policy with the tenant's ids, as the API has it.
-async fn body_of(asked: &Asked, path: &Path) -> Result<Value, CliError> {
+async fn body_of(asked: &TenantApi, path: &Path) -> Result<Value, CliError> {
     let file = parse(path)?;
     let existing = existing(&asked.admin, asked.tenant).await?;
     let plan = file.plan(&existing).map_err(|error| CliError::Failed(error.into()))?;
     Ok(json!(PolicyBody::from(&plan.policy)))
 }
 
-pub(super) fn tell_changes(changes: &Value, tell: &impl Fn(&str)) {
+pub(super) fn print_changes(changes: &Value, tell: &impl Fn(&str)) {
     for change in changes.as_array().into_iter().flatten() {
         let change = Change {
             path: change["path"].as_str().unwrap_or_default().to_owned(),
@@ -214,10 +214,10 @@ pub(super) fn tell_changes(changes: &Value, tell: &impl Fn(&str)) {
     }
 }
 
-fn tell_findings(findings: &Value) {
+fn print_findings(findings: &Value) {
     for one in findings.as_array().into_iter().flatten() {
         let word = |key: &str| one[key].as_str().unwrap_or_default().to_owned();
-        say(&format!(
+        print_line(&format!(
             "{}[{}]: {}: {}",
             word("severity"),
             word("code"),
@@ -247,14 +247,14 @@ async fn diff(args: &DiffArgs) -> Result<(), CliError> {
         }
     };
     if answer["changes"].as_array().is_some_and(Vec::is_empty) {
-        say("nothing differs");
+        print_line("nothing differs");
     }
-    tell_changes(&answer["changes"], &say);
-    tell_findings(&answer["findings"]);
+    print_changes(&answer["changes"], &print_line);
+    print_findings(&answer["findings"]);
     Ok(())
 }
 
-async fn save(of: &Asked, body: &Value, saving: &[(&str, String)]) -> Result<(), CliError> {
+async fn save(of: &TenantApi, body: &Value, saving: &[(&str, String)]) -> Result<(), CliError> {
     fits(body)?;
     let query: Vec<String> = saving
         .iter()
@@ -262,8 +262,8 @@ async fn save(of: &Asked, body: &Value, saving: &[(&str, String)]) -> Result<(),
         .collect();
     let path = format!("{}?{}", of.base, query.join("&"));
     let saved = of.admin.call_until_done(Method::PUT, &path, Some(body)).await?;
-    tell_changes(&saved["changes"], &say);
-    tell_findings(&saved["findings"]);
+    print_changes(&saved["changes"], &print_line);
+    print_findings(&saved["findings"]);
     let changes = saved["changes"].as_array().map_or(0, Vec::len);
     let done = match (saved["dry_run"].as_bool(), changes) {
         _ if saved["version"].is_null() => format!("saved: {changes} changes"),
@@ -271,7 +271,7 @@ async fn save(of: &Asked, body: &Value, saving: &[(&str, String)]) -> Result<(),
         (_, 0) => format!("nothing differs; version {} is in force", saved["version"]),
         _ => format!("version {} is in force: {changes} changes", saved["version"]),
     };
-    say(&done);
+    print_line(&done);
     Ok(())
 }
 
@@ -298,7 +298,7 @@ async fn show(args: &ShowArgs) -> Result<(), CliError> {
     };
     let mut answer = asked(&of.admin, &path).await?;
     if args.json {
-        return say_json(&answer);
+        return print_json(&answer);
     }
     let body: PolicyBody = read(answer["policy"].take())?;
     let policy: Policy = body.into();
@@ -317,7 +317,7 @@ async fn show(args: &ShowArgs) -> Result<(), CliError> {
         with_agents: false,
         resources: &[],
     };
-    say(text.write().trim_end());
+    print_line(text.write().trim_end());
     Ok(())
 }
 
@@ -334,14 +334,14 @@ async fn versions(args: &TenantArgs) -> Result<(), CliError> {
             .flatten()
             .filter_map(Value::as_str)
             .collect();
-        say(&format!(
+        print_line(&format!(
             "{:>6}  {}  {:<20} {}",
             one["version"],
             at.map_or_else(String::new, |at| at.to_string()),
             one["by"].as_str().unwrap_or("-"),
             one["note"].as_str().unwrap_or_default()
         ));
-        say(&format!("        {}", shortened(&changed)));
+        print_line(&format!("        {}", shortened(&changed)));
     }
     Ok(())
 }

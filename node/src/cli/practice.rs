@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::admin::AdminArgs;
-use super::{CliError, block_on, read_file, say, tenant};
+use super::{CliError, block_on, print_line, read_file, tenant};
 use demo::practice::{Outcome, Practice, PracticeOptions, customers};
 
 #[derive(Debug, Args)]
@@ -52,12 +52,12 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
     let key = args.admin.key.key.unwrap_or_default();
     block_on(async {
         let practice = Practice::prepare(tenant::load_file, (&args.admin.admin, &key), vec![args.api], wanted).await?;
-        say(&format!(
+        print_line(&format!(
             "Open the desk, and choose Available:\n\n  {}\n",
             practice.desk()?
         ));
-        let all = practice.run(|outcome| say(&line(outcome))).await?;
-        say(&summary(&all));
+        let all = practice.run(|outcome| print_line(&line(outcome))).await?;
+        print_line(&summary(&all));
         Ok(())
     })?
 }

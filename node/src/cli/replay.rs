@@ -11,7 +11,7 @@ use routing::view::Presence;
 
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{asked, named};
-use super::{CliError, block_on, duration, read_file, say, say_json};
+use super::{CliError, block_on, duration, print_json, print_line, read_file};
 use api::admin::history::HistoryExportPage;
 use api::admin::history::PresencePage;
 use policy::tenant_file::{Existing, TenantFile};
@@ -127,7 +127,7 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     };
     let text = serde_json::to_string(&trace).map_err(anyhow::Error::from)?;
     write(&args.out, &text)?;
-    say(&format!(
+    print_line(&format!(
         "{}: {} conversations that have ended, {} agents, {} changes of presence",
         args.out.display(),
         trace.conversations.len(),
@@ -184,16 +184,16 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
         runs.push(figures.map_err(failed)?);
     }
     if args.json {
-        say_json(&runs)?;
+        print_json(&runs)?;
     } else {
-        say(&table::table(&runs));
+        print_line(&table::table(&runs));
     }
     if let Some(file) = &args.plot {
         let title = format!("{}: {} conversations", trace.tenant, trace.conversations.len());
         let picture = plot::svg(&title, &runs).map_err(anyhow::Error::from)?;
         write(file, &picture)?;
         if !args.json {
-            say(&format!("drawn: {}", file.display()));
+            print_line(&format!("drawn: {}", file.display()));
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use super::admin::{Admin, AdminArgs, read};
 use super::replay::moment;
 use super::status::table;
 use super::tenant::named;
-use super::{CliError, block_on, say, say_json};
+use super::{CliError, block_on, print_json, print_line};
 use api::model::report::LiveBody;
 use api::model::report::Report;
 use api::model::report::ReportRow;
@@ -60,13 +60,13 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
     if args.live {
         let answer = admin.call(Method::GET, &format!("{base}/live"), None).await?;
         if matches!(args.format, Format::Json) {
-            return say_json(&answer);
+            return print_json(&answer);
         }
         let live: LiveBody = read(answer)?;
         let rows: Vec<ReportRow> = live.queues.iter().map(|queue| queue.row.clone()).collect();
         print(&rows, args.format)?;
         if matches!(args.format, Format::Table) {
-            say(&waiting(&live));
+            print_line(&waiting(&live));
         }
         return Ok(());
     }
@@ -86,7 +86,7 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
     let path = format!("{base}?from_ms={from_ms}&until_ms={until_ms}&by={by}");
     let answer = admin.call(Method::GET, &path, None).await?;
     if matches!(args.format, Format::Json) {
-        return say_json(&answer);
+        return print_json(&answer);
     }
     let report: Report = read(answer)?;
     print(&report.rows, args.format)
@@ -96,14 +96,14 @@ fn print(rows: &[ReportRow], format: Format) -> Result<(), CliError> {
     match format {
         Format::Csv => {
             let text = csv_of(rows).map_err(anyhow::Error::from)?;
-            say(String::from_utf8_lossy(&text).trim_end());
+            print_line(String::from_utf8_lossy(&text).trim_end());
         }
-        Format::Table | Format::Json => say(&render(rows)),
+        Format::Table | Format::Json => print_line(&render(rows)),
     }
     Ok(())
 }
 
-const HEADS: [&str; 16] = [
+const HEADERS: [&str; 16] = [
     "QUARTER HOUR (UTC)",
     "OF",
     "CHANNEL",
@@ -128,7 +128,7 @@ pub(super) fn render(rows: &[ReportRow]) -> String {
         return "nothing happened".to_owned();
     }
     let lines: Vec<Vec<String>> = rows.iter().map(line).collect();
-    table(&HEADS, &lines).trim_end().to_owned()
+    table(&HEADERS, &lines).trim_end().to_owned()
 }
 
 fn line(row: &ReportRow) -> Vec<String> {

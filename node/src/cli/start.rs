@@ -9,9 +9,9 @@ use runtime::config::NodeConfig;
 use serde_json::json;
 
 use super::admin::{Admin, AdminArgs, KeyArg};
-use super::{CliError, ServeArgs, say, serve};
+use super::{CliError, ServeArgs, print_line, serve};
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub(super) struct StartArgs {
@@ -62,7 +62,7 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
         key: KeyArg { key: key.clone() },
     })?;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let status = match admin.call(Method::GET, "/v1/admin/cluster/status", None).await {
             Err(CliError::Unreachable { .. }) => continue,
             answer => answer?,
@@ -76,7 +76,7 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
             break;
         }
     }
-    say(&format!(
+    print_line(&format!(
         "kaiwa is up: one node, set up by {}\n\n  Open  {url}/admin#token={}\n\nCtrl-C stops it; the same command goes on where it was.",
         file.display(),
         key.unwrap_or_default()

@@ -7,7 +7,7 @@ use clap::Args;
 use reqwest::Method;
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
-use super::{CliError, say, say_json};
+use super::{CliError, print_json, print_line};
 use protocol::status::{ShardBody, StatusBody, UpgradeBody};
 
 #[derive(Debug, Args)]
@@ -54,7 +54,7 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     }
     let bodies: Vec<StatusBody> = answers.iter().cloned().map(read).collect::<Result<_, _>>()?;
     if args.check {
-        let mut wrong = wrong(&bodies);
+        let mut wrong = problems(&bodies);
         wrong.extend(silent.iter().map(CliError::to_string));
         return match wrong.is_empty() {
             true => Ok(()),
@@ -62,10 +62,10 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
         };
     }
     if args.json {
-        say_json(&answers)?;
+        print_json(&answers)?;
     } else {
-        say(&render(&bodies));
-        silent.iter().for_each(|error| say(&format!("{error}")));
+        print_line(&render(&bodies));
+        silent.iter().for_each(|error| print_line(&format!("{error}")));
     }
     match differing(&bodies) {
         Some(words) => Err(CliError::Failed(anyhow::anyhow!(words))),
@@ -239,7 +239,7 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
 }
 
 /// What somebody should look at: shards without a leader, closed replicas, nodes that do not answer, replicas that differ.
-pub(super) fn wrong(bodies: &[StatusBody]) -> Vec<String> {
+pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
     let mut wrong = BTreeSet::new();
     for body in bodies {
         if body.cluster.is_none() {

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
-use super::{CliError, block_on, read_file, say, say_json};
+use super::{CliError, block_on, print_json, print_line, read_file};
 use policy::resources::{KINDS, Kind};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
@@ -86,7 +86,7 @@ pub(super) struct TenantRow {
 pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
     match command {
         TenantCommand::Check { file } => {
-            say(parse(&file)?.to_string().trim_end());
+            print_line(parse(&file)?.to_string().trim_end());
             Ok(())
         }
         TenantCommand::Load(args) => block_on(load(&args))?,
@@ -112,7 +112,7 @@ pub(super) fn parse(path: &std::path::Path) -> Result<TenantFile, CliError> {
 
 async fn load(args: &LoadArgs) -> Result<(), CliError> {
     let file = parse(&args.file)?;
-    let errors = super::policy::lint_file(&file, |finding| say(&finding.to_string()));
+    let errors = super::policy::lint_file(&file, |finding| print_line(&finding.to_string()));
     if errors > 0 && !args.force {
         let what = format!(
             "{}: {errors} errors; nothing was done (--force loads it all the same)",
@@ -121,16 +121,16 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
         return Err(CliError::Failed(anyhow::anyhow!(what)));
     }
     let admin = Admin::new(&args.admin)?;
-    let how = How {
+    let how = LoadOptions {
         dry_run: args.dry_run,
         force: args.force,
     };
-    let (tenant, existing) = apply(&admin, &file, args.tenant, how, say).await?;
+    let (tenant, existing) = apply(&admin, &file, args.tenant, how, print_line).await?;
     left(&file, &existing)
         .iter()
-        .for_each(|what| say(&format!("left as it is, not in the file: {what}")));
+        .for_each(|what| print_line(&format!("left as it is, not in the file: {what}")));
     if let Some(words) = maybe_renamed(&file, &existing) {
-        say(&words);
+        print_line(&words);
     }
     let named: BTreeSet<&ResourceId> = file.resources.iter().map(|written| &written.resource).collect();
     for kind in KINDS {
@@ -139,7 +139,7 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
         let is_left = |name: &String| !named.iter().any(|one| one.kind == kind.word && one.name == *name);
         let names: Vec<String> = there.into_keys().filter(is_left).collect();
         if !names.is_empty() {
-            say(&format!(
+            print_line(&format!(
                 "left as it is, not in the file: {} {}",
                 kind.word,
                 names.join(", ")
@@ -147,7 +147,7 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
         }
     }
     let done = if args.dry_run { "would be" } else { "is" };
-    say(&format!("{tenant} {done} what {} says", args.file.display()));
+    print_line(&format!("{tenant} {done} what {} says", args.file.display()));
     Ok(())
 }
 
@@ -183,10 +183,10 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
         with_agents: true,
         resources: &said,
     };
-    say(text.write().trim_end());
+    print_line(text.write().trim_end());
     if !secrets.is_empty() {
         let there = secrets.join(", ");
-        say(&format!(
+        print_line(&format!(
             "\n# Not in this file, because what they are never comes out: {there}."
         ));
     }
@@ -196,7 +196,7 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
 async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
     /// Rows of one kind.
     #[derive(Deserialize)]
-    struct Kept {
+    struct StorageUsage {
         rows: u64,
         bytes: u64,
     }
@@ -204,14 +204,14 @@ async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
     let mut all = Vec::new();
     for tenant in tenants(&admin).await? {
         let path = format!("/v1/admin/tenants/{}/disk", tenant.id);
-        let kept: BTreeMap<String, Kept> = read(admin.call(Method::GET, &path, None).await?)?;
+        let kept: BTreeMap<String, StorageUsage> = read(admin.call(Method::GET, &path, None).await?)?;
         all.push((kept.values().map(|kept| kept.bytes).sum::<u64>(), tenant, kept));
     }
     all.sort_by_key(|(bytes, tenant, _)| (std::cmp::Reverse(*bytes), tenant.id));
     for (bytes, tenant, kept) in all {
         let megabytes = bytes as f64 / f64::from(1 << 20);
         let rows = |kind: &str| kept.get(kind).map_or(0, |kept| kept.rows);
-        say(&format!(
+        print_line(&format!(
             "{megabytes:>10.1} MiB  {} entries, {} closed conversations  {} {}",
             rows("entries"),
             rows("conversations"),
@@ -230,14 +230,14 @@ pub(super) fn load_file(url: String, key: String, file: TenantFile) -> BoxFuture
     };
     Box::pin(async move {
         let admin = Admin::new(&args)?;
-        let (tenant, _) = apply(&admin, &file, None, How::default(), |_| {}).await?;
+        let (tenant, _) = apply(&admin, &file, None, LoadOptions::default(), |_| {}).await?;
         anyhow::Ok(tenant)
     })
 }
 
 /// How a file is loaded.
 #[derive(Clone, Copy, Default)]
-struct How {
+struct LoadOptions {
     dry_run: bool,
     force: bool,
 }
@@ -246,7 +246,7 @@ async fn apply(
     admin: &Admin,
     file: &TenantFile,
     wanted: Option<TenantId>,
-    How { dry_run, force }: How,
+    LoadOptions { dry_run, force }: LoadOptions,
     tell: impl Fn(&str),
 ) -> Result<(TenantId, Existing), CliError> {
     let rows = tenants(admin).await?;
@@ -275,9 +275,9 @@ async fn apply(
     };
     if let Some(before) = &before {
         let plan = file.plan(before).map_err(|error| CliError::Failed(error.into()))?;
-        strands_nobody(admin, tenant, file, (before, &plan), (dry_run, force), &tell).await?;
+        check_routable(admin, tenant, file, (before, &plan), (dry_run, force), &tell).await?;
     }
-    has_all_it_names(admin, known.map(|row| row.id), file, before.as_ref()).await?;
+    references_resolved(admin, known.map(|row| row.id), file, before.as_ref()).await?;
     if known.is_none_or(|row| row.name != file.name) {
         if !dry_run {
             let path = format!("/v1/admin/tenants/{tenant}");
@@ -348,7 +348,7 @@ async fn load_resources(
 }
 
 /// Refuses resources that name others which are nowhere: a mailbox whose password nobody has set up.
-async fn has_all_it_names(
+async fn references_resolved(
     admin: &Admin,
     tenant: Option<TenantId>,
     file: &TenantFile,
@@ -392,7 +392,7 @@ async fn resources(admin: &Admin, tenant: TenantId, kind: &str) -> Result<BTreeM
 }
 
 /// Refuses a file under which somebody who waits now could be served by nobody, and says what may have been meant.
-async fn strands_nobody(
+async fn check_routable(
     admin: &Admin,
     tenant: TenantId,
     file: &TenantFile,
@@ -460,7 +460,7 @@ fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
             }
         }
     }
-    let rules = speaks_of_rules(file);
+    let rules = mentions_rules(file);
     let unspoken = [
         ("routing", file.places.line("routing").is_none()),
         ("rules", !rules),
@@ -497,7 +497,7 @@ async fn load_policy(
     let version = saved["version"].as_u64().map(|version| format!(" version {version}"));
     tell(&format!("policy{}: {changes} changes", version.unwrap_or_default()));
     if dry_run {
-        super::policy::tell_changes(&saved["changes"], tell);
+        super::policy::print_changes(&saved["changes"], tell);
     }
     Ok(())
 }
@@ -554,7 +554,7 @@ pub(super) fn escaped(name: &str) -> String {
     text
 }
 
-fn speaks_of_rules(file: &TenantFile) -> bool {
+fn mentions_rules(file: &TenantFile) -> bool {
     !file.rules.is_empty() || file.fallback.is_some()
 }
 
@@ -572,7 +572,7 @@ fn left(file: &TenantFile, existing: &Existing) -> Vec<String> {
     let queues = queues.filter(|name| !is_renamed("queue", name));
     let agents = agents.filter(|name| !is_renamed("agent", name));
     let queues = queues.map(|name| format!("queue {name}"));
-    let rules = (!speaks_of_rules(file)).then(|| "rules and fallback".to_owned());
+    let rules = (!mentions_rules(file)).then(|| "rules and fallback".to_owned());
     queues
         .chain(agents.map(|name| format!("agent {name}")))
         .chain(rules)
@@ -663,7 +663,7 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
     let admin = Admin::new(args)?;
     let Some(wanted) = tenant else {
         for row in tenants(&admin).await? {
-            say(&format!("{}  shard {:<4} {}", row.id, row.shard, row.name));
+            print_line(&format!("{}  shard {:<4} {}", row.id, row.shard, row.name));
         }
         return Ok(());
     };
@@ -690,7 +690,7 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
             .map(|(name, id)| json!({ "id": id, "name": name }))
             .collect::<Vec<_>>()
     );
-    say_json(&whole)
+    print_json(&whole)
 }
 
 #[cfg(test)]

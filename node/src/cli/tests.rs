@@ -115,7 +115,7 @@ fn a_check_names_what_is_wrong() {
     let mut well = body(1, "aa", 10);
     well.versions
         .insert("2".to_owned(), VersionsBody { oldest: 1, newest: 2 });
-    assert_eq!(status::wrong(std::slice::from_ref(&well)), Vec::<String>::new());
+    assert_eq!(status::problems(std::slice::from_ref(&well)), Vec::<String>::new());
     let mut ill = well;
     ill.versions.remove("2");
     ill.shards[0].leader = None;
@@ -123,7 +123,7 @@ fn a_check_names_what_is_wrong() {
         "node 2 does not answer",
         "shard 1 has no leader whom a majority confirms",
     ];
-    assert_eq!(status::wrong(&[ill]), expected);
+    assert_eq!(status::problems(&[ill]), expected);
 }
 
 #[test]

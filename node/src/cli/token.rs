@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use routing::ids::TenantId;
 
-use super::{CliError, duration, read_file, say};
+use super::{CliError, duration, print_line, read_file};
 use protocol::attribute::Attribute;
 use protocol::token::{Grant, KeyError, Role, SECRET_MIN_BYTES, SigningKey, issue_token, unix_now_s};
 
@@ -90,6 +90,6 @@ pub(super) fn run(TokenCommand::Issue(args): TokenCommand) -> Result<(), CliErro
         not_before_s: now,
         expires_at_s: now + args.ttl.as_secs(),
     };
-    say(&issue_token(&args.kid, &key, &grant).map_err(|error| CliError::Usage(error.to_string()))?);
+    print_line(&issue_token(&args.kid, &key, &grant).map_err(|error| CliError::Usage(error.to_string()))?);
     Ok(())
 }

@@ -2,9 +2,9 @@
 //! otherwise than the network: so it is done here.
 
 /// Letters of seven bits, beside those of ASCII that are the same there.
-const SEVEN_BITS: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆæßÉ !\"#¤%&'()*+,-./0123456789:;<=>?¡ABCDEFGHIJKLMNOPQRSTUVWXYZÄÖÑÜ§¿abcdefghijklmnopqrstuvwxyzäöñüà";
+const GSM7_BASIC: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆæßÉ !\"#¤%&'()*+,-./0123456789:;<=>?¡ABCDEFGHIJKLMNOPQRSTUVWXYZÄÖÑÜ§¿abcdefghijklmnopqrstuvwxyzäöñüà";
 /// Those that take two places.
-const TWICE: &str = "^{}\\[~]|€\u{c}";
+const GSM7_EXTENDED: &str = "^{}\\[~]|€\u{c}";
 
 /// Parts that a header can count.
 pub const PARTS_MAX: usize = 127;
@@ -22,9 +22,9 @@ pub struct Part {
 
 /// Whole characters in each. `reference` is the same for all parts, and another one for the next message.
 pub fn parts(text: &str, reference: u8) -> Vec<Part> {
-    let places = |c: char| match SEVEN_BITS.contains(c) {
+    let places = |c: char| match GSM7_BASIC.contains(c) {
         true => Some(1),
-        false => TWICE.contains(c).then_some(2),
+        false => GSM7_EXTENDED.contains(c).then_some(2),
     };
     let seven_bits = text.chars().all(|c| places(c).is_some());
     let size = |c: char| match seven_bits {
@@ -79,7 +79,9 @@ pub fn measure(text: &str) -> (usize, usize) {
 
 /// Of letters of seven bits.
 fn places(text: &str) -> usize {
-    text.chars().map(|c| if TWICE.contains(c) { 2 } else { 1 }).sum()
+    text.chars()
+        .map(|c| if GSM7_EXTENDED.contains(c) { 2 } else { 1 })
+        .sum()
 }
 
 #[cfg(test)]

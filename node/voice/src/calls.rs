@@ -11,8 +11,8 @@ use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
 use engine::{AppState, query};
 use policy::resources::VoiceLine;
-use policy::rules::Wishes;
-use protocol::access::{Identity, Who};
+use policy::rules::RoutingOverrides;
+use protocol::access::{Identity, IdentityKind};
 use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
@@ -260,7 +260,10 @@ impl AuthenticatedLine {
         let known = [(TELEPHONE_LINE, self.name.clone()), (DIALED, report.to.clone())];
         let known = known.into_iter().chain(number.map(|number| (PHONE, number)));
         start.attributes = known.map(|(name, text)| (name.to_owned(), Value::Text(text))).collect();
-        let classification = self.state.classify(&identity, &mut start, &Wishes::default()).await?;
+        let classification = self
+            .state
+            .classify(&identity, &mut start, &RoutingOverrides::default())
+            .await?;
         let (key, command) = (Some(identity.key(0, 1)), start.command(classification));
         let receipt = self.state.backend.command(self.tenant, key, command).await?;
         receipt.conversation.ok_or_else(Problem::internal)
@@ -270,7 +273,7 @@ impl AuthenticatedLine {
     fn identity(&self, call: &str) -> Identity {
         Identity {
             tenant: self.tenant,
-            who: Who::Admin(format!("call {call}")),
+            who: IdentityKind::Admin(format!("call {call}")),
             signed: Arc::default(),
         }
     }

@@ -9,7 +9,7 @@ use engine::query::{self, FeedPage};
 use engine::service::commands::resources_of;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
-use policy::lint::{Shown, Thing};
+use policy::lint::{FindingBody, FindingSubject};
 use policy::resources::{ChannelAccount, Resource, Webhook, id_of};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
@@ -73,7 +73,7 @@ pub struct WebhookStatus {
     /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
-    pub warnings: Vec<Shown>,
+    pub warnings: Vec<FindingBody>,
 }
 
 /// Webhooks.
@@ -235,7 +235,8 @@ pub async fn channels(
     let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
     let (policy, agents) = routing_config(&state, tenant).await?;
     for finding in channel_findings(&state, tenant, &policy, &agents).await? {
-        let is_about = |name: &str| matches!(&finding.spot.thing, Thing::Channel(_, account) if account == name);
+        let is_about =
+            |name: &str| matches!(&finding.spot.thing, FindingSubject::Channel(_, account) if account == name);
         if let Some(status) = channels.iter_mut().find(|status| is_about(&status.name)) {
             status.warnings.push(finding.shown());
             if status.state == WebhookState::Running {

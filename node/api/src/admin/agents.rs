@@ -7,7 +7,7 @@ use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
-use policy::lint::loses;
+use policy::lint::reduces_eligibility;
 use policy::settings::AgentBody;
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
@@ -105,7 +105,7 @@ async fn strands_nobody(
 ) -> Result<(), Problem> {
     let record = state.query(tenant, query::Agent(agent)).await?;
     let Some(record) = record else { return Ok(()) };
-    if settings.is_some_and(|settings| !loses(&record.settings, settings)) {
+    if settings.is_some_and(|settings| !reduces_eligibility(&record.settings, settings)) {
         return Ok(());
     }
     let (policy, before) = routing_config(state, tenant).await?;

@@ -10,8 +10,8 @@ use engine::query::{self, PolicyVersionRecord};
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
 use policy::calendars::prepare;
-use policy::difference::{Change, changes, with_names};
-use policy::lint::{Agents, Finding, Severity, Shown, Thing, lint};
+use policy::diff::{Change, changes, with_names};
+use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity, lint};
 use policy::resources::Resource;
 use policy::settings::PolicyBody;
 use routing::command::{Command, Principal};
@@ -74,7 +74,7 @@ pub struct SavePolicyResponse {
     /// What differs from the version before.
     pub changes: Vec<Change>,
     /// What the linter says.
-    pub findings: Vec<Shown>,
+    pub findings: Vec<FindingBody>,
 }
 
 /// What the linter says.
@@ -85,7 +85,7 @@ pub struct LintResponse {
     /// What may be meant.
     pub warnings: usize,
     /// Errors first.
-    pub findings: Vec<Shown>,
+    pub findings: Vec<FindingBody>,
 }
 
 /// A version of the policy.
@@ -206,7 +206,7 @@ pub fn difference(before: &Policy, after: &Policy) -> Vec<Change> {
     changes(&with_names(&tree(before), &alone), &with_names(&tree(after), &alone))
 }
 
-pub(super) fn shown(findings: &[Finding]) -> Vec<Shown> {
+pub(super) fn shown(findings: &[Finding]) -> Vec<FindingBody> {
     findings.iter().map(Finding::shown).collect()
 }
 
@@ -221,7 +221,8 @@ fn counted(findings: &[Finding]) -> LintResponse {
 
 /// Errors of the policy itself: an agent's capacity is none of it.
 fn refusal(findings: &[Finding]) -> Option<Problem> {
-    let of_policy = |one: &&Finding| one.severity == Severity::Error && !matches!(one.spot.thing, Thing::Agent(_));
+    let of_policy =
+        |one: &&Finding| one.severity == Severity::Error && !matches!(one.spot.thing, FindingSubject::Agent(_));
     let errors: Vec<&Finding> = findings.iter().filter(of_policy).collect();
     let first = errors.first()?;
     let detail = format!("{}: {}", first.of, first.message);

@@ -11,7 +11,7 @@ use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
 use policy::calendars::{CalendarError, day_starts, made};
-use policy::lint::{Agents, Finding, Severity, Shown, Spot, Thing, lint};
+use policy::lint::{Agents, Finding, FindingBody, FindingLocation, FindingSubject, Severity, lint};
 use protocol::access::Identity;
 use routing::command::Command;
 use routing::ids::{CalendarId, Millis, QueueId, SkillName};
@@ -40,7 +40,7 @@ pub struct PolicyEditResponse {
     #[serde(flatten)]
     pub receipt: ReceiptBody,
     /// What the linter says of it, and of the rest what it did not say before.
-    pub findings: Vec<Shown>,
+    pub findings: Vec<FindingBody>,
 }
 
 /// What is saved.
@@ -53,13 +53,13 @@ pub(super) enum PolicyEdit {
 }
 
 impl PolicyEdit {
-    fn is(&self, thing: &Thing) -> bool {
+    fn is(&self, thing: &FindingSubject) -> bool {
         match (self, thing) {
-            (Self::Skill(skill, _), Thing::Skill(other)) => skill == other,
-            (Self::Queue(queue, _), Thing::Queue(other)) => queue == other,
-            (Self::Rules(..), Thing::Rule(..) | Thing::Fallback) => true,
-            (Self::Calendar(calendar, _), Thing::Calendar(other)) => calendar == other,
-            (Self::Routing(_), Thing::Routing) => true,
+            (Self::Skill(skill, _), FindingSubject::Skill(other)) => skill == other,
+            (Self::Queue(queue, _), FindingSubject::Queue(other)) => queue == other,
+            (Self::Rules(..), FindingSubject::Rule(..) | FindingSubject::Fallback) => true,
+            (Self::Calendar(calendar, _), FindingSubject::Calendar(other)) => calendar == other,
+            (Self::Routing(_), FindingSubject::Routing) => true,
             _ => false,
         }
     }
@@ -115,12 +115,12 @@ impl PolicyEdit {
     }
 
     /// Where a finding is in the body of the request.
-    fn pointer(&self, spot: &Spot) -> String {
+    fn pointer(&self, spot: &FindingLocation) -> String {
         if !self.is(&spot.thing) {
             return String::new();
         }
         let pointer = spot.pointer();
-        let whole = Spot {
+        let whole = FindingLocation {
             thing: spot.thing.clone(),
             key: "",
             step: None,
@@ -132,7 +132,7 @@ impl PolicyEdit {
     }
 
     fn refused_by(&self, finding: &Finding, known: &[Finding]) -> bool {
-        let closes_circle = matches!((self, &finding.spot.thing), (Self::Queue(..), Thing::Queue(_)));
+        let closes_circle = matches!((self, &finding.spot.thing), (Self::Queue(..), FindingSubject::Queue(_)));
         finding.severity == Severity::Error
             && !finding.code.starts_with("unknown_")
             && (self.is(&finding.spot.thing) || (closes_circle && !known.contains(finding)))

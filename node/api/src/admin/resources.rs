@@ -9,7 +9,7 @@ use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, KINDS, Kind, Resource};
-use policy::schema_reader::{Fault, NoNames, json_tree};
+use policy::schema_reader::{NoNames, ValidationError, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
@@ -284,7 +284,7 @@ pub async fn versions(
 fn read(state: &AppState, kind: Kind, tree: &Item, at: &str) -> Result<ResourceContent, Problem> {
     let mut faults = Vec::new();
     let said = kind.read(tree, &NoNames, &mut faults);
-    let placed = |fault: Fault| Fault {
+    let placed = |fault: ValidationError| ValidationError {
         path: format!("{at}{}", fault.path),
         ..fault
     };

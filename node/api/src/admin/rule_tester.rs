@@ -8,9 +8,9 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::service::availability::Availability;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply, query};
-use policy::rules::{Situation, Wishes, check_all, fallback_of};
+use policy::rules::{RoutingOverrides, RuleContext, check_all, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
-use protocol::access::{Identity, Who};
+use protocol::access::{Identity, IdentityKind};
 use protocol::attribute::{Attribute, Attributes, attributes_in};
 use routing::ids::{Channel, CustomerId, QueueId, TenantId};
 use routing::settings::{AgentSettings, Policy};
@@ -87,16 +87,16 @@ pub async fn try_out(
     let customer = CustomerId(wanted.customer);
     let identity = Identity {
         tenant,
-        who: Who::Customer(customer.clone()),
+        who: IdentityKind::Customer(customer.clone()),
         signed: attributes_in(wanted.trusted).into(),
     };
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &identity.attributes(attributes_in(wanted.attributes))?,
         tags: &Default::default(),
         channel: &wanted.channel,
         customer: &customer,
     };
-    let (fallback, wishes) = (fallback_of(policy), Wishes::default());
+    let (fallback, wishes) = (fallback_of(policy), RoutingOverrides::default());
     let found = (state.classifier).classify(&policy.rules, fallback.as_ref(), situation, &wishes, rand::random());
     let found = found.map_err(|error| Problem::unprocessable("no_queue", error.to_string()))?;
     let asks = &found.classification;

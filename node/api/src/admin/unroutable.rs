@@ -9,7 +9,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, ConversationFilter};
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
-use policy::lint::{Agents, Setting, stranded};
+use policy::lint::{Agents, RoutingSetup, find_unroutable};
 use policy::settings::{AgentBody, PolicyBody};
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
@@ -69,10 +69,10 @@ pub async fn look(
 async fn of(
     state: &AppState,
     tenant: TenantId,
-    before: Setting<'_>,
-    after: Setting<'_>,
+    before: RoutingSetup<'_>,
+    after: RoutingSetup<'_>,
 ) -> Result<Vec<String>, Problem> {
-    Ok(stranded(before, after, &waiting(state, tenant).await?))
+    Ok(find_unroutable(before, after, &waiting(state, tenant).await?))
 }
 
 /// Refuses the change if it would strand anybody.

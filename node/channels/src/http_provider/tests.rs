@@ -16,7 +16,7 @@ fn account(name: &str) -> Account {
     let called = said.as_table_mut().unwrap().remove("name").unwrap();
     assert_eq!(called.as_str(), Some(name));
     let said: policy::resources::ChannelAccount = said.try_into().unwrap();
-    assert_eq!(policy::resources::Resource::mistake(&said), None, "{name}");
+    assert_eq!(policy::resources::Resource::validation_error(&said), None, "{name}");
     let secrets = said.secrets().map(|name| (name.to_owned(), name.to_owned())).collect();
     Account {
         name: name.to_owned(),

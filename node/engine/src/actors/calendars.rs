@@ -67,7 +67,7 @@ fn of_calendar(
 ) -> Result<Option<Command>, CalendarError> {
     let made = given.zones_release.as_str();
     if made < zones.release() {
-        let given = calendars::remade(zones, given, now_ms, now_ms)?;
+        let given = calendars::rebuild(zones, given, now_ms, now_ms)?;
         return Ok(Some(Command::PutCalendar { calendar, given }));
     }
     let Some((hours, covered_until_ms)) = calendars::more(zones, given, now_ms)? else {
@@ -75,7 +75,7 @@ fn of_calendar(
     };
     if made > zones.release() {
         // The end of it is by older rules than the rest, so all of it is made anew by whoever has newer ones.
-        let given = calendars::remade(zones, given, given.covered_until_ms, now_ms)?;
+        let given = calendars::rebuild(zones, given, given.covered_until_ms, now_ms)?;
         return Ok(Some(Command::PutCalendar { calendar, given }));
     }
     Ok(Some(Command::ExtendCalendar {
@@ -103,7 +103,7 @@ fn of_days(zones: &TimeZones, routing: &RoutingSettings, now_ms: Millis) -> Resu
     if made > zones.release() {
         return Ok(None);
     }
-    let more = calendars::more_days(zones, &routing.time_zone, &routing.day_starts_ms, now_ms)?;
+    let more = calendars::extend_days(zones, &routing.time_zone, &routing.day_starts_ms, now_ms)?;
     Ok(more.map(|starts_ms| Command::ExtendDays { starts_ms }))
 }
 

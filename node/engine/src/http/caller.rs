@@ -7,7 +7,7 @@ use axum::extract::FromRequestParts;
 use axum::http::header::{AUTHORIZATION, HeaderName};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
-use protocol::access::{Identity, Who};
+use protocol::access::{Identity, IdentityKind};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
 use routing::ids::{CustomerId, TenantId};
@@ -38,7 +38,7 @@ impl Administrator {
     pub fn within(self, tenant: TenantId) -> Identity {
         Identity {
             tenant,
-            who: Who::Admin(self.0),
+            who: IdentityKind::Admin(self.0),
             signed: Arc::default(),
         }
     }
@@ -157,7 +157,7 @@ pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<
     } = verified;
     let signed = Arc::new(attributes_in(attributes));
     if role == Role::Customer {
-        let who = Who::Customer(CustomerId(subject));
+        let who = IdentityKind::Customer(CustomerId(subject));
         return Ok(Identity { tenant, who, signed });
     }
     let record = match agent {
@@ -175,8 +175,8 @@ pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<
                 "the token says supervisor, but the agent is not one: set `supervisor = true` in the agent's settings",
             ));
         }
-        Role::Supervisor => Who::Supervisor { agent, settings },
-        _ => Who::Agent { agent, settings },
+        Role::Supervisor => IdentityKind::Supervisor { agent, settings },
+        _ => IdentityKind::Agent { agent, settings },
     };
     Ok(Identity { tenant, who, signed })
 }
@@ -228,7 +228,7 @@ impl FromRequestParts<AppState> for Staff {
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let Caller(identity) = Caller::from_request_parts(parts, state).await?;
         match identity.who {
-            Who::Customer(_) => Err(Problem::forbidden("this is for staff")),
+            IdentityKind::Customer(_) => Err(Problem::forbidden("this is for staff")),
             _ => Ok(Self(identity)),
         }
     }

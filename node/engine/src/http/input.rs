@@ -7,7 +7,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
-use policy::schema_reader::{self, Fault, NoNames, json_tree};
+use policy::schema_reader::{self, NoNames, ValidationError, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::JSON_WHOLE_MAX;
 use runtime::limits::{BODY_DEADLINE, REQUEST_MAX_BYTES};
@@ -175,9 +175,9 @@ fn tree_of(bytes: &[u8]) -> Result<Item, Problem> {
     })
 }
 
-impl FromIterator<Fault> for Problem {
+impl FromIterator<ValidationError> for Problem {
     /// The first says what it is; all are in its list.
-    fn from_iter<I: IntoIterator<Item = Fault>>(faults: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = ValidationError>>(faults: I) -> Self {
         let mut problem: Option<Self> = None;
         for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {
             let detail = match fault.right.as_str() {

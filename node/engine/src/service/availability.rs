@@ -1,6 +1,6 @@
 //! What a customer who starts a conversation now can expect.
 
-use policy::rules::Wishes;
+use policy::rules::RoutingOverrides;
 use protocol::access::Identity;
 use protocol::attribute::Attributes;
 use routing::ids::Channel;
@@ -61,7 +61,9 @@ pub async fn prospect(
         .customer()
         .ok_or_else(|| Problem::forbidden("this is for customers; staff look at the queues"))?;
     let mut start = Start::new(identity, customer.clone(), channel, attributes, None)?;
-    let classification = state.classify(identity, &mut start, &Wishes::default()).await?;
+    let classification = state
+        .classify(identity, &mut start, &RoutingOverrides::default())
+        .await?;
     let question = query::Availability {
         channel: start.channel,
         classification: Box::new(classification),

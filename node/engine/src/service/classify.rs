@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use policy::resources::RetentionRule;
-use policy::rules::{Classified, ClassifyError, Wishes, split_draw};
+use policy::rules::{Classified, ClassifyError, RoutingOverrides, split_draw};
 use routing::ids::TenantId;
 use routing::keys::RuleNumber;
 use routing::resources::ResourceVersion;
@@ -50,7 +50,7 @@ pub async fn classify(
     state: &AppState,
     tenant: TenantId,
     start: &mut Start,
-    wishes: &Wishes,
+    wishes: &RoutingOverrides,
 ) -> Result<Classification, Problem> {
     let (core, classifier) = (&*state.backend, &state.classifier);
     let query::RuleSet {

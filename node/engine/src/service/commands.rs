@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use policy::rules::Situation;
-use protocol::access::{Action, Identity, Who, had_last, permit, permit_keep_age, permit_on};
+use policy::rules::RuleContext;
+use protocol::access::{Action, Identity, IdentityKind, had_last, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use protocol::limits::PAGE_MAX;
@@ -131,8 +131,8 @@ impl Start {
     }
 
     /// What rules look at.
-    pub fn situation(&self) -> Situation<'_> {
-        Situation {
+    pub fn situation(&self) -> RuleContext<'_> {
+        RuleContext {
             attributes: &self.attributes,
             tags: &self.tags,
             channel: &self.channel,
@@ -408,7 +408,7 @@ async fn on_conversation(
         _ if fenced => None,
         Some(view) if permit_on(identity, action, &view).is_ok() => Some(view),
         // What the connection knows may be old; a plain agent's acts that lack only an epoch are left to the state.
-        _ if matches!(identity.who, Who::Agent { .. }) && by_author(&frame) => {
+        _ if matches!(identity.who, IdentityKind::Agent { .. }) && by_author(&frame) => {
             match Box::pin(self::view(core, identity, conversation, Action::Read)).await {
                 Ok(view) => Some(Arc::new(view)),
                 // Perhaps the repeat of what a participant said before they left.

@@ -71,7 +71,7 @@ pub async fn visible_entries(
         let last = found.last().map(|entry| entry.seq);
         let entries: Vec<_> = found
             .iter()
-            .filter_map(|entry| TranscriptEntry::of(entry, identity.eyes()))
+            .filter_map(|entry| TranscriptEntry::of(entry, identity.viewer()))
             .map(|entry| entry.named(|agent| state.backend.agent_name(identity.tenant, agent)))
             .collect();
         match last {

@@ -3,7 +3,7 @@
 
 use std::future::Future;
 
-use protocol::access::{Identity, Who};
+use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
 use routing::event::AgentItemKind;
 use routing::ids::{AgentId, ConversationId};
@@ -24,7 +24,7 @@ pub async fn refusal<F>(
 where
     F: Future<Output = Result<AnyOutput, EngineError>>,
 {
-    let (Who::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
+    let (IdentityKind::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
         return error;
     };
     if !matches!(error, EngineError::Rejected(_)) {

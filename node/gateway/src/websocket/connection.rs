@@ -23,7 +23,7 @@ use foldhash::HashMap;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use protocol::access::{Action, Identity, Who};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::frames::{Ack, ClientFrame, FromClient, Resume, ServerFrame, Targets, Text};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
@@ -345,10 +345,10 @@ impl Connection {
 /// `customer`, `agent`, `supervisor`: labels of metrics, and the word in the welcome.
 pub(super) fn role_of(caller: &Caller) -> &'static str {
     match &caller.identity.who {
-        Who::Customer(_) => "customer",
-        Who::Agent { .. } => "agent",
-        Who::Supervisor { .. } => "supervisor",
-        Who::Admin(_) => "admin",
+        IdentityKind::Customer(_) => "customer",
+        IdentityKind::Agent { .. } => "agent",
+        IdentityKind::Supervisor { .. } => "supervisor",
+        IdentityKind::Admin(_) => "admin",
     }
 }
 
@@ -369,7 +369,7 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: Command
     else {
         return Err(Problem::internal());
     };
-    let Who::Customer(customer) = &identity.who else {
+    let IdentityKind::Customer(customer) = &identity.who else {
         return Err(Problem::forbidden("conversations are started by customers"));
     };
     let mut start = Start {

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protocol::access::{Eyes, changes_hands};
+use protocol::access::{Viewer, changes_assignee};
 use protocol::frames::TranscriptEntry;
 use routing::event::{AgentItem, Entry, EntryKind};
 use routing::ids::{AgentId, Seq};
@@ -22,7 +22,7 @@ pub const HELD_MAX: usize = 64;
 /// Reading of one conversation by one connection.
 #[derive(Debug)]
 pub struct EntryCursor {
-    eyes: Eyes,
+    eyes: Viewer,
     /// Of a reader who may lose sight of it: as of which entry it was looked whether they may see it. A later one that changes hands
     /// waits for the next look, with all that comes after it.
     looked: Option<Seq>,
@@ -62,7 +62,7 @@ impl Reading {
 
 impl EntryCursor {
     /// From after `have` on. Wants a read at once.
-    pub fn new(eyes: Eyes, have: Seq) -> Self {
+    pub fn new(eyes: Viewer, have: Seq) -> Self {
         Self {
             eyes,
             looked: None,
@@ -81,7 +81,7 @@ impl EntryCursor {
     pub fn guarded(have: Seq) -> Self {
         Self {
             looked: Some(0),
-            ..Self::new(Eyes::Staff, have)
+            ..Self::new(Viewer::Staff, have)
         }
     }
 
@@ -213,7 +213,7 @@ impl EntryCursor {
     }
 
     fn must_check_visibility(&self, entry: &Entry) -> bool {
-        self.in_doubt || (self.looked.is_some_and(|looked| entry.seq > looked) && changes_hands(&entry.kind))
+        self.in_doubt || (self.looked.is_some_and(|looked| entry.seq > looked) && changes_assignee(&entry.kind))
     }
 
     fn emit(&mut self, entry: &Entry, out: &mut Vec<TranscriptEntry>) {

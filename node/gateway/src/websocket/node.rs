@@ -13,8 +13,8 @@ use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::{AppState, Engine};
 use futures::future::BoxFuture;
-use policy::rules::Wishes;
-use protocol::access::Who;
+use policy::rules::RoutingOverrides;
+use protocol::access::IdentityKind;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -46,8 +46,8 @@ pub async fn caller_of(
     let (signed_by, origin) = (verified.signed_by.clone(), verified.origin.clone());
     let identity = identify(engine, verified).await?;
     let name = match &identity.who {
-        Who::Agent { settings, .. } | Who::Supervisor { settings, .. } => settings.name.clone(),
-        Who::Customer(_) | Who::Admin(_) => subject,
+        IdentityKind::Agent { settings, .. } | IdentityKind::Supervisor { settings, .. } => settings.name.clone(),
+        IdentityKind::Customer(_) | IdentityKind::Admin(_) => subject,
     };
     Ok(Caller {
         identity,
@@ -102,18 +102,18 @@ impl GatewayBackend for NodeBackend {
         let directory = self.engine.metadata();
         let key = directory.keys.get(&signed_by.kid);
         let agent_is = match &identity.who {
-            Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
+            IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
                 let now = self.engine.local_agent_settings(identity.tenant, *agent);
                 let may = !directory.is_disabled(identity.tenant, *agent);
                 may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
             }
-            Who::Customer(_) | Who::Admin(_) => true,
+            IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
         };
         agent_is && key.is_some_and(|(tenant, key)| *tenant == identity.tenant && signed_by.is(key))
     }
 
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem> {
-        classify(&self.state, tenant, start, &Wishes::default()).await
+        classify(&self.state, tenant, start, &RoutingOverrides::default()).await
     }
 
     async fn query_both_any(&self, tenant: TenantId, queries: [AnyQuery; 2]) -> Result<[AnyOutput; 2], EngineError> {

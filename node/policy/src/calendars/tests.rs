@@ -218,11 +218,11 @@ fn coverage_is_extended_from_where_it_ends_and_only_when_it_runs_out() {
     assert_eq!(joined, afresh);
 
     let known = day_starts("Asia/Tokyo", now).unwrap();
-    assert_eq!(more_days(&current(), "Asia/Tokyo", &known, now), Ok(None));
-    let days = more_days(&current(), "Asia/Tokyo", &known, later).unwrap().unwrap();
+    assert_eq!(extend_days(&current(), "Asia/Tokyo", &known, now), Ok(None));
+    let days = extend_days(&current(), "Asia/Tokyo", &known, later).unwrap().unwrap();
     assert_eq!((days.first(), days[1]), (known.last(), days[0] + DAY_MS));
     assert_eq!(
-        more_days(&current(), "Europe/Berlin", &known, later),
+        extend_days(&current(), "Europe/Berlin", &known, later),
         Ok(None),
         "not days of that zone"
     );

@@ -3,9 +3,9 @@
 use routing::ids::AgentId;
 use routing::settings::AgentSettings;
 
-use super::{Look, Thing, spot};
+use super::{FindingSubject, Linter, spot};
 
-impl Look<'_> {
+impl Linter<'_> {
     pub(super) fn people(&mut self) {
         let agents = self.agents;
         for (id, agent) in agents {
@@ -13,7 +13,7 @@ impl Look<'_> {
             if agent.queues.is_empty() && !agent.supervisor {
                 self.warning(
                     "agent_without_queues",
-                    spot(Thing::Agent(*id), "queues"),
+                    spot(FindingSubject::Agent(*id), "queues"),
                     "nothing is offered to them",
                 );
             }
@@ -21,7 +21,7 @@ impl Look<'_> {
                 let Some(settings) = self.policy.queues.get(queue) else {
                     self.error(
                         "unknown_queue",
-                        spot(Thing::Agent(*id), "queues"),
+                        spot(FindingSubject::Agent(*id), "queues"),
                         "they serve a queue that is not in the policy",
                     );
                     continue;
@@ -29,7 +29,7 @@ impl Look<'_> {
                 if usize::from(how.tier) > settings.rings.len() {
                     let (queue, tier, rings) = (self.queue_name(*queue), how.tier, settings.rings.len());
                     let why = format!("tier {tier} of {queue} is never offered anything: it has {rings} rings");
-                    self.warning("tier_without_ring", spot(Thing::Agent(*id), "queues"), why);
+                    self.warning("tier_without_ring", spot(FindingSubject::Agent(*id), "queues"), why);
                 }
             }
             for skill in agent
@@ -38,13 +38,13 @@ impl Look<'_> {
                 .filter(|skill| !self.policy.skills.contains_key(*skill))
             {
                 let why = format!("there is no skill `{}` in the policy", skill.0);
-                self.error("unknown_skill", spot(Thing::Agent(*id), "skills"), why);
+                self.error("unknown_skill", spot(FindingSubject::Agent(*id), "skills"), why);
             }
         }
     }
 
     fn capacity(&mut self, id: AgentId, agent: &AgentSettings) {
-        let here = || spot(Thing::Agent(id), "channels");
+        let here = || spot(FindingSubject::Agent(id), "channels");
         let takes_others = agent.capacity.other_channels && agent.capacity.total > 0;
         if agent.capacity.channels.is_empty() && !takes_others && !agent.queues.is_empty() {
             self.warning("agent_without_channels", here(), "no channel is served");

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use routing::ids::{CalendarId, Millis};
 use routing::settings::CalendarSettings;
 
-use super::{Look, Thing, spot, step};
+use super::{FindingSubject, Linter, spot, step};
 use crate::calendars::{DAY_MINUTES, ExceptionDate, WEEKDAYS, check, clock, days_until, made};
 
 /// Holidays should be known for so many days ahead.
 const HOLIDAYS_AHEAD_DAYS: i64 = 60;
 
-impl Look<'_> {
+impl Linter<'_> {
     pub(super) fn calendars(&mut self, now_ms: Millis) {
         let policy = self.policy;
         let used = |id| policy.queues.values().any(|queue| queue.calendar == Some(id));
         for (id, calendar) in &policy.calendars {
-            let at = |key| spot(Thing::Calendar(*id), key);
+            let at = |key| spot(FindingSubject::Calendar(*id), key);
             let wrong = check(&calendar.settings);
             let sound = wrong.is_empty();
             for error in wrong {
@@ -54,14 +54,14 @@ impl Look<'_> {
         if policy.queues.values().any(|queue| queue.calendar.is_some()) {
             for (id, _) in policy.queues.iter().filter(|(_, queue)| queue.calendar.is_none()) {
                 let why = "others have business hours; this one is always open";
-                self.warning("queue_without_hours", spot(Thing::Queue(*id), "calendar"), why);
+                self.warning("queue_without_hours", spot(FindingSubject::Queue(*id), "calendar"), why);
             }
         }
     }
     /// `00:00-23:59`: an end is the first minute that is closed, and many write the last one that is open.
     fn lost_minutes(&mut self, id: CalendarId, settings: &CalendarSettings) {
         // Days that lose the same minute are told once.
-        let mut weekly: BTreeMap<Lost, Vec<&str>> = BTreeMap::new();
+        let mut weekly: BTreeMap<LostMinute, Vec<&str>> = BTreeMap::new();
         for (weekday, name) in (1..).zip(WEEKDAYS) {
             let day = settings.weekly.iter().filter(|hours| hours.weekday == weekday);
             for lost in lost_minutes(day.map(|hours| (hours.from_minute, hours.to_minute)).collect()) {
@@ -70,12 +70,20 @@ impl Look<'_> {
         }
         for (lost, days) in weekly {
             let why = format!("{}: {}", days.join(", "), lost.words());
-            self.warning("calendar_minute_lost", spot(Thing::Calendar(id), "weekly"), why);
+            self.warning(
+                "calendar_minute_lost",
+                spot(FindingSubject::Calendar(id), "weekly"),
+                why,
+            );
         }
         for (at, exception) in settings.exceptions.iter().enumerate() {
             for lost in lost_minutes(exception.hours.clone()) {
                 let why = format!("{}: {}", exception.date, lost.words());
-                self.warning("calendar_minute_lost", step(Thing::Calendar(id), "exceptions", at), why);
+                self.warning(
+                    "calendar_minute_lost",
+                    step(FindingSubject::Calendar(id), "exceptions", at),
+                    why,
+                );
             }
         }
     }
@@ -83,13 +91,13 @@ impl Look<'_> {
 
 /// A minute that is closed between hours that were meant to meet, and the hours that it should belong to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Lost {
+struct LostMinute {
     minute: u16,
     written: (u16, u16),
     right: (u16, u16),
 }
 
-impl Lost {
+impl LostMinute {
     fn words(self) -> String {
         let hours = |(from, to)| format!("{}-{}", clock(from), clock(to));
         let (minute, written, right) = (clock(self.minute), hours(self.written), hours(self.right));
@@ -97,21 +105,24 @@ impl Lost {
     }
 }
 
-fn lost_minutes(mut hours: Vec<(u16, u16)>) -> Vec<Lost> {
+fn lost_minutes(mut hours: Vec<(u16, u16)>) -> Vec<LostMinute> {
     hours.sort_unstable();
     let opens_again = |minute: u16| minute == DAY_MINUTES || hours.iter().any(|(from, _)| *from == minute);
     let ends = hours
         .iter()
         .filter(|(_, to)| opens_again(to + 1))
-        .map(|(from, to)| Lost {
+        .map(|(from, to)| LostMinute {
             minute: *to,
             written: (*from, *to),
             right: (*from, to + 1),
         });
-    let begins = hours.iter().filter(|(from, _)| *from == 1).map(|(from, to)| Lost {
-        minute: 0,
-        written: (*from, *to),
-        right: (0, *to),
-    });
+    let begins = hours
+        .iter()
+        .filter(|(from, _)| *from == 1)
+        .map(|(from, to)| LostMinute {
+            minute: 0,
+            written: (*from, *to),
+            right: (0, *to),
+        });
     begins.chain(ends).collect()
 }

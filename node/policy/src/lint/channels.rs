@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use routing::ids::{Channel, CustomerId, QueueId};
 use routing::settings::{EscalateAction, Policy};
 
-use super::{Agents, Finding, Look, Thing, spot};
+use super::{Agents, Finding, FindingSubject, Linter, spot};
 use crate::resources::ChannelAccount;
-use crate::rules::{Classifier, Situation, Wishes, fallback_of};
+use crate::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of};
 
 /// A channel account: the name of its resource, and its settings.
 pub type Account = (String, ChannelAccount);
@@ -15,19 +15,25 @@ pub type Account = (String, ChannelAccount);
 /// Returns the warning `channel_without_agents` for each account whose messages no agent would be offered, in the order of
 /// `accounts`. Presence is ignored. Rules are evaluated for a message without attributes.
 pub fn lint_channels(policy: &Policy, agents: &Agents, accounts: &[Account]) -> Vec<Finding> {
-    let mut look = Look::new(policy, agents);
+    let mut look = Linter::new(policy, agents);
     let (classifier, fallback) = (Classifier::default(), fallback_of(policy));
     // Web Push accounts only send.
     let receiving = accounts.iter().enumerate().filter(|(_, (_, one))| one.push.is_none());
     for (at, (name, account)) in receiving {
         let channel = Channel(account.channel.clone());
-        let situation = Situation {
+        let situation = RuleContext {
             attributes: &BTreeMap::new(),
             tags: &Default::default(),
             channel: &channel,
             customer: &CustomerId(String::new()),
         };
-        let routed = classifier.classify(&policy.rules, fallback.as_ref(), situation, &Wishes::default(), 0);
+        let routed = classifier.classify(
+            &policy.rules,
+            fallback.as_ref(),
+            situation,
+            &RoutingOverrides::default(),
+            0,
+        );
         let queue = routed
             .ok()
             .and_then(|found| found.classification.queues.first().copied());
@@ -42,13 +48,13 @@ pub fn lint_channels(policy: &Policy, agents: &Agents, accounts: &[Account]) -> 
             "{nobody} takes the channel `{0}`, so its messages wait unanswered. Add `{0}` to an agent's `channels`, or set `other_channels = true`",
             channel.0
         );
-        let here = spot(Thing::Channel(at, name.clone()), "channel");
+        let here = spot(FindingSubject::Channel(at, name.clone()), "channel");
         look.warning("channel_without_agents", here, message);
     }
     look.found
 }
 
-impl Look<'_> {
+impl Linter<'_> {
     fn takes(&self, queue: QueueId, channel: &Channel) -> bool {
         let mut members = self.members(queue).iter();
         members.any(|(agent, _)| agent.capacity.serves(channel))

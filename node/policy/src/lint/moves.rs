@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use routing::ids::QueueId;
 use routing::settings::{EscalateAction, QueueSettings, WhenClosed};
 
-use super::{Look, Spot, Thing, spot, step};
+use super::{FindingLocation, FindingSubject, Linter, spot, step};
 
 /// Why a conversation is moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Why {
+pub(super) enum MoveReason {
     /// By an escalation, its step.
     Escalation(usize),
     /// Because the queue is closed.
@@ -17,27 +17,27 @@ pub(super) enum Why {
 }
 
 /// Where a queue may move conversations to.
-pub(super) fn leads_to(settings: &QueueSettings) -> impl Iterator<Item = (QueueId, Why)> {
+pub(super) fn leads_to(settings: &QueueSettings) -> impl Iterator<Item = (QueueId, MoveReason)> {
     let steps = settings.escalations.iter().enumerate();
     let escalations = steps.filter_map(|(at, one)| match one.action {
-        EscalateAction::MoveQueue(to) => Some((to, Why::Escalation(at))),
+        EscalateAction::MoveQueue(to) => Some((to, MoveReason::Escalation(at))),
         _ => None,
     });
     let closed = match settings.when_closed {
-        WhenClosed::MoveQueue(to) => Some((to, Why::Closed)),
+        WhenClosed::MoveQueue(to) => Some((to, MoveReason::Closed)),
         _ => None,
     };
     escalations.chain(closed)
 }
 
-fn spot_of(queue: QueueId, why: Why) -> Spot {
+fn spot_of(queue: QueueId, why: MoveReason) -> FindingLocation {
     match why {
-        Why::Escalation(at) => step(Thing::Queue(queue), "escalations", at),
-        Why::Closed => spot(Thing::Queue(queue), "closed_move_to"),
+        MoveReason::Escalation(at) => step(FindingSubject::Queue(queue), "escalations", at),
+        MoveReason::Closed => spot(FindingSubject::Queue(queue), "closed_move_to"),
     }
 }
 
-impl Look<'_> {
+impl Linter<'_> {
     pub(super) fn moves(&mut self) {
         let policy = self.policy;
         for (id, settings) in &policy.queues {
@@ -57,31 +57,43 @@ impl Look<'_> {
                     .is_some_and(|other| other.calendar == settings.calendar);
                 if settings.calendar.is_none() {
                     let why = "it is never closed: it has no calendar";
-                    self.warning("closed_without_calendar", spot(Thing::Queue(*id), "when_closed"), why);
+                    self.warning(
+                        "closed_without_calendar",
+                        spot(FindingSubject::Queue(*id), "when_closed"),
+                        why,
+                    );
                 } else if same {
                     let why = format!(
                         "{} has the same calendar: it is closed at the same time",
                         self.queue_name(to)
                     );
-                    self.warning("closed_moves_to_closed", spot(Thing::Queue(*id), "closed_move_to"), why);
+                    self.warning(
+                        "closed_moves_to_closed",
+                        spot(FindingSubject::Queue(*id), "closed_move_to"),
+                        why,
+                    );
                 }
             } else if settings.calendar.is_none() && settings.when_closed != WhenClosed::Reject {
                 let why = "it is never closed: it has no calendar";
-                self.warning("closed_without_calendar", spot(Thing::Queue(*id), "when_closed"), why);
+                self.warning(
+                    "closed_without_calendar",
+                    spot(FindingSubject::Queue(*id), "when_closed"),
+                    why,
+                );
             }
         }
         self.circles("escalation_loop", "escalations move in a circle", |why| {
-            matches!(why, Why::Escalation(_))
+            matches!(why, MoveReason::Escalation(_))
         });
         self.circles("closed_loop", "closed queues move in a circle", |why| {
-            why == Why::Closed
+            why == MoveReason::Closed
         });
         self.mixed_circles();
     }
 
     /// Circles of moves of one kind: nobody would ever stay.
-    fn circles(&mut self, code: &'static str, what: &str, of_kind: impl Fn(Why) -> bool) {
-        let mut edges: BTreeMap<QueueId, Vec<(QueueId, Why)>> = BTreeMap::new();
+    fn circles(&mut self, code: &'static str, what: &str, of_kind: impl Fn(MoveReason) -> bool) {
+        let mut edges: BTreeMap<QueueId, Vec<(QueueId, MoveReason)>> = BTreeMap::new();
         for (id, settings) in &self.policy.queues {
             edges.insert(*id, leads_to(settings).filter(|(_, why)| of_kind(*why)).collect());
         }
@@ -98,7 +110,7 @@ impl Look<'_> {
             .map(|(id, settings)| (*id, leads_to(settings).collect()))
             .collect();
         for circle in circles(&edges) {
-            let closed = circle.iter().filter(|(_, why)| *why == Why::Closed).count();
+            let closed = circle.iter().filter(|(_, why)| *why == MoveReason::Closed).count();
             if closed > 0 && closed < circle.len() {
                 let why = format!("escalations and closed queues move in a circle: {}", self.way(&circle));
                 self.warning("mixed_loop", spot_of(circle[0].0, circle[0].1), why);
@@ -106,15 +118,15 @@ impl Look<'_> {
         }
     }
 
-    fn way(&self, circle: &[(QueueId, Why)]) -> String {
+    fn way(&self, circle: &[(QueueId, MoveReason)]) -> String {
         let names = circle.iter().chain(circle.first()).map(|(id, _)| self.queue_name(*id));
         names.collect::<Vec<_>>().join(" → ")
     }
 }
 
 /// Circles, each once and from its lowest id: one for every edge that closes one in a walk in depth.
-fn circles(edges: &BTreeMap<QueueId, Vec<(QueueId, Why)>>) -> Vec<Vec<(QueueId, Why)>> {
-    let mut found: BTreeMap<Vec<QueueId>, Vec<(QueueId, Why)>> = BTreeMap::new();
+fn circles(edges: &BTreeMap<QueueId, Vec<(QueueId, MoveReason)>>) -> Vec<Vec<(QueueId, MoveReason)>> {
+    let mut found: BTreeMap<Vec<QueueId>, Vec<(QueueId, MoveReason)>> = BTreeMap::new();
     let mut done: BTreeSet<QueueId> = BTreeSet::new();
     for start in edges.keys() {
         // The way so far, and which edge of its last queue is next.
@@ -128,7 +140,7 @@ fn circles(edges: &BTreeMap<QueueId, Vec<(QueueId, Why)>>) -> Vec<Vec<(QueueId, 
                 continue;
             };
             if let Some(from) = way.iter().position(|(on_way, _)| *on_way == to) {
-                let mut circle: Vec<(QueueId, Why)> = way[from..]
+                let mut circle: Vec<(QueueId, MoveReason)> = way[from..]
                     .iter()
                     .map(|(id, next)| (*id, edges[id][next - 1].1))
                     .collect();

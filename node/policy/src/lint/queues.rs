@@ -5,9 +5,9 @@ use routing::settings::{
     CrossQueue, CrossQueueTerms, EscalateAction, EscalateWhen, Order, QueueSettings, ReturnWhenFull, RingOpens,
 };
 
-use super::{Look, Thing, spot, step};
+use super::{FindingSubject, Linter, spot, step};
 
-impl Look<'_> {
+impl Linter<'_> {
     pub(super) fn queues(&mut self) {
         let policy = self.policy;
         for (id, settings) in &policy.queues {
@@ -23,7 +23,7 @@ impl Look<'_> {
     }
 
     fn times(&mut self, id: QueueId, s: &QueueSettings) {
-        let at = |key| spot(Thing::Queue(id), key);
+        let at = |key| spot(FindingSubject::Queue(id), key);
         if s.sla_threshold_ms > 0 && s.offer_timeout_ms > s.sla_threshold_ms && !s.auto_accept {
             let (offer, target) = (s.offer_timeout_ms, s.sla_threshold_ms);
             let why = format!("one offer may take {offer} ms, longer than the answer target of {target} ms");
@@ -70,7 +70,11 @@ impl Look<'_> {
             if let EscalateWhen::WaitedMs(ms) = one.when
                 && ms > gone_ms
             {
-                self.warning("step_never_reached", step(Thing::Queue(id), "escalations", at), why(ms));
+                self.warning(
+                    "step_never_reached",
+                    step(FindingSubject::Queue(id), "escalations", at),
+                    why(ms),
+                );
             }
         }
         for (at, one) in s
@@ -81,7 +85,7 @@ impl Look<'_> {
         {
             self.warning(
                 "step_never_reached",
-                step(Thing::Queue(id), "relaxations", at),
+                step(FindingSubject::Queue(id), "relaxations", at),
                 why(one.after_ms),
             );
         }
@@ -89,7 +93,11 @@ impl Look<'_> {
             if let RingOpens::AfterMs(ms) = one.opens
                 && ms >= gone_ms
             {
-                self.warning("step_never_reached", step(Thing::Queue(id), "rings", at), why(ms));
+                self.warning(
+                    "step_never_reached",
+                    step(FindingSubject::Queue(id), "rings", at),
+                    why(ms),
+                );
             }
         }
     }
@@ -99,19 +107,23 @@ impl Look<'_> {
             if rates.iter().all(|rate| *rate == 0) {
                 self.error(
                     "weights_all_zero",
-                    spot(Thing::Queue(id), "credit"),
+                    spot(FindingSubject::Queue(id), "credit"),
                     "nobody earns anything while waiting",
                 );
             } else if rates[0] == 0 {
                 let why = "priority 0 earns nothing: it is served only when nobody else waits";
-                self.warning("priority_without_credit", spot(Thing::Queue(id), "credit"), why);
+                self.warning(
+                    "priority_without_credit",
+                    spot(FindingSubject::Queue(id), "credit"),
+                    why,
+                );
             }
         }
     }
 
     /// What it names must be there.
     fn names(&mut self, id: QueueId, s: &QueueSettings) {
-        let thing = Thing::Queue(id);
+        let thing = FindingSubject::Queue(id);
         for one in s.relaxations.iter().filter_map(|one| one.skill.as_ref()) {
             if !self.policy.skills.contains_key(one) {
                 let why = format!("there is no skill `{}` in the policy", one.0);
@@ -136,7 +148,7 @@ impl Look<'_> {
     }
 
     fn rings(&mut self, id: QueueId, s: &QueueSettings) {
-        let here = spot(Thing::Queue(id), "");
+        let here = spot(FindingSubject::Queue(id), "");
         let tiers: Vec<u8> = self.members(id).iter().map(|(_, how)| how.tier).collect();
         if tiers.is_empty() {
             self.warning("queue_without_agents", here, "nobody serves it");
@@ -149,12 +161,20 @@ impl Look<'_> {
         for (at, _) in s.rings.iter().enumerate() {
             if !tiers.iter().any(|tier| usize::from(*tier) == at + 1) {
                 let why = format!("nobody is in it: no agent of the queue has tier {}", at + 1);
-                self.warning("ring_without_members", step(Thing::Queue(id), "rings", at), why);
+                self.warning(
+                    "ring_without_members",
+                    step(FindingSubject::Queue(id), "rings", at),
+                    why,
+                );
             }
         }
         if usize::from(s.parallel_offers) > tiers.len() {
             let why = format!("{} offers at once, and {} agents", s.parallel_offers, tiers.len());
-            self.warning("offers_beyond_agents", spot(Thing::Queue(id), "parallel_offers"), why);
+            self.warning(
+                "offers_beyond_agents",
+                spot(FindingSubject::Queue(id), "parallel_offers"),
+                why,
+            );
         }
     }
 
@@ -167,7 +187,7 @@ impl Look<'_> {
             && policy.queues.values().all(|queue| queue.cross_queue.ratio == 0)
         {
             let why = "no queue has a ratio above 0";
-            self.error("weights_all_zero", spot(Thing::Routing, "cross_queue"), why);
+            self.error("weights_all_zero", spot(FindingSubject::Routing, "cross_queue"), why);
         }
         let usual = CrossQueueTerms::default();
         for (id, queue) in &policy.queues {
@@ -180,7 +200,7 @@ impl Look<'_> {
             ] {
                 if set && cross_queue != asks {
                     let why = format!("its {key} counts for nothing: the choice among queues does not ask for it");
-                    self.warning("terms_not_asked_for", spot(Thing::Queue(*id), key), why);
+                    self.warning("terms_not_asked_for", spot(FindingSubject::Queue(*id), key), why);
                 }
             }
         }

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use routing::ids::{QueueId, SkillName};
 use routing::settings::{Classification, EscalateAction, Requirement};
 
-use super::{Look, Thing, spot};
+use super::{FindingSubject, Linter, spot};
 use crate::rules::{check_all, constant, fallback_of};
 
-impl Look<'_> {
+impl Linter<'_> {
     pub(super) fn rules(&mut self) {
         let policy = self.policy;
         for (rule, error) in check_all(&policy.rules, policy.fallback.as_ref()) {
             let at = match rule {
-                Some(at) => spot(Thing::Rule(at, None), "when"),
-                None => spot(Thing::Fallback, ""),
+                Some(at) => spot(FindingSubject::Rule(at, None), "when"),
+                None => spot(FindingSubject::Fallback, ""),
             };
             self.error("rule_invalid", at, error.to_string());
         }
@@ -22,7 +22,7 @@ impl Look<'_> {
         for (at, rule) in policy.rules.iter().enumerate() {
             for (part, (weight, given)) in rule.parts.iter().enumerate() {
                 // A part that is the whole rule is written as the rule itself.
-                let thing = Thing::Rule(at, (rule.parts.len() > 1).then_some(part));
+                let thing = FindingSubject::Rule(at, (rule.parts.len() > 1).then_some(part));
                 if *weight == 0 && rule.parts.len() > 1 {
                     self.warning(
                         "split_part_never",
@@ -34,12 +34,12 @@ impl Look<'_> {
             }
         }
         match &fallback_of(policy) {
-            Some(given) => self.classification(Thing::Fallback, given),
+            Some(given) => self.classification(FindingSubject::Fallback, given),
             None => {
                 let catches_all = policy.rules.iter().any(|rule| constant(&rule.when) == Some(true));
                 if !catches_all {
                     let why = "there is none, and no rule is always true: what no rule matches is refused";
-                    self.warning("fallback_missing", spot(Thing::Fallback, ""), why);
+                    self.warning("fallback_missing", spot(FindingSubject::Fallback, ""), why);
                 }
             }
         }
@@ -50,7 +50,7 @@ impl Look<'_> {
         let mut always: Option<&str> = None;
         let mut seen: BTreeMap<&str, &str> = BTreeMap::new();
         for (at, rule) in self.policy.rules.iter().enumerate() {
-            let here = spot(Thing::Rule(at, None), "when");
+            let here = spot(FindingSubject::Rule(at, None), "when");
             if let Some(earlier) = always {
                 let why = format!("never looked at: the rule `{earlier}` before it is always true");
                 self.warning("rule_shadowed", here, why);
@@ -70,7 +70,7 @@ impl Look<'_> {
     }
 
     /// What a rule or the fallback gives.
-    fn classification(&mut self, thing: Thing, given: &Classification) {
+    fn classification(&mut self, thing: FindingSubject, given: &Classification) {
         let policy = self.policy;
         for (key, asked) in [("required", &given.required), ("preferred", &given.preferred)] {
             self.known_skills(&thing, key, asked);
@@ -114,7 +114,7 @@ impl Look<'_> {
         }
     }
 
-    pub(super) fn known_skills(&mut self, thing: &Thing, key: &'static str, asked: &[Requirement]) {
+    pub(super) fn known_skills(&mut self, thing: &FindingSubject, key: &'static str, asked: &[Requirement]) {
         for one in asked {
             if !self.policy.skills.contains_key(&one.skill) {
                 let why = format!("there is no skill `{}` in the policy", one.skill.0);
@@ -124,7 +124,7 @@ impl Look<'_> {
     }
 
     /// Whether anybody can ever serve what is classified so, wherever it is moved.
-    fn satisfiable(&mut self, thing: &Thing, given: &Classification, known: &[QueueId]) {
+    fn satisfiable(&mut self, thing: &FindingSubject, given: &Classification, known: &[QueueId]) {
         let able: Vec<bool> = known.iter().map(|id| self.serves(*id, &given.required)).collect();
         for (id, able) in known.iter().zip(&able) {
             // A queue without anybody is reported once, as such.
@@ -208,11 +208,11 @@ impl Look<'_> {
         }
         for id in policy.queues.keys().filter(|id| !reached.contains(*id)) {
             let why = "no rule, escalation or closed queue leads here: only transfers and requests that name it";
-            self.warning("queue_unreached", spot(Thing::Queue(*id), ""), why);
+            self.warning("queue_unreached", spot(FindingSubject::Queue(*id), ""), why);
         }
         for skill in policy.skills.keys().filter(|skill| !asked.contains(*skill)) {
             let why = "no rule and no escalation asks for it: only requests that name it";
-            self.warning("skill_unasked", spot(Thing::Skill(skill.clone()), ""), why);
+            self.warning("skill_unasked", spot(FindingSubject::Skill(skill.clone()), ""), why);
         }
     }
 }

@@ -8,7 +8,7 @@ const NOW_MS: Millis = 1_795_219_200_000;
 fn said(text: &str) -> Vec<String> {
     let text = format!("[tenant]\nname = \"t\"\n{text}");
     let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));
-    let plan = file.as_it_stands();
+    let plan = file.standalone_plan();
     let findings = lint(&plan.policy, &plan.agents.into_iter().collect(), NOW_MS);
     findings
         .iter()
@@ -152,7 +152,7 @@ fn minutes_that_nobody_meant_to_close() {
         );
         let text = format!("[tenant]\nname = \"t\"\n{calendar}{QUEUE}calendar = \"k\"\n{FALLBACK}");
         let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));
-        let found = lint(&file.as_it_stands().policy, &Agents::new(), NOW_MS);
+        let found = lint(&file.standalone_plan().policy, &Agents::new(), NOW_MS);
         assert!(found.iter().all(|one| one.code == "calendar_minute_lost"), "{found:?}");
         found.into_iter().map(|one| one.message).collect::<Vec<_>>()
     };
@@ -314,7 +314,7 @@ fn people_and_names() {
 fn findings_have_the_lines_of_the_file() {
     let text = format!("[tenant]\nname = \"t\"\n{QUEUE}offer_timeout = \"40s\"\n{FALLBACK}");
     let file = TenantFile::parse("t", &text, []).unwrap();
-    let plan = file.as_it_stands();
+    let plan = file.standalone_plan();
     let findings = lint(&plan.policy, &plan.agents.into_iter().collect(), NOW_MS);
     let shown: Vec<String> = findings
         .iter()
@@ -332,7 +332,7 @@ fn findings_have_the_lines_of_the_file() {
 fn the_worked_policy_is_clean() {
     let text = include_str!("../../../../ops/policy-contact-centre.toml");
     let file = TenantFile::parse("policy-contact-centre.toml", text, []).unwrap_or_else(|errors| panic!("{errors}"));
-    let plan = file.as_it_stands();
+    let plan = file.standalone_plan();
     let findings = lint(&plan.policy, &plan.agents.into_iter().collect(), NOW_MS);
     let shown: Vec<String> = findings
         .iter()
@@ -348,7 +348,7 @@ fn a_channel_needs_an_agent_in_the_queue_that_gets_its_messages() {
     let warnings = |agents: &str| -> Vec<String> {
         let text = format!("[tenant]\nname = \"t\"\n{mailbox}{QUEUE}[[queue]]\nname = \"other\"\n{FALLBACK}{agents}");
         let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));
-        let plan = file.as_it_stands();
+        let plan = file.standalone_plan();
         let accounts = plan.channel_accounts();
         let findings = lint_channels(&plan.policy, &plan.agents.into_iter().collect(), &accounts);
         findings

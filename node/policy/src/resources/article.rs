@@ -31,7 +31,7 @@ impl Resource for Article {
     const KIND: &'static str = "article";
     const FOR_STAFF: bool = true;
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         if self.title.is_empty() || !self.title.keys().eq(self.text.keys()) {
             return Some((
                 "text",

@@ -77,7 +77,7 @@ impl Resource for Assistant {
         tags.chain(model).map(Needed::Resource).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let labels =
             !self.intents.is_empty() || !self.languages.is_empty() || self.negative_sentiment_priority.is_some();
         if self.llm_provider.is_none()
@@ -100,7 +100,7 @@ impl Resource for Assistant {
         }
         self.redact
             .iter()
-            .find_map(RedactionRule::mistake)
+            .find_map(RedactionRule::validation_error)
             .map(|(_, why)| ("redact", why))
     }
 }

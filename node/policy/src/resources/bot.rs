@@ -54,10 +54,10 @@ impl Resource for Bot {
         named.chain([Needed::Queue(self.handoff_queue)]).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         match (&self.flow, &self.url, &self.secret) {
             (Some(_), None, None) => None,
-            (None, Some(url), Some(_)) => super::webhook::wrong_url(url).map(|right| ("url", right)),
+            (None, Some(url), Some(_)) => super::webhook::url_error(url).map(|right| ("url", right)),
             _ => Some((
                 "flow",
                 "a bot has either a `flow`, or a `url` and a `secret`".to_owned(),

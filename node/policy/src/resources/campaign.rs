@@ -88,7 +88,7 @@ impl Resource for Campaign {
         resources.chain([Needed::Queue(self.queue)]).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         for (field, source) in [("text", Some(&self.text)), ("subject", self.subject.as_ref())] {
             if let Some(Err(error)) = source.map(|source| Template::parse(source)) {
                 return Some((field, error.to_string()));
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn single_braces_are_rejected_on_save() {
         for (field, campaign) in [("text", campaign("{name}", "x")), ("subject", campaign("x", "{name}"))] {
-            let (at, error) = campaign.mistake().unwrap();
+            let (at, error) = campaign.validation_error().unwrap();
             assert!(at == field && error.contains("`{{ name }}`"), "{at}: {error}");
         }
     }

@@ -51,7 +51,7 @@ impl Resource for CannedResponse {
         self.queues.iter().copied().map(Needed::Queue).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Err(error) = Template::parse(&self.text) {
             return Some(("text", error.to_string()));
         }
@@ -68,7 +68,7 @@ mod tests {
 
     fn error_of(text: &str) -> Option<String> {
         let response: CannedResponse = serde_json::from_value(serde_json::json!({ "text": text })).unwrap();
-        response.mistake().map(|(_, error)| error)
+        response.validation_error().map(|(_, error)| error)
     }
 
     #[test]

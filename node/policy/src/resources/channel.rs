@@ -460,7 +460,7 @@ impl Resource for ChannelAccount {
         self.secrets().map(needed).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         match (&self.http, &self.email, &self.push, &self.driver) {
             (None, None, Some(_), None) => None,
             (None, None, None, Some(ChannelDriver { name, .. })) => {

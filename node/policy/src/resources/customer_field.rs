@@ -60,7 +60,7 @@ impl Resource for CustomerField {
     const KIND: &'static str = "customer_field";
     const FOR_STAFF: bool = true;
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let wrong = self.r#type != FieldType::Text && !self.choices.is_empty();
         wrong.then(|| ("choices", "only texts are chosen among".to_owned()))
     }

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use super::redaction_rule::{compiled, wrong};
 use super::{RequestEncoding, Resource, Secret, id_of};
-use crate::language::{folded, is_unspaced, narrowed};
+use crate::language::{folded, is_unspaced, normalize_width};
 use crate::mapping::Mapping;
 
 /// What a bot says and does, step by step. Its messages are templates by language, in which `{{ order }}` inserts that attribute. Expressions are CEL, over
@@ -292,7 +292,7 @@ impl Resource for Flow {
         all.into_iter().collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let mut steps = self.steps.iter().enumerate();
         steps.find_map(|(at, step)| Some(("steps", format!("step {}: {}", at + 1, self.check(at, step).err()?))))
     }
@@ -316,7 +316,7 @@ impl FlowAsk {
     /// The answer in what a customer wrote, if there is one.
     pub fn answer(&self, said: &str) -> Option<Value> {
         let said = match &self.pattern {
-            Some(pattern) => only(pattern, &narrowed(said))?,
+            Some(pattern) => only(pattern, &normalize_width(said))?,
             None => said.trim().to_owned(),
         };
         let find = |pattern| only(pattern, &folded(&said));
@@ -430,7 +430,7 @@ mod tests {
             (json!({"set": {"key": "secrets.token"}}), "there is no `secrets`"),
         ] {
             let flow: Flow = serde_json::from_value(json!({"steps": [{"name": "start"}, step]})).unwrap();
-            let (_, why) = flow.mistake().unwrap();
+            let (_, why) = flow.validation_error().unwrap();
             assert!(why.starts_with("step 2: ") && why.contains(told), "{why}");
         }
     }

@@ -95,7 +95,7 @@ impl Resource for Integration {
             .collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let lookup = &self.lookup;
         let asked = lookup.headers.values().chain([&lookup.url]).chain(&lookup.body);
         let asked = asked.map(|text| ("lookup", text, &over::ASKED[..]));

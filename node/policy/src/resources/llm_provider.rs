@@ -43,7 +43,7 @@ impl Resource for LlmProvider {
         key.map(Needed::Resource).into_iter().collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
-        super::webhook::wrong_url(&self.url).map(|right| ("url", right))
+    fn validation_error(&self) -> Option<(&'static str, String)> {
+        super::webhook::url_error(&self.url).map(|right| ("url", right))
     }
 }

@@ -67,7 +67,7 @@ pub(super) fn wrong(error: &regex::Error) -> String {
 impl Resource for RedactionRule {
     const KIND: &'static str = "redaction_rule";
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         match &self.pattern {
             Some(_) if self.card_numbers => Some((
                 "pattern",
@@ -115,7 +115,7 @@ impl Redactor {
     /// Hides in a text what is to be hidden.
     pub fn hide(&self, text: &mut String) {
         if self.card_numbers {
-            hide_cards(text);
+            redact_cards(text);
         }
         for (pattern, replacement) in &self.patterns {
             if let std::borrow::Cow::Owned(hidden) = pattern.replace_all(text, NoExpand(replacement)) {
@@ -196,7 +196,7 @@ fn card(digits: &[Digit]) -> Option<usize> {
     lengths.find(|length| ends(length) && is_right(length))
 }
 
-fn hide_cards(text: &mut String) {
+fn redact_cards(text: &mut String) {
     let digits = digits(text);
     let (mut hidden, mut copied, mut next) = (String::new(), 0, 0);
     while next + CARD_DIGITS.start() <= digits.len() {
@@ -283,7 +283,7 @@ mod tests {
     fn a_mistake_is_told_with_its_place() {
         let wrong = |pattern: &str| {
             mask(pattern, "")
-                .mistake()
+                .validation_error()
                 .map(|(field, why)| format!("{field}: {why}"))
         };
         assert_eq!(wrong(r"\d{4}"), None);
@@ -302,6 +302,6 @@ mod tests {
             pattern: None,
             ..mask("", "")
         };
-        assert!(nothing.mistake().is_some(), "it would hide nothing");
+        assert!(nothing.validation_error().is_some(), "it would hide nothing");
     }
 }

@@ -31,7 +31,7 @@ impl Resource for Secret {
     const KIND: &'static str = "secret";
     const HIDDEN: &'static [&'static str] = &["value"];
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let right = "it is written `whsec_` and 24 to 64 bytes in Base64";
         let is_wrong = self.value.starts_with("whsec_") && self.bytes().is_none();
         is_wrong.then(|| ("value", right.to_owned()))

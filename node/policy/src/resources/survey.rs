@@ -81,7 +81,7 @@ impl Resource for Survey {
         campaign.map(Needed::Resource).chain(queues).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let mut names = BTreeSet::new();
         let wrong = self.questions.iter().find_map(|question| {
             let (name, is_number) = (&question.name, question.r#type != SurveyQuestionType::Text);

@@ -48,7 +48,7 @@ impl Resource for VoiceLine {
         all.map(Needed::Resource).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         if let Err(error) = self.country.parse::<Country>() {
             return Some(("country", error.to_string()));
@@ -66,6 +66,6 @@ impl Resource for VoiceLine {
                 "transcripts are made of recordings: set `record = true`".to_owned(),
             ));
         }
-        super::webhook::wrong_url(&self.bridge_url).map(|right| ("bridge_url", right))
+        super::webhook::url_error(&self.bridge_url).map(|right| ("bridge_url", right))
     }
 }

@@ -31,13 +31,13 @@ impl Resource for Webhook {
         secrets.map(|name| Needed::Resource(id_of::<Secret>(name))).collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
-        wrong_url(&self.url).map(|right| ("url", right))
+    fn validation_error(&self) -> Option<(&'static str, String)> {
+        url_error(&self.url).map(|right| ("url", right))
     }
 }
 
 /// What would be right, if this is no URL that can be called.
-pub(super) fn wrong_url(url: &str) -> Option<String> {
+pub(super) fn url_error(url: &str) -> Option<String> {
     let after = ["https://", "http://"]
         .iter()
         .find_map(|scheme| url.strip_prefix(scheme));

@@ -30,7 +30,7 @@ impl Resource for WebRtc {
         secret.map(Needed::Resource).into_iter().collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_known = |url: &str| matches!(url.split_once(':'), Some(("stun" | "turn" | "turns", host)) if !host.is_empty() && !host.contains('/'));
         if let Some(wrong) = self.servers.iter().find(|url| !is_known(url)) {
             return Some((

@@ -138,7 +138,7 @@ impl Resource for Widget {
         account.map(Needed::Resource).into_iter().collect()
     }
 
-    fn mistake(&self) -> Option<(&'static str, String)> {
+    fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_origin = |origin: &String| {
             let rest = ["https://", "http://"]
                 .iter()
@@ -157,7 +157,7 @@ impl Resource for Widget {
 
 impl Widget {
     /// Whether pages of an origin may have it.
-    pub fn may_be_on(&self, origin: &str) -> bool {
+    pub fn allows_origin(&self, origin: &str) -> bool {
         let is = |known: &String| known == "*" || known.eq_ignore_ascii_case(origin);
         self.origins.iter().any(is)
     }

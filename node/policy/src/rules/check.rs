@@ -10,7 +10,7 @@ use routing::ids::{Channel, CustomerId};
 use routing::limits::{RULE_MAX_BYTES, RULES_MAX};
 use routing::settings::{Classification, Rule};
 
-use super::{Classifier, Situation};
+use super::{Classifier, RuleContext};
 use crate::toml_input::{nearest, suggestion};
 
 /// Names that a rule may use.
@@ -156,7 +156,7 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
         Channel("web_chat".to_owned()),
         CustomerId("customer".to_owned()),
     );
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &attributes,
         tags: &Default::default(),
         channel: &channel,
@@ -234,7 +234,7 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
             });
         }
     };
-    Walk {
+    ExpressionChecker {
         program: &program,
         when,
         variables,
@@ -266,7 +266,7 @@ pub(crate) fn without_values(error: &ExecutionError) -> String {
     }
 }
 
-struct Walk<'a> {
+struct ExpressionChecker<'a> {
     program: &'a Program,
     when: &'a str,
     variables: &'a [&'a str],
@@ -276,7 +276,7 @@ struct Walk<'a> {
     loops: usize,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> ExpressionChecker<'a> {
     fn position(&self, id: u64) -> Position {
         let offset = self
             .program

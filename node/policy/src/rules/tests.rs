@@ -37,7 +37,7 @@ fn attributes() -> BTreeMap<String, Value> {
 fn classify(
     rules: &[Rule],
     fallback: Option<&Classification>,
-    wishes: &Wishes,
+    wishes: &RoutingOverrides,
     draw: u64,
 ) -> Result<Classified, ClassifyError> {
     let (attributes, channel, customer) = (
@@ -45,7 +45,7 @@ fn classify(
         Channel("web_chat".to_owned()),
         CustomerId("ann@example.com".to_owned()),
     );
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &attributes,
         tags: &Default::default(),
         channel: &channel,
@@ -55,7 +55,7 @@ fn classify(
 }
 
 fn matches(when: &str) -> bool {
-    let found = classify(&[rule("r", when, 1)], Some(&queue(9)), &Wishes::default(), 0).unwrap();
+    let found = classify(&[rule("r", when, 1)], Some(&queue(9)), &RoutingOverrides::default(), 0).unwrap();
     found.classification.rule.is_some()
 }
 
@@ -95,24 +95,26 @@ fn the_first_match_wins_and_is_named() {
         rule("yes", "attributes.vip", 2),
         rule("all", "true", 3),
     ];
-    let found = classify(&rules, None, &Wishes::default(), 0).unwrap().classification;
+    let found = classify(&rules, None, &RoutingOverrides::default(), 0)
+        .unwrap()
+        .classification;
     assert_eq!((found.queues, found.rule.as_deref()), (vec![QueueId(2)], Some("yes")));
 }
 
 #[test]
 fn without_a_match_the_fallback_is_taken_and_without_a_fallback_nothing() {
     let rules = [rule("no", "false", 1)];
-    let found = classify(&rules, Some(&queue(9)), &Wishes::default(), 0)
+    let found = classify(&rules, Some(&queue(9)), &RoutingOverrides::default(), 0)
         .unwrap()
         .classification;
     assert_eq!((found.queues, found.rule), (vec![QueueId(9)], None));
     assert_eq!(
-        classify(&rules, None, &Wishes::default(), 0),
+        classify(&rules, None, &RoutingOverrides::default(), 0),
         Err(ClassifyError::NothingMatches)
     );
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         queues: vec![QueueId(4)],
-        ..Wishes::default()
+        ..RoutingOverrides::default()
     };
     let found = classify(&rules, None, &wishes, 0).unwrap().classification;
     assert_eq!((found.queues, found.priority), (vec![QueueId(4)], PRIORITY_DEFAULT));
@@ -144,7 +146,7 @@ fn a_failing_rule_does_not_match_and_is_reported_without_values() {
         rule("missing", "attributes.gone == 1", 4),
         rule("last", "true", 5),
     ];
-    let found = classify(&rules, None, &Wishes::default(), 0).unwrap();
+    let found = classify(&rules, None, &RoutingOverrides::default(), 0).unwrap();
     assert_eq!(found.classification.rule.as_deref(), Some("last"));
     let names: Vec<&str> = found.failed.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["types", "text", "syntax"]);
@@ -160,11 +162,11 @@ fn parts_are_drawn_by_weight() {
     };
     let mut taken = BTreeMap::new();
     for draw in 0..400 {
-        let found = classify(std::slice::from_ref(&split), None, &Wishes::default(), draw).unwrap();
+        let found = classify(std::slice::from_ref(&split), None, &RoutingOverrides::default(), draw).unwrap();
         *taken.entry(found.classification.queues[0]).or_insert(0) += 1;
     }
     assert_eq!(taken, BTreeMap::from([(QueueId(1), 300), (QueueId(3), 100)]));
-    assert!(classify(&[split], None, &Wishes::default(), u64::MAX).is_ok());
+    assert!(classify(&[split], None, &RoutingOverrides::default(), u64::MAX).is_ok());
 }
 
 #[test]
@@ -176,11 +178,11 @@ fn wishes_go_over_the_rules() {
         when: "true".to_owned(),
         parts: vec![(1, wanted)],
     }];
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         priority: Some(8),
         required: vec![skill("billing", 7), skill("a", 1)],
         preferred: vec![skill("golf", 2)],
-        ..Wishes::default()
+        ..RoutingOverrides::default()
     };
     let found = classify(&rules, None, &wishes, 0).unwrap().classification;
     assert_eq!(
@@ -193,9 +195,9 @@ fn wishes_go_over_the_rules() {
     );
 
     let many = (0..20).map(|n| skill(&format!("s{n}"), 1)).collect();
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         required: many,
-        ..Wishes::default()
+        ..RoutingOverrides::default()
     };
     assert_eq!(
         classify(&rules, None, &wishes, 0),

@@ -5,8 +5,8 @@ use std::fmt;
 use protocol::limits::JSON_WHOLE_MAX;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use super::Fault;
-use crate::toml_input::{Item, Raw, Table};
+use super::ValidationError;
+use crate::toml_input::{Item, RawValue, Table};
 
 /// Reads JSON.
 ///
@@ -21,8 +21,13 @@ pub fn json_tree(bytes: &[u8]) -> Result<Item, serde_json::Error> {
 
 impl Item {
     /// That something is wrong here.
-    pub(crate) fn fault(&self, code: &'static str, wrong: impl Into<String>, right: impl Into<String>) -> Fault {
-        Fault {
+    pub(crate) fn fault(
+        &self,
+        code: &'static str,
+        wrong: impl Into<String>,
+        right: impl Into<String>,
+    ) -> ValidationError {
+        ValidationError {
             line: self.line,
             path: self.path.clone(),
             code,
@@ -32,14 +37,14 @@ impl Item {
     }
 
     /// That a key of this table is missing.
-    pub(crate) fn missing(&self, key: &str) -> Fault {
+    pub(crate) fn missing(&self, key: &str) -> ValidationError {
         let path = match (self.line, self.path.as_str()) {
             (0, path) => format!("{path}/{key}"),
             (_, "") => key.to_owned(),
             (_, path) => format!("{path}.{key}"),
         };
         let missing = self.fault("missing_field", format!("missing field `{key}`"), "");
-        Fault { path, ..missing }
+        ValidationError { path, ..missing }
     }
 
     /// The last key of its path.
@@ -52,11 +57,11 @@ impl Item {
         let mut at = self;
         for key in keys {
             let below = match &at.value {
-                Raw::Table(table) => table
+                RawValue::Table(table) => table
                     .get(key)
                     .or_else(|| table.get(key.strip_suffix("_ms")?))
                     .map(|(_, item)| item),
-                Raw::List(list) => key.parse::<usize>().ok().and_then(|index| list.get(index)),
+                RawValue::List(list) => key.parse::<usize>().ok().and_then(|index| list.get(index)),
                 _ => None,
             };
             match below {
@@ -76,7 +81,7 @@ impl Pointer {
         Self(format!("{}/{}", self.0, short.replace('~', "~0").replace('/', "~1")))
     }
 
-    fn item(self, value: Raw) -> Item {
+    fn item(self, value: RawValue) -> Item {
         Item {
             line: 0,
             path: self.0,
@@ -101,39 +106,39 @@ impl<'de> Visitor<'de> for Pointer {
     }
 
     fn visit_unit<E>(self) -> Result<Item, E> {
-        Ok(self.item(Raw::Null))
+        Ok(self.item(RawValue::Null))
     }
 
     fn visit_bool<E>(self, flag: bool) -> Result<Item, E> {
-        Ok(self.item(Raw::Flag(flag)))
+        Ok(self.item(RawValue::Flag(flag)))
     }
 
     fn visit_i64<E>(self, number: i64) -> Result<Item, E> {
-        Ok(self.item(Raw::Integer(number)))
+        Ok(self.item(RawValue::Integer(number)))
     }
 
     fn visit_u64<E>(self, number: u64) -> Result<Item, E> {
-        let whole = i64::try_from(number).map(Raw::Integer);
-        Ok(self.item(whole.unwrap_or_else(|_| Raw::Float(number.to_string()))))
+        let whole = i64::try_from(number).map(RawValue::Integer);
+        Ok(self.item(whole.unwrap_or_else(|_| RawValue::Float(number.to_string()))))
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Item, E> {
         // `2.0` is a whole number in JSON.
         let whole = number.fract() == 0.0 && number.abs() <= JSON_WHOLE_MAX as f64;
         let raw = if whole {
-            Raw::Integer(number as i64)
+            RawValue::Integer(number as i64)
         } else {
-            Raw::Float(number.to_string())
+            RawValue::Float(number.to_string())
         };
         Ok(self.item(raw))
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Item, E> {
-        Ok(self.item(Raw::Text(text.to_owned())))
+        Ok(self.item(RawValue::Text(text.to_owned())))
     }
 
     fn visit_string<E>(self, text: String) -> Result<Item, E> {
-        Ok(self.item(Raw::Text(text)))
+        Ok(self.item(RawValue::Text(text)))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut from: A) -> Result<Item, A::Error> {
@@ -141,7 +146,7 @@ impl<'de> Visitor<'de> for Pointer {
         while let Some(item) = from.next_element_seed(self.below(&list.len().to_string()))? {
             list.push(item);
         }
-        Ok(self.item(Raw::List(list)))
+        Ok(self.item(RawValue::List(list)))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut from: A) -> Result<Item, A::Error> {
@@ -149,10 +154,10 @@ impl<'de> Visitor<'de> for Pointer {
         while let Some(key) = from.next_key::<String>()? {
             let mut item = from.next_value_seed(self.below(&key))?;
             if table.contains_key(&key) {
-                item.value = Raw::Twice;
+                item.value = RawValue::Twice;
             }
             table.insert(key, (0, item));
         }
-        Ok(self.item(Raw::Table(table)))
+        Ok(self.item(RawValue::Table(table)))
     }
 }

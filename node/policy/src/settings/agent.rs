@@ -53,7 +53,7 @@ pub struct AgentBody {
 fn capacity_with_defaults<'de, D: Deserializer<'de>>(from: D) -> Result<Capacity, D::Error> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
-    struct Given {
+    struct Provided {
         #[serde(deserialize_with = "not_null")]
         total: Option<u32>,
         interruptible: u32,
@@ -62,7 +62,7 @@ fn capacity_with_defaults<'de, D: Deserializer<'de>>(from: D) -> Result<Capacity
         #[serde(deserialize_with = "not_null")]
         other_channels: Option<bool>,
     }
-    let given = Given::deserialize(from)?;
+    let given = Provided::deserialize(from)?;
     let defaults = match given.channels {
         Some(channels) => Capacity {
             total: given.total.unwrap_or(0),

@@ -8,7 +8,7 @@ use crate::tenant_file::TenantFile;
 #[test]
 fn nothing_is_lost_on_the_way_through_the_api() {
     let text = include_str!("../tenant_file/whole.toml");
-    let plan = TenantFile::parse("whole.toml", text, []).unwrap().as_it_stands();
+    let plan = TenantFile::parse("whole.toml", text, []).unwrap().standalone_plan();
     let json = serde_json::to_string(&PolicyBody::from(&plan.policy)).unwrap();
     let back: PolicyBody = serde_json::from_str(&json).unwrap();
     assert_eq!(Policy::from(back), plan.policy);

@@ -60,9 +60,9 @@ impl Plan {
 pub struct PlanError(pub String);
 
 /// Ids of what resources name.
-struct Known<'a>(&'a TenantFile, Ids<'a>);
+struct ResourceIds<'a>(&'a TenantFile, Ids<'a>);
 
-impl Names for Known<'_> {
+impl Names for ResourceIds<'_> {
     fn id(&self, kind: Kind, name: &str) -> Option<Result<String, String>> {
         let Self(file, ids) = self;
         let id = match kind {
@@ -154,7 +154,7 @@ impl TenantFile {
     }
 
     /// As a plan whose ids are the positions in the file, from 1: for looking at it alone.
-    pub fn as_it_stands(&self) -> Plan {
+    pub fn standalone_plan(&self) -> Plan {
         fn positions<Id>(count: usize, made: fn(u128) -> Id) -> Vec<Id> {
             (1..=count as u128).map(made).collect()
         }
@@ -212,7 +212,7 @@ impl TenantFile {
                 .filter_map(|written| {
                     let kind = resources::Kind::named(&written.resource.kind)?;
                     // It has been read before, with other ids.
-                    let said = kind.read(&written.item, &Known(self, ids), &mut Vec::new())?;
+                    let said = kind.read(&written.item, &ResourceIds(self, ids), &mut Vec::new())?;
                     Some((written.resource.clone(), serde_json::from_str(&said.body).ok()?))
                 })
                 .collect(),

@@ -12,13 +12,13 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
-use super::{Places, TenantFile, Were, Written, short};
+use super::{DeclaredResource, LineIndex, PreviousNames, TenantFile, shorthand};
 use crate::calendars::{self, CalendarError};
 use crate::resources::KINDS;
 use crate::rules::{RuleError, check_expression};
-use crate::schema_reader::{self, Fault, Kind, Names};
+use crate::schema_reader::{self, Kind, Names, ValidationError};
 use crate::settings::{AgentBody, CalendarBody, ClassificationBody, RoutingBody, RuleBody};
-use crate::toml_input::{Item, Mistakes, Place, Raw, Table, suggestion};
+use crate::toml_input::{InputErrors, InputLocation, Item, RawValue, Table, suggestion};
 use protocol::login::Login;
 use protocol::token::{KeyAlgorithm, TenantKey, check_key};
 
@@ -117,7 +117,7 @@ impl Names for Declared {
 /// The tables of a list.
 fn items<'t>(file: &'t Table, key: &str) -> impl Iterator<Item = &'t Item> + use<'t> {
     let list = match file.get(key).map(|(_, item)| &item.value) {
-        Some(Raw::List(list)) => list.as_slice(),
+        Some(RawValue::List(list)) => list.as_slice(),
         _ => &[],
     };
     list.iter()
@@ -125,18 +125,24 @@ fn items<'t>(file: &'t Table, key: &str) -> impl Iterator<Item = &'t Item> + use
 
 fn name_of(item: &Item) -> Option<String> {
     match &item.at(["name"]).value {
-        Raw::Text(name) => Some(name.clone()),
+        RawValue::Text(name) => Some(name.clone()),
         _ => None,
     }
 }
 
 /// `was = "support"`, by the name of now; nobody else looks at it.
-fn old_names(file: &mut Table, kind: Kind, names: &[String], faults: &mut Vec<Fault>) -> BTreeMap<String, String> {
+fn old_names(
+    file: &mut Table,
+    kind: Kind,
+    names: &[String],
+    faults: &mut Vec<ValidationError>,
+) -> BTreeMap<String, String> {
     let mut old: BTreeMap<String, String> = BTreeMap::new();
     let Some((
         _,
         Item {
-            value: Raw::List(list), ..
+            value: RawValue::List(list),
+            ..
         },
     )) = file.get_mut(kind.word())
     else {
@@ -144,9 +150,11 @@ fn old_names(file: &mut Table, kind: Kind, names: &[String], faults: &mut Vec<Fa
     };
     for item in list {
         let name = name_of(item);
-        let Raw::Table(table) = &mut item.value else { continue };
+        let RawValue::Table(table) = &mut item.value else {
+            continue;
+        };
         let Some((_, item)) = table.remove("was") else { continue };
-        let Raw::Text(was) = &item.value else {
+        let RawValue::Text(was) = &item.value else {
             faults.push(item.fault(
                 "wrong_type",
                 "the old name is not a text",
@@ -174,13 +182,13 @@ fn old_names(file: &mut Table, kind: Kind, names: &[String], faults: &mut Vec<Fa
     old
 }
 
-struct Reading<'a> {
+struct FileReader<'a> {
     file: &'a Table,
     names: &'a Declared,
-    faults: Vec<Fault>,
+    faults: Vec<ValidationError>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> FileReader<'a> {
     /// A part that is there once.
     fn one<T: ToSchema + DeserializeOwned + 'static>(&mut self, key: &str) -> Option<(&'a Item, T)> {
         let (_, item) = self.file.get(key)?;
@@ -220,16 +228,16 @@ impl<'a> Reading<'a> {
                     self.faults
                         .push(item.fault("unknown_field", format!("unknown field `{key}`"), right));
                 }
-                (Some((_, 1)), Raw::Table(_)) => {}
+                (Some((_, 1)), RawValue::Table(_)) => {}
                 (Some((_, 1)), _) => self.wrong(item, "this is not a table", &format!("write `[{key}]`")),
-                (Some((_, most)), Raw::List(list)) if list.len() > most => {
+                (Some((_, most)), RawValue::List(list)) if list.len() > most => {
                     self.wrong(
                         item,
                         format!("there are {}", list.len()),
                         &format!("at most {most} are allowed"),
                     );
                 }
-                (Some(_), Raw::List(_)) => {}
+                (Some(_), RawValue::List(_)) => {}
                 (Some(_), _) => self.wrong(item, "this is not a list of tables", &format!("write `[[{key}]]`")),
             }
         }
@@ -250,7 +258,7 @@ impl<'a> Reading<'a> {
     fn agents(&mut self) -> Vec<AgentBody> {
         let agents: Vec<(&Item, AgentBody)> = self.all("agent");
         for (item, agent) in &agents {
-            if let Raw::Table(_) = item.at(["capacity", "channels"]).value {
+            if let RawValue::Table(_) = item.at(["capacity", "channels"]).value {
                 for (channel, _) in agent
                     .capacity
                     .channels
@@ -279,7 +287,7 @@ impl<'a> Reading<'a> {
         // Whatever else is wrong with a rule.
         for item in items(self.file, "rule") {
             let when = item.at(["when"]);
-            if let Raw::Text(text) = &when.value
+            if let RawValue::Text(text) = &when.value
                 && let Err(error) = check_expression(text)
             {
                 self.wrong(when, error.to_string(), "");
@@ -316,7 +324,7 @@ impl<'a> Reading<'a> {
 
     fn zone(&mut self, of: &Item) {
         let zone = of.at(["time_zone"]);
-        if let Raw::Text(name) = &zone.value
+        if let RawValue::Text(name) = &zone.value
             && let Err(error) = calendars::zone(name)
         {
             self.wrong(zone, error.to_string(), "");
@@ -339,7 +347,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Read here for their mistakes alone.
-    fn resources(&mut self) -> Vec<Written> {
+    fn resources(&mut self) -> Vec<DeclaredResource> {
         let mut written = Vec::new();
         for kind in KINDS {
             let mut seen: Vec<String> = Vec::new();
@@ -353,13 +361,13 @@ impl<'a> Reading<'a> {
                     self.wrong(item.at(["name"]), wrong, "names must differ");
                 }
                 let mut item = item.clone();
-                if let Raw::Table(table) = &mut item.value {
+                if let RawValue::Table(table) = &mut item.value {
                     table.remove("name");
                 }
                 kind.read(&item, self.names, &mut self.faults);
                 seen.push(name.clone());
                 let kind = kind.word.to_owned();
-                written.push(Written {
+                written.push(DeclaredResource {
                     resource: ResourceId { kind, name },
                     item,
                 });
@@ -370,7 +378,7 @@ impl<'a> Reading<'a> {
 
     fn login(&mut self) -> Option<Login> {
         let (item, login): (&Item, Login) = self.one("login")?;
-        if let Some((field, why)) = login.mistake() {
+        if let Some((field, why)) = login.validation_error() {
             self.wrong(item.at([field]), why, "");
         }
         Some(login)
@@ -412,8 +420,8 @@ impl<'a> Reading<'a> {
 }
 
 /// Puts the value of a variable that `client_secret_env` names where the secret itself would be; `scim_token_env` as well.
-fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, faults: &mut Vec<Fault>) {
-    let Some(Raw::Table(login)) = file.get_mut("login").map(|(_, item)| &mut item.value) else {
+fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, faults: &mut Vec<ValidationError>) {
+    let Some(RawValue::Table(login)) = file.get_mut("login").map(|(_, item)| &mut item.value) else {
         return;
     };
     for secret in ["client_secret", "scim_token"] {
@@ -421,14 +429,14 @@ fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, fa
             continue;
         };
         let value = match &item.value {
-            Raw::Text(variable) => environment.get(variable),
+            RawValue::Text(variable) => environment.get(variable),
             _ => None,
         };
         let Some(value) = value else {
             faults.push(item.fault("invalid_value", "it names no variable that is set", "set it"));
             continue;
         };
-        item.value = Raw::Text(value.clone());
+        item.value = RawValue::Text(value.clone());
         login.insert(secret.to_owned(), (line, item));
     }
 }
@@ -438,47 +446,47 @@ fn place<'t>(item: &'t Item, what: &str) -> &'t Item {
     fn find<'t>(item: &'t Item, key: &str) -> Option<&'t Item> {
         let below = |one: &'t Item| find(one, key);
         match &item.value {
-            Raw::Table(table) => {
+            RawValue::Table(table) => {
                 let here = table.get(key).or_else(|| table.get(key.strip_suffix("_ms")?));
                 here.map(|(_, item)| item)
                     .or_else(|| table.values().find_map(|(_, item)| below(item)))
             }
-            Raw::List(list) => list.iter().find_map(below),
+            RawValue::List(list) => list.iter().find_map(below),
             _ => None,
         }
     }
     find(item, what).unwrap_or(item)
 }
 
-pub(super) fn read(mut file: Table, environment: &BTreeMap<String, String>, mistakes: &mut Mistakes) -> TenantFile {
-    let places = Places::of(&file);
+pub(super) fn read(mut file: Table, environment: &BTreeMap<String, String>, mistakes: &mut InputErrors) -> TenantFile {
+    let places = LineIndex::of(&file);
     let mut faults = Vec::new();
     let names = Declared::of(&file);
     let tenant_was = match file.get_mut("tenant").map(|(_, item)| &mut item.value) {
-        Some(Raw::Table(tenant)) => tenant.remove("was"),
+        Some(RawValue::Table(tenant)) => tenant.remove("was"),
         _ => None,
     };
     let tenant_was = tenant_was.and_then(|(_, item)| match item.value {
-        Raw::Text(was) => Some(was),
+        RawValue::Text(was) => Some(was),
         _ => None,
     });
     let mut were = |kind: Kind| old_names(&mut file, kind, names.names(kind), &mut faults);
-    let were = Were {
+    let were = PreviousNames {
         tenant: tenant_was,
         queues: were(Kind::Queue),
         agents: were(Kind::Agent),
         calendars: were(Kind::Calendar),
     };
-    short::lengthen(&mut file, &mut faults);
+    shorthand::expand(&mut file, &mut faults);
     secrets_of_login(&mut file, environment, &mut faults);
-    let mut reading = Reading {
+    let mut reading = FileReader {
         file: &file,
         names: &names,
         faults,
     };
     reading.parts();
     if !file.contains_key("tenant") {
-        mistakes.add(Place::File, "tenant", "missing", "write [tenant] with a name");
+        mistakes.add(InputLocation::File, "tenant", "missing", "write [tenant] with a name");
     }
     let tenant: TenantPart = reading.one("tenant").map(|(_, tenant)| tenant).unwrap_or_default();
     let skills: Vec<(&Item, SkillPart)> = reading.all("skill");
@@ -503,7 +511,7 @@ pub(super) fn read(mut file: Table, environment: &BTreeMap<String, String>, mist
         places,
     };
     for fault in reading.faults {
-        mistakes.add(Place::Line(fault.line), &fault.path, fault.wrong, fault.right);
+        mistakes.add(InputLocation::Line(fault.line), &fault.path, fault.wrong, fault.right);
     }
     TenantFile {
         agents_elsewhere: names.elsewhere.map(RefCell::into_inner).unwrap_or_default(),

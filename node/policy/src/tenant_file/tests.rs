@@ -209,7 +209,7 @@ fn everything_that_can_be_said_is_read_and_written_back() {
         (CrossQueue::GeneralizedCmu, 16)
     );
 
-    let plan = file.as_it_stands();
+    let plan = file.standalone_plan();
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.iter().cloned().collect();
     let written = Named {
         tenant: &plan.name,
@@ -220,7 +220,7 @@ fn everything_that_can_be_said_is_read_and_written_back() {
     }
     .write();
     let again = TenantFile::parse("written", &written, NONE).unwrap_or_else(|errors| panic!("{errors}\n{written}"));
-    assert_eq!(again.as_it_stands(), plan, "{written}");
+    assert_eq!(again.standalone_plan(), plan, "{written}");
     assert_eq!(
         file.places.line("queue[0].rings[4].while_estimate_above"),
         Some(line_of("while_estimate_above"))

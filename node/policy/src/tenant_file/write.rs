@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 
 use crate::calendars::{WEEKDAYS, clock};
 use crate::settings::{AgentBody, ClassificationBody, RoutingBody, RuleBody};
-use crate::toml_input::humane;
+use crate::toml_input::format_duration;
 
 /// What a policy names by id.
 pub struct Named<'a> {
@@ -40,7 +40,7 @@ fn fields(of: &impl Serialize) -> Map<String, Value> {
 impl Named<'_> {
     /// The text of the file.
     pub fn write(&self) -> String {
-        let mut out = Writer {
+        let mut out = TomlWriter {
             text: String::new(),
             names: self.names(),
         };
@@ -52,7 +52,7 @@ impl Named<'_> {
         let routing = fields(&RoutingBody::from(&self.policy.routing));
         out.section("[routing]", &routing, &fields(&RoutingBody::default()));
         for calendar in self.policy.calendars.values() {
-            out.section("[[calendar]]", &hours_in_words(&calendar.settings), &Map::new());
+            out.section("[[calendar]]", &format_hours(&calendar.settings), &Map::new());
         }
         for (skill, description) in &self.policy.skills {
             let said = json!({"name": skill, "description": description});
@@ -123,7 +123,7 @@ fn given(classification: &Value) -> Map<String, Value> {
 }
 
 /// `{ mon = ["09:00-18:00"] }`.
-fn hours_in_words(calendar: &CalendarSettings) -> Map<String, Value> {
+fn format_hours(calendar: &CalendarSettings) -> Map<String, Value> {
     let hours = |from: u16, to: u16| json!(format!("{}-{}", clock(from), clock(to)));
     let mut weekly: Map<String, Value> = Map::new();
     for (day, name) in WEEKDAYS.iter().enumerate() {
@@ -149,12 +149,12 @@ fn hours_in_words(calendar: &CalendarSettings) -> Map<String, Value> {
 /// Whose keys are names that people chose.
 const MAPS: [&str; 4] = ["skills", "attributes", "channels", "memberships"];
 
-struct Writer {
+struct TomlWriter {
     text: String,
     names: BTreeMap<String, String>,
 }
 
-impl Writer {
+impl TomlWriter {
     /// A table: the name first, and what is not as usual.
     fn section(&mut self, header: &str, said: &Map<String, Value>, usual: &Map<String, Value>) {
         let _ = writeln!(self.text, "\n{header}");
@@ -196,7 +196,7 @@ impl Writer {
 
     fn value(&self, key: &str, value: &Value) -> String {
         match value {
-            Value::Number(ms) if key.ends_with("_ms") => quoted(&humane(ms.as_u64().unwrap_or(0))),
+            Value::Number(ms) if key.ends_with("_ms") => quoted(&format_duration(ms.as_u64().unwrap_or(0))),
             Value::String(text) => quoted(self.names.get(text).unwrap_or(text)),
             Value::Array(list) => {
                 let list: Vec<String> = list.iter().map(|one| self.value(key, one)).collect();

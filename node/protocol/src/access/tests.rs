@@ -43,7 +43,7 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
     }
 }
 
-fn identity(who: Who) -> Identity {
+fn identity(who: IdentityKind) -> Identity {
     Identity {
         tenant: TenantId(1),
         who,
@@ -52,11 +52,11 @@ fn identity(who: Who) -> Identity {
 }
 
 fn customer(name: &str) -> Identity {
-    identity(Who::Customer(CustomerId(name.into())))
+    identity(IdentityKind::Customer(CustomerId(name.into())))
 }
 
 fn agent(id: u128, queues: &[QueueId]) -> Identity {
-    identity(Who::Agent {
+    identity(IdentityKind::Agent {
         agent: AgentId(id),
         settings: Arc::new(AgentSettings {
             queues: routing::settings::Membership::plain(queues.iter().copied()),
@@ -66,7 +66,7 @@ fn agent(id: u128, queues: &[QueueId]) -> Identity {
 }
 
 fn supervisor() -> Identity {
-    identity(Who::Supervisor {
+    identity(IdentityKind::Supervisor {
         agent: AgentId(9),
         settings: Arc::default(),
     })
@@ -151,7 +151,7 @@ fn participants_do_what_their_role_lets_them() {
     );
     assert_eq!(allowed(&agent, Role::Conference), speaker);
     assert_eq!(allowed(&agent, Role::Consult), [Read, MarkRead, PostNote, Whisper]);
-    let supervisor = identity(Who::Supervisor {
+    let supervisor = identity(IdentityKind::Supervisor {
         agent: AgentId(2),
         settings: Arc::default(),
     });
@@ -198,7 +198,7 @@ fn a_participant_speaks_as_one_and_the_owner_under_an_epoch() {
 fn customers_know_of_the_owner_and_of_who_speaks_to_them() {
     let seen = |role| {
         let view = with_company(role);
-        [1, 2, 3, 4].map(|agent| Eyes::Customer.know_of(AgentId(agent), &view))
+        [1, 2, 3, 4].map(|agent| Viewer::Customer.can_see_participant(AgentId(agent), &view))
     };
     assert_eq!(seen(Role::Conference), [true, true, false, false]);
     assert_eq!(seen(Role::Barge), [true, true, false, false]);

@@ -95,7 +95,7 @@ mod tests {
     use routing::ids::{CustomerId, TenantId};
 
     use super::*;
-    use crate::access::Who;
+    use crate::access::IdentityKind;
 
     fn attributes<const N: usize>(all: [(&str, i64); N]) -> BTreeMap<String, Value> {
         all.map(|(name, value)| (name.to_owned(), Value::Number(value))).into()
@@ -108,8 +108,11 @@ mod tests {
             who,
             signed: Arc::new(signed),
         };
-        let customer = who(Who::Customer(CustomerId("ann".to_owned())), attributes([("vip", 1)]));
-        let staff = who(Who::Admin("crm".to_owned()), BTreeMap::new());
+        let customer = who(
+            IdentityKind::Customer(CustomerId("ann".to_owned())),
+            attributes([("vip", 1)]),
+        );
+        let staff = who(IdentityKind::Admin("crm".to_owned()), BTreeMap::new());
 
         let begun = customer.attributes(attributes([("vip", 9), ("topic", 2)])).unwrap();
         assert_eq!(begun, attributes([("vip", 9), ("topic", 2), ("token.vip", 1)]));

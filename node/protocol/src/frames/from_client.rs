@@ -1,6 +1,6 @@
 //! What clients say.
 
-mod about;
+mod accessors;
 
 use std::collections::BTreeMap;
 

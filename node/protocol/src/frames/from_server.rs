@@ -272,10 +272,10 @@ pub struct AgentTarget {
 impl ServerFrame {
     /// Writes a text frame.
     pub fn to_text(&self) -> String {
-        super::usual::written(self).unwrap_or_else(|| self.by_serde())
+        super::fast_path::serialize(self).unwrap_or_else(|| self.serialize_with_serde())
     }
 
-    pub(super) fn by_serde(&self) -> String {
+    pub(super) fn serialize_with_serde(&self) -> String {
         #[derive(Serialize)]
         struct Out<'a> {
             v: u16,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
-use policy::toml_input::{self, Mistakes, Raw, Reader, Table};
+use policy::toml_input::{self, InputErrors, RawValue, Reader, Table};
 
 use super::{AdminKey, Draft, Secret};
 
@@ -74,20 +74,20 @@ impl Kind {
     }
 
     /// The value that a variable's text stands for.
-    pub fn from_variable(&self, text: &str) -> Raw {
-        let as_text = || Raw::Text(text.to_owned());
+    pub fn from_variable(&self, text: &str) -> RawValue {
+        let as_text = || RawValue::Text(text.to_owned());
         match self {
-            Self::Integer(..) => text.trim().parse().map_or_else(|_| as_text(), Raw::Integer),
-            Self::Flag(_) => text.trim().parse().map_or_else(|_| as_text(), Raw::Flag),
+            Self::Integer(..) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Integer),
+            Self::Flag(_) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Flag),
             Self::AdminKeys(_) => toml_input::parse_value(text).unwrap_or_else(as_text),
             Self::Texts(_) | Self::Peers(_) | Self::Networks(_) => {
                 let texts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-                Raw::List(
+                RawValue::List(
                     texts
                         .map(|t| toml_input::Item {
                             line: 0,
                             path: String::new(),
-                            value: Raw::Text(t.to_owned()),
+                            value: RawValue::Text(t.to_owned()),
                         })
                         .collect(),
                 )
@@ -97,43 +97,43 @@ impl Kind {
     }
 
     /// Puts a value where it goes, or says why not.
-    pub fn read(&self, value: &Raw, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
+    pub fn read(&self, value: &RawValue, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
         match (self, value) {
-            (Self::Integer(least, most, set), Raw::Integer(number)) => {
+            (Self::Integer(least, most, set), RawValue::Integer(number)) => {
                 let number = u64::try_from(*number)
                     .ok()
                     .filter(|number| (least..=most).contains(&number));
                 set(draft, number.ok_or_else(|| self.invalid_value(value))?);
             }
-            (Self::Flag(set), Raw::Flag(flag)) => set(draft, *flag),
-            (Self::Texts(set), Raw::List(_)) => set(draft, texts(value).ok_or_else(|| self.invalid_value(value))?),
-            (Self::Peers(set), Raw::List(_)) => {
+            (Self::Flag(set), RawValue::Flag(flag)) => set(draft, *flag),
+            (Self::Texts(set), RawValue::List(_)) => set(draft, texts(value).ok_or_else(|| self.invalid_value(value))?),
+            (Self::Peers(set), RawValue::List(_)) => {
                 let peers = texts(value).and_then(|texts| texts.iter().map(|text| peer(text)).collect());
                 set(draft, peers.ok_or_else(|| self.invalid_value(value))?);
             }
-            (Self::Networks(set), Raw::List(_)) => {
+            (Self::Networks(set), RawValue::List(_)) => {
                 let networks = texts(value).and_then(|texts| texts.iter().map(|text| network(text)).collect());
                 set(draft, networks.ok_or_else(|| self.invalid_value(value))?);
             }
-            (Self::AdminKeys(set), Raw::List(_)) => {
+            (Self::AdminKeys(set), RawValue::List(_)) => {
                 let keys = admin_keys(value, draft.environment)?;
                 set(draft, keys);
             }
-            (Self::Secret(set), Raw::Text(text)) if !text.is_empty() => set(draft, Secret(text.clone())),
+            (Self::Secret(set), RawValue::Text(text)) if !text.is_empty() => set(draft, Secret(text.clone())),
             (Self::AdminKeys(_) | Self::Secret(_), _) => {
                 return Err(InvalidValue {
                     wrong: format!("{} does not fit", value.kind()),
                     right: self.right(value),
                 });
             }
-            (_, Raw::Text(text)) if !text.is_empty() => self.read_text(text, draft)?,
+            (_, RawValue::Text(text)) if !text.is_empty() => self.read_text(text, draft)?,
             _ => return Err(self.invalid_value(value)),
         }
         Ok(())
     }
 
     fn read_text(&self, text: &str, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
-        let refuse = || self.invalid_value(&Raw::Text(text.to_owned()));
+        let refuse = || self.invalid_value(&RawValue::Text(text.to_owned()));
         match self {
             Self::Text(set) => set(draft, text.to_owned()),
             Self::Path(set) => set(draft, PathBuf::from(text)),
@@ -152,7 +152,7 @@ impl Kind {
             Self::Filter(set) => {
                 crate::logging::check_filter(text).map_err(|reason| InvalidValue {
                     wrong: format!("{:?} is not a filter: {reason}", text),
-                    right: self.right(&Raw::Text(text.to_owned())),
+                    right: self.right(&RawValue::Text(text.to_owned())),
                 })?;
                 set(draft, text.to_owned());
             }
@@ -170,33 +170,33 @@ impl Kind {
     }
 
     /// A value that was taken, as TOML. Of keys, the names.
-    pub fn shown(&self, value: &Raw) -> String {
+    pub fn shown(&self, value: &RawValue) -> String {
         match value {
             _ if matches!(self, Self::Secret(_)) => "\"[redacted]\"".to_owned(),
-            Raw::Text(text) => format!("{text:?}"),
-            Raw::Integer(number) => number.to_string(),
-            Raw::Flag(flag) => flag.to_string(),
-            Raw::List(items) => {
+            RawValue::Text(text) => format!("{text:?}"),
+            RawValue::Integer(number) => number.to_string(),
+            RawValue::Flag(flag) => flag.to_string(),
+            RawValue::List(items) => {
                 let shown: Vec<String> = items.iter().map(|item| self.shown(&item.value)).collect();
                 format!("[{}]", shown.join(", "))
             }
-            Raw::Table(table) => table
+            RawValue::Table(table) => table
                 .get("name")
                 .map_or_else(String::new, |(_, name)| self.shown(&name.value)),
-            Raw::Float(_) | Raw::Moment(_) | Raw::Null | Raw::Twice => String::new(),
+            RawValue::Float(_) | RawValue::Moment(_) | RawValue::Null | RawValue::Twice => String::new(),
         }
     }
 
-    fn invalid_value(&self, value: &Raw) -> InvalidValue {
+    fn invalid_value(&self, value: &RawValue) -> InvalidValue {
         InvalidValue {
             wrong: format!("{} does not fit", value.describe()),
             right: self.right(value),
         }
     }
 
-    fn right(&self, value: &Raw) -> String {
+    fn right(&self, value: &RawValue) -> String {
         match (self, value) {
-            (Self::Choice(words, _), Raw::Text(text)) => match toml_input::nearest(text, words.iter().copied()) {
+            (Self::Choice(words, _), RawValue::Text(text)) => match toml_input::nearest(text, words.iter().copied()) {
                 Some(word) => format!("did you mean \"{word}\"?"),
                 None => format!("wanted is {}", self.expected()),
             },
@@ -218,10 +218,10 @@ fn network(text: &str) -> Option<IpNet> {
         .or_else(|| text.parse().map(|address: IpAddr| address.into()).ok())
 }
 
-fn texts(value: &Raw) -> Option<Vec<String>> {
-    let Raw::List(list) = value else { return None };
+fn texts(value: &RawValue) -> Option<Vec<String>> {
+    let RawValue::List(list) = value else { return None };
     let text = |item: &toml_input::Item| match &item.value {
-        Raw::Text(text) if !text.is_empty() => Some(text.clone()),
+        RawValue::Text(text) if !text.is_empty() => Some(text.clone()),
         _ => None,
     };
     list.iter().map(text).collect()
@@ -230,7 +230,7 @@ fn texts(value: &Raw) -> Option<Vec<String>> {
 /// Least length of an admin key, in bytes.
 pub const ADMIN_KEY_MIN_BYTES: usize = 16;
 
-fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<AdminKey>, InvalidValue> {
+fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<AdminKey>, InvalidValue> {
     let holder: Table = [(
         "admin_keys".to_owned(),
         (
@@ -243,7 +243,7 @@ fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<Admin
         ),
     )]
     .into();
-    let mut mistakes = Mistakes::default();
+    let mut mistakes = InputErrors::default();
     let mut outer = Reader::new("", 0, &holder);
     let mut keys: Vec<AdminKey> = Vec::new();
     for mut reader in outer.tables("admin_keys", &mut mistakes) {
@@ -264,7 +264,7 @@ fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<Admin
     if found.is_empty() {
         return Ok(keys);
     }
-    let words = |m: &toml_input::Mistake| match m.right.as_str() {
+    let words = |m: &toml_input::InputError| match m.right.as_str() {
         "" => format!("`{}`: {}", m.path, m.wrong),
         right => format!("`{}`: {} ({right})", m.path, m.wrong),
     };
@@ -275,11 +275,15 @@ fn admin_keys(value: &Raw, environment: &[(String, String)]) -> Result<Vec<Admin
     })
 }
 
-fn admin_key(reader: &mut Reader<'_>, environment: &[(String, String)], mistakes: &mut Mistakes) -> Option<AdminKey> {
-    let name = reader.needed_text("name", mistakes);
+fn admin_key(
+    reader: &mut Reader<'_>,
+    environment: &[(String, String)],
+    mistakes: &mut InputErrors,
+) -> Option<AdminKey> {
+    let name = reader.required_text("name", mistakes);
     // Whatever is wrong with a key, it is not repeated in the error.
-    let mut secret = |key: &'static str, mistakes: &mut Mistakes| match &reader.item(key)?.value {
-        Raw::Text(text) => Some(text.clone()),
+    let mut secret = |key: &'static str, mistakes: &mut InputErrors| match &reader.item(key)?.value {
+        RawValue::Text(text) => Some(text.clone()),
         other => {
             reader.wrong(
                 key,

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 
 const SUFFIX: &str = "backup";
 /// A backup is worth waiting for.
-const PATIENCE: Patience = Patience {
+const S3_TIMEOUT: Patience = Patience {
     tries: 5,
     connect: Duration::from_secs(10),
     answer: Duration::from_secs(60),
@@ -28,14 +28,14 @@ const PATIENCE: Patience = Patience {
 
 /// A file of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Kept {
+pub(super) struct BackupFile {
     pub shard: ShardId,
     /// Where it ends.
     pub index: u64,
     pub bytes: u64,
 }
 
-impl Kept {
+impl BackupFile {
     fn parse(path: &str, bytes: u64) -> Option<Self> {
         let (shard, index) = path.split_once('/')?;
         let index = index.strip_suffix(SUFFIX)?.strip_suffix('.')?.parse().ok()?;
@@ -48,14 +48,14 @@ impl Kept {
     }
 }
 
-impl std::fmt::Display for Kept {
+impl std::fmt::Display for BackupFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "shard-{}/{:020}.{SUFFIX}", self.shard, self.index)
     }
 }
 
 /// A file that is being written; it counts when it is kept.
-pub(super) struct Draft {
+pub(super) struct PendingFile {
     pub path: PathBuf,
     _gone_with_it: Option<TempDir>,
 }
@@ -75,13 +75,13 @@ impl Store {
     }
 
     /// What is there, by shard, oldest first.
-    pub(super) async fn files(&self) -> Result<BTreeMap<ShardId, Vec<Kept>>> {
+    pub(super) async fn files(&self) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
         let mut files = match self {
             Self::Folder(folder) => files_in(folder)?,
             Self::Bucket(bucket) => files_in_bucket(bucket).await?,
         };
         files.sort_unstable();
-        let mut all: BTreeMap<ShardId, Vec<Kept>> = BTreeMap::new();
+        let mut all: BTreeMap<ShardId, Vec<BackupFile>> = BTreeMap::new();
         files
             .into_iter()
             .for_each(|file| all.entry(file.shard).or_default().push(file));
@@ -89,7 +89,7 @@ impl Store {
     }
 
     /// Where the next file of a shard is written.
-    pub(super) fn draft(&self, shard: ShardId) -> Result<Draft> {
+    pub(super) fn draft(&self, shard: ShardId) -> Result<PendingFile> {
         let (folder, temporary) = match self {
             Self::Folder(folder) => (folder.join(format!("shard-{shard}")), None),
             Self::Bucket(_) => {
@@ -98,13 +98,13 @@ impl Store {
             }
         };
         fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
-        Ok(Draft {
+        Ok(PendingFile {
             path: folder.join("partial"),
             _gone_with_it: temporary,
         })
     }
 
-    pub(super) async fn keep(&self, draft: Draft, file: &Kept) -> Result<()> {
+    pub(super) async fn commit(&self, draft: PendingFile, file: &BackupFile) -> Result<()> {
         match self {
             Self::Folder(folder) => {
                 let path = folder.join(file.to_string());
@@ -117,17 +117,17 @@ impl Store {
     }
 
     /// To be read from its beginning.
-    pub(super) async fn open(&self, file: &Kept) -> Result<File> {
+    pub(super) async fn open(&self, file: &BackupFile) -> Result<File> {
         let opened = match self {
             Self::Folder(folder) => File::open(folder.join(file.to_string())).map_err(anyhow::Error::from),
-            Self::Bucket(bucket) => fetched(bucket, &file.to_string()).await,
+            Self::Bucket(bucket) => download(bucket, &file.to_string()).await,
         };
         opened.with_context(|| file.to_string())
     }
 }
 
 /// Nothing, if there is no such folder.
-fn files_in(folder: &Path) -> Result<Vec<Kept>> {
+fn files_in(folder: &Path) -> Result<Vec<BackupFile>> {
     let mut found = Vec::new();
     if !folder.exists() {
         return Ok(found);
@@ -140,7 +140,7 @@ fn files_in(folder: &Path) -> Result<Vec<Kept>> {
         for file in fs::read_dir(shard.path())? {
             let file = file?;
             let path = format!("{}/{}", shard.file_name().display(), file.file_name().display());
-            found.extend(Kept::parse(&path, file.metadata()?.len()));
+            found.extend(BackupFile::parse(&path, file.metadata()?.len()));
         }
     }
     Ok(found)
@@ -155,20 +155,20 @@ fn bucket_at(place: &str) -> Result<S3> {
         bail!("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL for another store than Amazon's");
     };
     let url = variable("AWS_ENDPOINT_URL");
-    S3::new(place, url.as_deref(), &region, credentials, PATIENCE)
+    S3::new(place, url.as_deref(), &region, credentials, S3_TIMEOUT)
 }
 
-async fn files_in_bucket(bucket: &S3) -> Result<Vec<Kept>> {
+async fn files_in_bucket(bucket: &S3) -> Result<Vec<BackupFile>> {
     let all = bucket.list().await?;
     // What else is there is somebody else's.
     Ok(all
         .iter()
-        .filter_map(|(name, bytes)| Kept::parse(name, *bytes))
+        .filter_map(|(name, bytes)| BackupFile::parse(name, *bytes))
         .collect())
 }
 
 /// A copy that is gone when it is closed.
-async fn fetched(bucket: &S3, name: &str) -> Result<File> {
+async fn download(bucket: &S3, name: &str) -> Result<File> {
     let answer = bucket.get(name, None).await?;
     let mut answer = answer.context("the store has no such object")?;
     let mut file = tempfile::tempfile()?;
@@ -185,13 +185,13 @@ mod tests {
 
     #[test]
     fn files_are_known_by_their_names() {
-        let file = Kept {
+        let file = BackupFile {
             shard: ShardId(3),
             index: 18_207,
             bytes: 7,
         };
         assert_eq!(file.to_string(), "shard-3/00000000000000018207.backup");
-        assert_eq!(Kept::parse(&file.to_string(), 7), Some(file));
+        assert_eq!(BackupFile::parse(&file.to_string(), 7), Some(file));
         for other in [
             "old/shard-3/1.backup",
             "shard-3/partial",
@@ -200,7 +200,7 @@ mod tests {
             "1.backup",
             "other/1.backup",
         ] {
-            assert_eq!(Kept::parse(other, 7), None, "{other}");
+            assert_eq!(BackupFile::parse(other, 7), None, "{other}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use protocol::access::{Denied, Identity, Who, permit_keep_age};
+use protocol::access::{Denied, Identity, IdentityKind, permit_keep_age};
 use protocol::frames::ClientFrame;
 use routing::command::{Author, Command};
 use routing::event::ConversationView;
@@ -15,7 +15,7 @@ use super::not_a_command;
 /// conversation (the state compares the agent too) and right for the repeat of an act that ended their ownership.
 pub(super) fn epoch_of(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
     let owns = identity.agent().is_some() && view.agent == identity.agent();
-    given.or_else(|| (owns || matches!(identity.who, Who::Agent { .. })).then_some(view.epoch))
+    given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
 }
 
 /// Who acts on which conversation, with what was looked up for it.

@@ -1,6 +1,6 @@
 //! Reopening a conversation whose queue was deleted. The state cannot evaluate routing rules, so the node does it here.
 
-use policy::rules::{Classifier, Situation, Wishes, split_draw};
+use policy::rules::{Classifier, RoutingOverrides, RuleContext, split_draw};
 use routing::command::{Author, Command, IdempotencyKey};
 use routing::event::Receipt;
 use routing::ids::{ConversationId, TenantId};
@@ -66,7 +66,7 @@ async fn classify(
         return Err(EngineError::Rejected(Rejection::UnknownConversation(conversation)));
     };
     let query::RuleSet { rules, fallback, .. } = core.query(tenant, query::Rules).await?;
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &view.attributes,
         tags: &view.features.tags,
         channel: &view.channel,
@@ -74,7 +74,7 @@ async fn classify(
     };
     // This path is too rare to need the node's cache of compiled rules.
     let (classifier, draw) = (Classifier::default(), split_draw(conversation));
-    let classified = classifier.classify(&rules, fallback.as_ref(), situation, &Wishes::default(), draw);
+    let classified = classifier.classify(&rules, fallback.as_ref(), situation, &RoutingOverrides::default(), draw);
     Ok(classified.ok().map(|classified| {
         log_failed_rules(&classified, tenant);
         classified.classification

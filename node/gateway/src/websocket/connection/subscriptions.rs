@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::commands;
 use engine::subscriptions::{ListenAs, Push};
-use protocol::access::Who;
+use protocol::access::IdentityKind;
 use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, TranscriptEntry};
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
@@ -101,7 +101,7 @@ impl Connection {
         out: &mut Outbound,
     ) {
         let result = result.and_then(|view| {
-            let last = self.caller.identity.eyes().conversation(&view).last_seq;
+            let last = self.caller.identity.viewer().conversation(&view).last_seq;
             if cursor > view.last_seq {
                 let detail = format!("the cursor is {cursor}, the last entry {last}");
                 return Err(Problem::bad_request("cursor_ahead", detail));
@@ -164,8 +164,8 @@ impl Connection {
         let identity = &self.caller.identity;
         let tenant = identity.tenant;
         let cursor = match identity.who {
-            Who::Agent { .. } => EntryCursor::guarded(cursor),
-            _ => EntryCursor::new(identity.eyes(), cursor),
+            IdentityKind::Agent { .. } => EntryCursor::guarded(cursor),
+            _ => EntryCursor::new(identity.viewer(), cursor),
         };
         let guard = self
             .backend

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use protocol::access::{Eyes, role_in};
+use protocol::access::{Viewer, role_in};
 use protocol::frames::{Conversation, ServerFrame};
 use routing::command::Reader;
 use routing::event::{ConversationView, Entry, Phase};
@@ -17,7 +17,7 @@ impl Connection {
     /// The conversation as they may see it.
     pub(super) fn render_conversation(&self, view: &ConversationView) -> Conversation {
         let settings_of = |agent| self.backend.agent_settings(self.caller.identity.tenant, agent);
-        Conversation::of(view, self.caller.identity.eyes()).with_agent(settings_of)
+        Conversation::of(view, self.caller.identity.viewer()).with_agent(settings_of)
     }
 
     pub(super) fn agent_name(&self, agent: AgentId) -> Option<String> {
@@ -31,9 +31,9 @@ impl Connection {
             .get(&conversation)
             .filter(|followed| !followed.cursor.is_visibility_stale())
             .map(|followed| followed.view.as_deref());
-        match (view, self.caller.identity.eyes()) {
+        match (view, self.caller.identity.viewer()) {
             (Some(Some(view)), eyes) => eyes.notice(who, view),
-            (Some(None), eyes) => eyes == Eyes::Staff || who == Reader::Customer,
+            (Some(None), eyes) => eyes == Viewer::Staff || who == Reader::Customer,
             (None, _) => false,
         }
     }

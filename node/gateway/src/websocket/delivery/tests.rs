@@ -98,7 +98,7 @@ fn every_visible_entry_once_and_in_order_whatever_pushes_do() {
         let all = transcript(length, &mut rng);
         let for_customer = rng.random_bool(0.5);
         let resume = rng.random_range(0..=length);
-        let mut cursor = EntryCursor::new(if for_customer { Eyes::Customer } else { Eyes::Staff }, resume);
+        let mut cursor = EntryCursor::new(if for_customer { Viewer::Customer } else { Viewer::Staff }, resume);
         let out = deliver(&all, &mut cursor, &mut rng);
 
         let visible = |e: &&Entry| e.seq > resume && (!for_customer || e.kind.for_customer());
@@ -118,7 +118,7 @@ fn every_visible_entry_once_and_in_order_whatever_pushes_do() {
 #[test]
 fn an_early_entry_waits_for_the_one_before() {
     let all: Vec<_> = transcript(3, &mut SmallRng::seed_from_u64(1));
-    let mut cursor = EntryCursor::new(Eyes::Staff, 0);
+    let mut cursor = EntryCursor::new(Viewer::Staff, 0);
     assert_eq!(cursor.start_read(), Some(0));
     let mut out = Vec::new();
     cursor.read(&[], false, &mut out);
@@ -133,7 +133,7 @@ fn an_early_entry_waits_for_the_one_before() {
 fn what_customers_may_not_see_is_no_gap_for_them() {
     let mut rng = SmallRng::seed_from_u64(5);
     let all = transcript(40, &mut rng);
-    let mut cursor = EntryCursor::new(Eyes::Customer, 0);
+    let mut cursor = EntryCursor::new(Viewer::Customer, 0);
     cursor.start_read();
     let mut out = Vec::new();
     cursor.read(&[], false, &mut out);

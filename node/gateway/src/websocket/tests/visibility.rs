@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use protocol::access::Eyes;
+use protocol::access::Viewer;
 use protocol::frames::TranscriptEntry;
 use routing::command::{Author, Body, Command, Principal, Reader, Role};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
@@ -245,7 +245,7 @@ async fn a_view_that_comes_late_makes_nobody_deaf_to_their_own_conversation() {
     }
 }
 
-fn told(kind: EntryKind, eyes: Eyes) -> String {
+fn told(kind: EntryKind, eyes: Viewer) -> String {
     let entry = Entry {
         conversation: ConversationId(1),
         seq: 4,
@@ -271,9 +271,9 @@ fn customers_are_not_told_what_is_for_staff() {
         reason: UnassignReason::NoReply,
     };
     for (kind, secret) in [(from_above(), boss.to_string()), (left(), "no_reply".to_owned())] {
-        let text = told(kind.clone(), Eyes::Customer);
+        let text = told(kind.clone(), Viewer::Customer);
         assert!(text != "null" && !text.contains(&secret), "{text}");
-        let text = told(kind, Eyes::Staff);
+        let text = told(kind, Viewer::Staff);
         assert!(text.contains(&secret), "{text}");
     }
     let (agent, role) = (boss, Role::Monitor);
@@ -282,7 +282,7 @@ fn customers_are_not_told_what_is_for_staff() {
         EntryKind::Whisper { agent, body: body() },
         EntryKind::ParticipantJoined { agent, role },
     ] {
-        assert_eq!(told(hidden, Eyes::Customer), "null");
+        assert_eq!(told(hidden, Viewer::Customer), "null");
     }
 }
 
@@ -312,5 +312,5 @@ async fn a_customer_does_not_learn_which_supervisor_watches() {
 
     let view = (world.view(&conversation), Reader::Agent(SUPERVISOR));
     assert_eq!(view.0.phase, Phase::Assigned);
-    assert!(!Eyes::Customer.notice(view.1, &view.0) && Eyes::Staff.notice(view.1, &view.0));
+    assert!(!Viewer::Customer.notice(view.1, &view.0) && Viewer::Staff.notice(view.1, &view.0));
 }

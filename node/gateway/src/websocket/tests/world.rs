@@ -14,7 +14,7 @@ use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;
-use protocol::access::{Identity, RightsVersion, Who};
+use protocol::access::{Identity, IdentityKind, RightsVersion};
 use rand::Rng;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
 use routing::event::{ConversationView, Entry, Event, Receipt};
@@ -443,7 +443,7 @@ impl GatewayBackend for Node {
             None => (token, now_ms() + 3_600_000),
         };
         let (name, who) = match token.split_once(':') {
-            Some(("customer", name)) => (name, Who::Customer(CustomerId(name.to_owned()))),
+            Some(("customer", name)) => (name, IdentityKind::Customer(CustomerId(name.to_owned()))),
             Some((role @ ("agent" | "supervisor"), number)) => {
                 let inner = self.world.inner.lock();
                 let tenant = inner.state.tenant(TENANT).unwrap();
@@ -453,8 +453,8 @@ impl GatewayBackend for Node {
                 let (agent, settings) = (view.agent, view.settings);
                 match role {
                     "supervisor" if !settings.supervisor => return Err(Problem::forbidden("no supervisor")),
-                    "supervisor" => (number, Who::Supervisor { agent, settings }),
-                    _ => (number, Who::Agent { agent, settings }),
+                    "supervisor" => (number, IdentityKind::Supervisor { agent, settings }),
+                    _ => (number, IdentityKind::Agent { agent, settings }),
                 }
             }
             _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
@@ -480,10 +480,10 @@ impl GatewayBackend for Node {
         let inner = self.world.inner.lock();
         let tenant = inner.state.tenant(TENANT).unwrap();
         let is_there = match &caller.identity.who {
-            Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
+            IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
                 tenant.agent(*agent).is_some_and(|view| view.settings == *settings)
             }
-            Who::Customer(_) | Who::Admin(_) => true,
+            IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
         };
         is_there && !self.world.no_key.load(Ordering::Relaxed)
     }

@@ -9,7 +9,7 @@ use super::{Ack, EntryContent, Party, ServerFrame, TranscriptEntry};
 const FRAME_BYTES: usize = 320;
 
 /// `None`: it is another frame.
-pub(super) fn written(frame: &ServerFrame) -> Option<String> {
+pub(super) fn serialize(frame: &ServerFrame) -> Option<String> {
     match frame {
         ServerFrame::Ack(ack) => acknowledgement(ack),
         ServerFrame::Entry(entry) => message(entry),
@@ -129,7 +129,7 @@ mod tests {
             }
         }
         for frame in frames {
-            assert_eq!(written(&frame), Some(frame.by_serde()));
+            assert_eq!(serialize(&frame), Some(frame.serialize_with_serde()));
         }
     }
 }

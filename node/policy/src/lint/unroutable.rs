@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use routing::event::ConversationView;
 use routing::settings::{AgentSettings, Policy, Requirement};
 
-use super::{Agents, Look, relaxed};
+use super::{Agents, Linter, relaxed};
 
 /// What decides who can be served by whom.
-pub type Setting<'a> = (&'a Policy, &'a Agents);
+pub type RoutingSetup<'a> = (&'a Policy, &'a Agents);
 
 /// Whether a change of an agent can strand anybody: they lose a queue, a skill or an attribute, or serve later.
-pub fn loses(before: &AgentSettings, after: &AgentSettings) -> bool {
+pub fn reduces_eligibility(before: &AgentSettings, after: &AgentSettings) -> bool {
     let queues = before.queues.iter().all(|(queue, how)| {
         let now = after.queues.get(queue);
         now.is_some_and(|now| now.tier <= how.tier)
@@ -25,8 +25,8 @@ pub fn loses(before: &AgentSettings, after: &AgentSettings) -> bool {
 }
 
 /// Those of `waiting` whom somebody could serve before and nobody can after, in words; each queue and what is asked for once.
-pub fn stranded(before: Setting<'_>, after: Setting<'_>, waiting: &[ConversationView]) -> Vec<String> {
-    let (before, after) = (Look::new(before.0, before.1), Look::new(after.0, after.1));
+pub fn find_unroutable(before: RoutingSetup<'_>, after: RoutingSetup<'_>, waiting: &[ConversationView]) -> Vec<String> {
+    let (before, after) = (Linter::new(before.0, before.1), Linter::new(after.0, after.1));
     let mut found: BTreeMap<(String, String), usize> = BTreeMap::new();
     for view in waiting {
         let Some(queue) = view.queue.filter(|_| before.finds(view) && !after.finds(view)) else {
@@ -56,7 +56,7 @@ fn words(one: &Requirement) -> String {
     format!("{} {}", one.skill.0, one.level)
 }
 
-impl Look<'_> {
+impl Linter<'_> {
     /// Whether somebody may serve it, where it waits or wherever it is moved; or it ends there.
     fn finds(&self, view: &ConversationView) -> bool {
         let Some((id, settings)) = view.queue.and_then(|id| Some((id, self.policy.queues.get(&id)?))) else {

@@ -6,12 +6,12 @@
 use routing::limits::PRIORITIES;
 
 use crate::calendars::{DAY_MINUTES, WEEKDAYS};
-use crate::schema_reader::Fault;
-use crate::toml_input::{Item, Raw, Table};
+use crate::schema_reader::ValidationError;
+use crate::toml_input::{Item, RawValue, Table};
 
-type Forms = &'static [(&'static str, &'static str)];
+type ShorthandExpander = &'static [(&'static str, &'static str)];
 
-const QUEUE: Forms = &[
+const QUEUE: ShorthandExpander = &[
     ("aging_step", "order.linear_aging.step"),
     ("credit", "order.accumulating_priority.rates"),
     ("targets", "order.earliest_deadline.targets"),
@@ -28,12 +28,12 @@ const QUEUE: Forms = &[
     ("cost", "cross_queue.cost"),
 ];
 
-const WRAP_UP: Forms = &[
+const WRAP_UP: ShorthandExpander = &[
     ("extension_max", "timed.extension_max"),
     ("manual_longest", "manual.longest"),
 ];
 
-const ESCALATION: Forms = &[
+const ESCALATION: ShorthandExpander = &[
     ("waited", "when.waited"),
     ("longer_than", "when.longer_than"),
     ("raise_priority", "action.raise_priority"),
@@ -42,13 +42,13 @@ const ESCALATION: Forms = &[
     ("close", "action.close.text"),
 ];
 
-const RELAXATION: Forms = &[
+const RELAXATION: ShorthandExpander = &[
     ("lower_by", "change.lower_by"),
     ("prefer", "change.prefer"),
     ("drop", "change.drop"),
 ];
 
-const RING: Forms = &[
+const RING: ShorthandExpander = &[
     ("after", "opens.after"),
     ("while_wait_above", "opens.while.longest_wait_above"),
     ("while_length_above", "opens.while.length_above"),
@@ -56,7 +56,7 @@ const RING: Forms = &[
     ("while_estimate_above", "opens.while.estimated_wait_above"),
 ];
 
-const AGENT: Forms = &[
+const AGENT: ShorthandExpander = &[
     ("channels", "capacity.channels"),
     ("interruptible", "capacity.interruptible"),
     ("other_channels", "capacity.other_channels"),
@@ -75,14 +75,14 @@ const TESTS: [&str; 8] = [
 ];
 
 /// Everything in a file in its long form.
-pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
-    for Here { table: queue, .. } in below(file, "queue") {
+pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
+    for TableCursor { table: queue, .. } in below(file, "queue") {
         for (list, forms) in [
             ("escalations", ESCALATION),
             ("relaxations", RELAXATION),
             ("rings", RING),
         ] {
-            for Here { table: step, .. } in below(queue, list) {
+            for TableCursor { table: step, .. } in below(queue, list) {
                 apply(step, forms, faults);
                 under(step, &["action", "reclassify"]).into_iter().for_each(asked_for);
                 flags(step);
@@ -94,7 +94,7 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
         }
         apply(queue, QUEUE, faults);
         // The owner is waited for as long as is usual.
-        if matches!(queue.get("return_when_full"), Some((_, Item { value: Raw::Text(how), .. })) if how == "wait_for_assignee")
+        if matches!(queue.get("return_when_full"), Some((_, Item { value: RawValue::Text(how), .. })) if how == "wait_for_assignee")
         {
             queue.remove("return_when_full");
         }
@@ -103,7 +103,7 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
             slots.into_iter().for_each(|(_, slots)| by_priority(slots, faults));
         }
     }
-    for Here { table: agent, .. } in below(file, "agent") {
+    for TableCursor { table: agent, .. } in below(file, "agent") {
         wrap(agent, "capacity", "total");
         apply(agent, AGENT, faults);
         if matches!(
@@ -111,7 +111,7 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
             Some((
                 _,
                 Item {
-                    value: Raw::Table(_),
+                    value: RawValue::Table(_),
                     ..
                 }
             ))
@@ -121,24 +121,24 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
         }
         under(agent, &["capacity"]).into_iter().for_each(totals);
     }
-    for Here { table: calendar, .. } in below(file, "calendar") {
+    for TableCursor { table: calendar, .. } in below(file, "calendar") {
         if let Some((_, week)) = calendar.get_mut("weekly") {
             weekly(week, faults);
         }
-        for Here { table: day, .. } in below(calendar, "exceptions") {
+        for TableCursor { table: day, .. } in below(calendar, "exceptions") {
             if let Some((_, given)) = day.get_mut("hours") {
-                given.value = Raw::List(hours(given, faults));
+                given.value = RawValue::List(hours(given, faults));
             }
         }
     }
-    for Here {
+    for TableCursor {
         line,
         path,
         table: rule,
     } in below(file, "rule")
     {
         if rule.contains_key("parts") {
-            for Here {
+            for TableCursor {
                 line,
                 path,
                 table: part,
@@ -160,12 +160,12 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
             let part = Item {
                 line,
                 path: path.clone(),
-                value: Raw::Table(part),
+                value: RawValue::Table(part),
             };
             let parts = Item {
                 line,
                 path,
-                value: Raw::List(vec![part]),
+                value: RawValue::List(vec![part]),
             };
             rule.insert("parts".to_owned(), (line, parts));
         }
@@ -174,19 +174,19 @@ pub(super) fn lengthen(file: &mut Table, faults: &mut Vec<Fault>) {
 }
 
 /// A table in a list, and where it is.
-struct Here<'t> {
+struct TableCursor<'t> {
     line: usize,
     path: String,
     table: &'t mut Table,
 }
 
-fn below<'t>(table: &'t mut Table, key: &str) -> impl Iterator<Item = Here<'t>> + use<'t> {
+fn below<'t>(table: &'t mut Table, key: &str) -> impl Iterator<Item = TableCursor<'t>> + use<'t> {
     let list = match table.get_mut(key).map(|(_, item)| &mut item.value) {
-        Some(Raw::List(list)) => list.as_mut_slice(),
+        Some(RawValue::List(list)) => list.as_mut_slice(),
         _ => &mut [],
     };
     list.iter_mut().filter_map(|item| match &mut item.value {
-        Raw::Table(table) => Some(Here {
+        RawValue::Table(table) => Some(TableCursor {
             line: item.line,
             path: item.path.clone(),
             table,
@@ -198,13 +198,13 @@ fn below<'t>(table: &'t mut Table, key: &str) -> impl Iterator<Item = Here<'t>> 
 fn under<'t>(table: &'t mut Table, path: &[&str]) -> Option<&'t mut Table> {
     path.iter()
         .try_fold(table, |table, key| match &mut table.get_mut(*key)?.1.value {
-            Raw::Table(inner) => Some(inner),
+            RawValue::Table(inner) => Some(inner),
             _ => None,
         })
 }
 
 /// What is under the keys of these forms goes to its place.
-fn apply(table: &mut Table, forms: Forms, faults: &mut Vec<Fault>) {
+fn apply(table: &mut Table, forms: ShorthandExpander, faults: &mut Vec<ValidationError>) {
     for (short, long) in forms {
         let steps: Vec<&str> = long.split('.').collect();
         // `extension_max` under `timed` has its own name there.
@@ -214,7 +214,7 @@ fn apply(table: &mut Table, forms: Forms, faults: &mut Vec<Fault>) {
     }
 }
 
-fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut Vec<Fault>) {
+fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut Vec<ValidationError>) {
     let [key, rest @ ..] = path else { return };
     let Some(next) = rest.first() else {
         if table.contains_key(*key) {
@@ -230,21 +230,21 @@ fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut V
             Item {
                 line,
                 path: item.path.clone(),
-                value: Raw::Table(Table::new()),
+                value: RawValue::Table(Table::new()),
             },
         )
     };
     let (_, there) = table.entry((*key).to_owned()).or_insert_with(made);
-    if let Raw::Text(word) = &there.value {
+    if let RawValue::Text(word) = &there.value {
         // `when_closed = "move"` and `closed_move_to`.
         if *next != word && !next.starts_with(&format!("{word}_")) {
             let wrong = format!("{:?} has nothing of the kind", word);
             let right = format!("remove it, or write {next:?} there");
             return faults.push(item.fault("invalid_value", wrong, right));
         }
-        there.value = Raw::Table(Table::new());
+        there.value = RawValue::Table(Table::new());
     }
-    if let Raw::Table(inner) = &mut there.value {
+    if let RawValue::Table(inner) = &mut there.value {
         put(inner, rest, line, item, faults);
     }
 }
@@ -252,10 +252,10 @@ fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut V
 /// What is not a table becomes the one field of one: `timed = "10s"`.
 fn wrap(table: &mut Table, key: &str, field: &str) {
     if let Some((line, item)) = table.get_mut(key)
-        && !matches!(item.value, Raw::Table(_))
+        && !matches!(item.value, RawValue::Table(_))
     {
         let inner = Table::from([(field.to_owned(), (*line, item.clone()))]);
-        item.value = Raw::Table(inner);
+        item.value = RawValue::Table(inner);
     }
 }
 
@@ -264,26 +264,27 @@ fn flags(step: &mut Table) {
     let Some((_, change)) = step.get_mut("change") else {
         return;
     };
-    let Raw::Table(said) = &change.value else { return };
+    let RawValue::Table(said) = &change.value else { return };
     if let Some((
         word,
         (
             _,
             Item {
-                value: Raw::Flag(true), ..
+                value: RawValue::Flag(true),
+                ..
             },
         ),
     )) = said.first_key_value().filter(|_| said.len() == 1)
     {
-        change.value = Raw::Text(word.clone());
+        change.value = RawValue::Text(word.clone());
     }
 }
 
 /// `{ 0 = …, 8 = … }`: those between have what the lower has.
-fn by_priority(slots: &mut Item, faults: &mut Vec<Fault>) {
-    let Raw::Table(given) = &slots.value else { return };
+fn by_priority(slots: &mut Item, faults: &mut Vec<ValidationError>) {
+    let RawValue::Table(given) = &slots.value else { return };
     let none = Item {
-        value: Raw::Integer(0),
+        value: RawValue::Integer(0),
         ..slots.clone()
     };
     let mut list = vec![none; PRIORITIES];
@@ -293,7 +294,7 @@ fn by_priority(slots: &mut Item, faults: &mut Vec<Fault>) {
             None => faults.push(item.fault("invalid_value", "no priority", "a priority is from 0 to 9")),
         }
     }
-    slots.value = Raw::List(list);
+    slots.value = RawValue::List(list);
 }
 
 /// Without a total, it is what all channels of its pool together can take.
@@ -301,7 +302,7 @@ fn totals(capacity: &mut Table) {
     let Some((
         line,
         Item {
-            value: Raw::Table(channels),
+            value: RawValue::Table(channels),
             path,
             ..
         },
@@ -311,18 +312,20 @@ fn totals(capacity: &mut Table) {
     };
     let (line, path) = (*line, path.clone());
     let number = |channel: &Table, key, usual| match channel.get(key).map(|(_, item)| &item.value) {
-        Some(Raw::Integer(number)) => *number,
+        Some(RawValue::Integer(number)) => *number,
         _ => usual,
     };
     let mut units = [0i64; 2];
     for (_, item) in channels.values() {
-        let Raw::Table(channel) = &item.value else { continue };
+        let RawValue::Table(channel) = &item.value else {
+            continue;
+        };
         let soft = matches!(
             channel.get("interruptible"),
             Some((
                 _,
                 Item {
-                    value: Raw::Flag(true),
+                    value: RawValue::Flag(true),
                     ..
                 }
             ))
@@ -335,7 +338,7 @@ fn totals(capacity: &mut Table) {
         let item = Item {
             line,
             path: path.clone(),
-            value: Raw::Integer(units),
+            value: RawValue::Integer(units),
         };
         capacity.entry(key.to_owned()).or_insert((line, item));
     }
@@ -346,7 +349,7 @@ fn classified(mut said: Table, line: usize, path: String) -> Item {
     Item {
         line,
         path,
-        value: Raw::Table(said),
+        value: RawValue::Table(said),
     }
 }
 
@@ -355,15 +358,15 @@ fn classification(said: &mut Table) {
     let Some((line, mut given)) = said.remove("agent_where") else {
         return;
     };
-    if let Raw::List(tables) = &given.value {
-        given.value = Raw::List(tables.iter().flat_map(selectors).collect());
+    if let RawValue::List(tables) = &given.value {
+        given.value = RawValue::List(tables.iter().flat_map(selectors).collect());
     }
     said.insert("selectors".to_owned(), (line, given));
 }
 
 /// `{ attribute = "years", at_least = 5, below = 9 }`: one selector for each test.
 fn selectors(given: &Item) -> Vec<Item> {
-    let Raw::Table(table) = &given.value else {
+    let RawValue::Table(table) = &given.value else {
         return vec![given.clone()];
     };
     let (tests, rest): (Table, Table) = (table.clone().into_iter()).partition(|(key, _)| TESTS.contains(&key.as_str()));
@@ -375,14 +378,14 @@ fn selectors(given: &Item) -> Vec<Item> {
                 (
                     given.line,
                     Item {
-                        value: Raw::Table(test),
+                        value: RawValue::Table(test),
                         ..given.clone()
                     },
                 ),
             );
         }
         Item {
-            value: Raw::Table(selector),
+            value: RawValue::Table(selector),
             ..given.clone()
         }
     };
@@ -396,25 +399,25 @@ fn selectors(given: &Item) -> Vec<Item> {
 fn asked_for(table: &mut Table) {
     for key in ["required", "preferred"] {
         let Some((_, item)) = table.get_mut(key) else { continue };
-        let Raw::Table(levels) = &item.value else { continue };
+        let RawValue::Table(levels) = &item.value else { continue };
         let one = |(skill, (line, level)): (&String, &(usize, Item))| {
             let skill = Item {
-                value: Raw::Text(skill.clone()),
+                value: RawValue::Text(skill.clone()),
                 ..level.clone()
             };
             let one = [("skill", skill), ("level", level.clone())].map(|(key, item)| (key.to_owned(), (*line, item)));
             Item {
-                value: Raw::Table(Table::from(one)),
+                value: RawValue::Table(Table::from(one)),
                 ..level.clone()
             }
         };
-        item.value = Raw::List(levels.iter().map(one).collect());
+        item.value = RawValue::List(levels.iter().map(one).collect());
     }
 }
 
 /// `{ mon-fri = "09:00-18:00", sat = ["10:00-12:00", "13:00-15:00"] }`.
-fn weekly(week: &mut Item, faults: &mut Vec<Fault>) {
-    let Raw::Table(days) = &week.value else { return };
+fn weekly(week: &mut Item, faults: &mut Vec<ValidationError>) {
+    let RawValue::Table(days) = &week.value else { return };
     let mut all = Vec::new();
     for (days, (line, item)) in days {
         let place = |day: &str| WEEKDAYS.iter().position(|known| *known == day);
@@ -431,9 +434,9 @@ fn weekly(week: &mut Item, faults: &mut Vec<Fault>) {
         for day in first..=last {
             for open in &hours {
                 let mut open = open.clone();
-                if let Raw::Table(fields) = &mut open.value {
+                if let RawValue::Table(fields) = &mut open.value {
                     let weekday = Item {
-                        value: Raw::Integer(day as i64 + 1),
+                        value: RawValue::Integer(day as i64 + 1),
                         ..item.clone()
                     };
                     fields.insert("weekday".to_owned(), (*line, weekday));
@@ -443,24 +446,24 @@ fn weekly(week: &mut Item, faults: &mut Vec<Fault>) {
         }
     }
     all.sort_by_key(|(day, _)| *day);
-    week.value = Raw::List(all.into_iter().map(|(_, open)| open).collect());
+    week.value = RawValue::List(all.into_iter().map(|(_, open)| open).collect());
 }
 
 /// `"09:00-18:00"`, or a list of such.
-fn hours(given: &Item, faults: &mut Vec<Fault>) -> Vec<Item> {
+fn hours(given: &Item, faults: &mut Vec<ValidationError>) -> Vec<Item> {
     let list = match &given.value {
-        Raw::List(list) => list.as_slice(),
+        RawValue::List(list) => list.as_slice(),
         _ => std::slice::from_ref(given),
     };
     let mut hours = Vec::new();
     for item in list {
         let read = match &item.value {
             // The long form.
-            Raw::Table(_) => {
+            RawValue::Table(_) => {
                 hours.push(item.clone());
                 continue;
             }
-            Raw::Text(text) => text.split_once('-').and_then(|(from, to)| minute(from).zip(minute(to))),
+            RawValue::Text(text) => text.split_once('-').and_then(|(from, to)| minute(from).zip(minute(to))),
             _ => None,
         };
         match read {
@@ -469,14 +472,14 @@ fn hours(given: &Item, faults: &mut Vec<Fault>) -> Vec<Item> {
                     (
                         item.line,
                         Item {
-                            value: Raw::Integer(minute.into()),
+                            value: RawValue::Integer(minute.into()),
                             ..item.clone()
                         },
                     )
                 };
                 let open = [("from_minute".to_owned(), at(from)), ("to_minute".to_owned(), at(to))];
                 hours.push(Item {
-                    value: Raw::Table(open.into()),
+                    value: RawValue::Table(open.into()),
                     ..item.clone()
                 });
             }

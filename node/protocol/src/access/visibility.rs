@@ -17,7 +17,7 @@ use crate::attribute::origin::for_customers;
 
 /// Who looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Eyes {
+pub enum Viewer {
     /// The conversation's customer.
     Customer,
     /// Agents, supervisors, administrators.
@@ -26,7 +26,7 @@ pub enum Eyes {
 
 /// Who wrote, as the reader is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Writer {
+pub enum MessageAuthor {
     /// The conversation's customer.
     Customer,
     /// Its owner.
@@ -42,7 +42,7 @@ pub enum Writer {
 }
 
 /// Whether others may see the conversation after this entry than before it. The view that comes with the same command tells who.
-pub fn changes_hands(kind: &EntryKind) -> bool {
+pub fn changes_assignee(kind: &EntryKind) -> bool {
     !matches!(
         kind,
         EntryKind::Message { .. }
@@ -57,15 +57,15 @@ pub fn changes_hands(kind: &EntryKind) -> bool {
 
 impl Identity {
     /// With which eyes they look.
-    pub fn eyes(&self) -> Eyes {
+    pub fn viewer(&self) -> Viewer {
         match self.customer() {
-            Some(_) => Eyes::Customer,
-            None => Eyes::Staff,
+            Some(_) => Viewer::Customer,
+            None => Viewer::Staff,
         }
     }
 }
 
-impl Eyes {
+impl Viewer {
     /// Whether the entry is for them.
     pub fn see(self, entry: &Entry) -> bool {
         self == Self::Staff || entry.kind.for_customer()
@@ -80,19 +80,19 @@ impl Eyes {
     }
 
     /// Who wrote a message.
-    pub fn writer(self, author: &Author) -> Writer {
+    pub fn writer(self, author: &Author) -> MessageAuthor {
         match author {
-            Author::Customer => Writer::Customer,
-            Author::Agent { agent, .. } => Writer::Agent(*agent),
-            Author::Participant { agent } => Writer::Participant(*agent),
-            Author::Supervisor(who) => Writer::Supervisor((self == Self::Staff).then(|| who.clone())),
-            Author::System => Writer::System,
-            Author::External { name } => Writer::External(name.clone()),
+            Author::Customer => MessageAuthor::Customer,
+            Author::Agent { agent, .. } => MessageAuthor::Agent(*agent),
+            Author::Participant { agent } => MessageAuthor::Participant(*agent),
+            Author::Supervisor(who) => MessageAuthor::Supervisor((self == Self::Staff).then(|| who.clone())),
+            Author::System => MessageAuthor::System,
+            Author::External { name } => MessageAuthor::External(name.clone()),
         }
     }
 
     /// Why an agent left.
-    pub fn why_left(self, reason: &UnassignReason) -> Option<&UnassignReason> {
+    pub fn leave_reason(self, reason: &UnassignReason) -> Option<&UnassignReason> {
         (self == Self::Staff).then_some(reason)
     }
 
@@ -100,14 +100,14 @@ impl Eyes {
     pub fn notice(self, who: Reader, view: &ConversationView) -> bool {
         match who {
             Reader::Customer => true,
-            Reader::Agent(agent) => self.know_of(agent, view),
+            Reader::Agent(agent) => self.can_see_participant(agent, view),
             Reader::Provider | Reader::Device => self == Self::Staff,
         }
     }
 
     /// Whether they may know that this agent has to do with the conversation: for customers its owner, and who is in it with a role that
     /// they see.
-    pub fn know_of(self, agent: AgentId, view: &ConversationView) -> bool {
+    pub fn can_see_participant(self, agent: AgentId, view: &ConversationView) -> bool {
         let owner = matches!(view.phase, Phase::Assigned | Phase::Paused) && owns(agent, view);
         self == Self::Staff || owner || role_in(agent, view).is_some_and(|role| role.for_customer())
     }
@@ -127,14 +127,14 @@ impl Eyes {
                 Phase::WrapUp => Phase::Closed,
                 other => other,
             },
-            agent: view.agent.filter(|agent| self.know_of(*agent, view)),
+            agent: view.agent.filter(|agent| self.can_see_participant(*agent, view)),
             last_seq: view.last_seq_for_customer,
             last_seq_for_customer: view.last_seq_for_customer,
             started_at_ms: view.started_at_ms,
             customer_present: view.customer_present,
             attributes: match view.attributes.keys().all(|name| for_customers(name)) {
                 true => view.attributes.clone(),
-                false => Arc::new(seen_attributes(&view.attributes)),
+                false => Arc::new(visible_attributes(&view.attributes)),
             },
             features: Features::default(),
             read: (view.read.iter().copied())
@@ -169,7 +169,7 @@ impl Eyes {
     }
 }
 
-fn seen_attributes(all: &BTreeMap<String, Value>) -> BTreeMap<String, Value> {
+fn visible_attributes(all: &BTreeMap<String, Value>) -> BTreeMap<String, Value> {
     let seen = all.iter().filter(|(name, _)| for_customers(name));
     seen.map(|(name, value)| (name.clone(), value.clone())).collect()
 }

@@ -51,7 +51,7 @@ fn compare(path: &str, before: Option<&Value>, after: Option<&Value>, found: &mu
         }
         (Some(Value::Array(old)), Some(Value::Array(new))) => match (named(old), named(new)) {
             (Some(old), Some(new)) => lists(path, &old, &new, found),
-            _ => by_place(path, old, new, found),
+            _ => by_position(path, old, new, found),
         },
         (before, after) => found.push(Change {
             path: path.to_owned(),
@@ -100,7 +100,7 @@ fn lists(path: &str, old: &[(&str, &Value)], new: &[(&str, &Value)], found: &mut
     }
 }
 
-fn by_place(path: &str, old: &[Value], new: &[Value], found: &mut Vec<Change>) {
+fn by_position(path: &str, old: &[Value], new: &[Value], found: &mut Vec<Change>) {
     let plain = |list: &[Value]| list.iter().all(|element| !element.is_object());
     if plain(old) && plain(new) {
         return found.push(Change {

@@ -65,7 +65,7 @@ pub struct ReportParams {
         pattern = "^((quarter|queue|agent|channel|tenant)(,|$))*$"
     )]
     pub by: Option<String>,
-    /// With `by=quarter`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
+    /// With `by=interval`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
     pub intervals: Option<NonZeroU16>,
     /// Of this queue only.

@@ -30,7 +30,7 @@ use ::cluster::transport::tls::{TlsError, certificate_expiry_unix};
 use ::policy::tenant_file::TenantFileErrors;
 use ::policy::toml_input::duration_ms;
 use demo::DemoOptions;
-use gateway::listener::Https;
+use gateway::listener::TlsCertificateStore;
 use protocol::status::ReloadBody;
 use protocol::token::unix_now_s;
 use runtime::certificate::BETWEEN_NODES;
@@ -39,8 +39,8 @@ use runtime::certificate::FOR_CLIENTS;
 use runtime::config::ConfigErrors;
 use runtime::config::NodeConfig;
 use runtime::config::reference;
+use server::StopCondition;
 use server::StorageFailed;
-use server::Until;
 
 /// A distributed routing cluster for live chat.
 #[derive(Debug, Parser)]
@@ -290,7 +290,7 @@ fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) ->
     if fail::has_failpoints() {
         tracing::warn!("this build has fail points: faults can be put into it. It is for tests alone");
     }
-    let until = Until {
+    let until = StopCondition {
         stdin_closes: args.until_stdin_closes,
     };
     let ended = block_on(async {
@@ -315,7 +315,10 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
                 Some(files) => certificate(BETWEEN_NODES, certificate_expiry_unix(config.node.id, files))?,
             }
             if let Some(files) = &config.node.api_https {
-                certificate(FOR_CLIENTS, Https::load(files).map(|https| https.not_after_unix()))?;
+                certificate(
+                    FOR_CLIENTS,
+                    TlsCertificateStore::load(files).map(|https| https.not_after_unix()),
+                )?;
             }
             if config.auth.admin_keys.is_empty() {
                 print_line("note: there is no admin key, so the admin API will refuse every call");

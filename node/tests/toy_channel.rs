@@ -16,7 +16,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use runtime::config::NodeConfig;
 use serde_json::{Value, json};
-use server::Until;
+use server::StopCondition;
 use server::run;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -47,7 +47,9 @@ async fn run_node(file: PathBuf) {
     register(Driver::new::<PigeonConfig>("pigeon")).unwrap();
     let config = NodeConfig::load(&file).unwrap();
     runtime::logging::install(&config.log).unwrap();
-    Box::pin(run(config, file, Until { stdin_closes: true })).await.unwrap();
+    Box::pin(run(config, file, StopCondition { stdin_closes: true }))
+        .await
+        .unwrap();
 }
 
 /// Saves the account `loft` with this `driver` table, and returns the status and the response.

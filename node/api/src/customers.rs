@@ -10,7 +10,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::Identity;
@@ -200,14 +200,14 @@ pub(super) struct ContactValidator {
 
 impl ContactValidator {
     pub(super) async fn of(state: &AppState, tenant: TenantId) -> Result<Self, Problem> {
-        let fields = resources_of(&*state.backend, tenant, CustomerField::KIND)
+        let fields = list_resources(&*state.backend, tenant, CustomerField::KIND)
             .await?
             .into_iter();
         let said = fields.filter_map(|field| {
             let said = serde_json::from_str(field.body.as_deref()?).ok()?;
             Some((field.resource.name, said))
         });
-        let accounts = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+        let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
         let accounts = accounts
             .iter()
             .filter_map(|account| serde_json::from_str(account.body.as_deref()?).ok());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::extract::State;
 use engine::http::action::ActionRequest;
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply};
 use policy::resources::{Resource, Tag};
 use protocol::access::Action;
@@ -48,7 +48,7 @@ pub(super) async fn known(
         return Ok(BTreeSet::new());
     }
     let mut offered = Vec::new();
-    for resource in resources_of(&*state.backend, tenant, Tag::KIND).await? {
+    for resource in list_resources(&*state.backend, tenant, Tag::KIND).await? {
         let tag: Option<Tag> = resource.body.and_then(|said| serde_json::from_str(&said).ok());
         offered.extend(tag.filter(|tag| !tag.archived).map(|_| resource.resource.name));
     }

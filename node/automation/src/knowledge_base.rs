@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, counters};
 use policy::articles::{FoundArticle, Index};
 use policy::resources::{Article, Resource, id_of};
@@ -60,7 +60,7 @@ pub(crate) async fn refresh(state: &AppState, tenant: TenantId) -> Result<(), Pr
 
 /// Returns the index of the latest articles. It is rebuilt only if an article has changed.
 async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
-    let all = resources_of(&*state.backend, tenant, Article::KIND).await?;
+    let all = list_resources(&*state.backend, tenant, Article::KIND).await?;
     let versions: Arc<[u64]> = all.iter().map(|one| one.version).collect();
     let built = state.extension::<KnowledgeBase>().built.get(&tenant).await;
     let index = match built.filter(|(built_from, _)| *built_from == versions) {

@@ -12,7 +12,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::commands::{CommandExecutor, resources_of};
+use engine::service::commands::{CommandExecutor, list_resources};
 use engine::{counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
@@ -21,7 +21,7 @@ use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
 use routing::resources::{ResourceId, ResourceVersion};
 use runtime::clock::now_ms;
-use runtime::http_client::{at_most, client, short};
+use runtime::http_client::{client, read_limited, short};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -138,7 +138,7 @@ impl<'a> LlmClient<'a> {
     }
 
     pub(crate) async fn find(core: &'a dyn CommandExecutor, tenant: TenantId) -> Result<Option<Self>, Problem> {
-        let all = resources_of(core, tenant, Assistant::KIND).await?;
+        let all = list_resources(core, tenant, Assistant::KIND).await?;
         Ok(all.first().and_then(|first| Self::of(core, tenant, first)))
     }
 
@@ -155,7 +155,7 @@ impl<'a> LlmClient<'a> {
 
     /// Also by the tenant's masks: a first message and a draft have not been through the log.
     async fn masked(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
-        let all = resources_of(self.core, self.tenant, RedactionRule::KIND).await?;
+        let all = list_resources(self.core, self.tenant, RedactionRule::KIND).await?;
         let all: Result<Vec<RedactionRule>, _> = all
             .iter()
             .filter_map(|one| one.body.as_deref())
@@ -274,7 +274,7 @@ async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<
     if !answer.status().is_success() {
         return Err(answer.status().to_string());
     }
-    let answer: Value = serde_json::from_slice(&at_most(answer, RESPONSE_MAX_BYTES).await?).unwrap_or_default();
+    let answer: Value = serde_json::from_slice(&read_limited(answer, RESPONSE_MAX_BYTES).await?).unwrap_or_default();
     let choice = &answer["choices"][0];
     let text = choice["message"]["content"]
         .as_str()

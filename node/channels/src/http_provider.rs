@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use policy::mapping::Mapping;
 use policy::resources::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
 use reqwest::{Url, header};
-use runtime::http_client::{Request, RequestError, at_most, client, expression, short};
+use runtime::http_client::{Request, RequestError, client, expression, read_limited, short};
 use serde_json::{Map, Value, json};
 use sha1::Sha1;
 use sha2::Sha256;
@@ -294,7 +294,7 @@ impl HttpChannel {
         if !answer.status().is_success() {
             return Err(answer.status().to_string());
         }
-        at_most(answer, FILE_MAX_BYTES).await.map(Bytes::from)
+        read_limited(answer, FILE_MAX_BYTES).await.map(Bytes::from)
     }
 }
 

@@ -27,7 +27,7 @@ use engine::AppState;
 use engine::http::caller::RequestKey;
 use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::{self, ContinueTarget, Start, resources_of};
+use engine::service::commands::{self, ContinueTarget, Start, list_resources};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::RoutingOverrides;
@@ -228,7 +228,7 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
     let IdentityKind::Customer(known) = &customer.who else {
         return Ok(false);
     };
-    let all = resources_of(&*state.backend, tenant, Campaign::KIND).await?;
+    let all = list_resources(&*state.backend, tenant, Campaign::KIND).await?;
     let all = all.iter().filter_map(|resource| resource.body.as_deref());
     let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
     let (fields, others): (Vec<_>, Vec<_>) = all

@@ -18,7 +18,7 @@ use routing::event::ConversationView;
 use routing::ids::{Seq, TenantId};
 use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
-use runtime::http_client::{at_most, client, short};
+use runtime::http_client::{client, read_limited, short};
 use runtime::metrics;
 use serde::Deserialize;
 use webhooks::pages::FeedCache;
@@ -410,7 +410,7 @@ impl ChannelSender {
         if !response.status().is_success() {
             return Err(response.status().to_string());
         }
-        at_most(response, FILE_MAX_BYTES as usize).await
+        read_limited(response, FILE_MAX_BYTES as usize).await
     }
 
     /// Returns a signed URL from which a provider or a customer can download a file.

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use engine::customers::Profile;
 use engine::http::caller::RequestKey;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
-use engine::service::commands::{Start, resources_of};
+use engine::service::commands::{Start, list_resources};
 use engine::{AppState, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
@@ -132,7 +132,7 @@ async fn choose_account(
     wanted: Option<&str>,
 ) -> Result<(String, ChannelAccount), Problem> {
     let channel = &start.channel.0;
-    let resources = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let resources = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let accounts = resources.into_iter().filter_map(|resource| {
         let account: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
         let name = resource.resource.name;

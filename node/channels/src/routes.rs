@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
 use engine::http::input::PathParams;
 use engine::service::addresses::generated_customer_id;
-use engine::service::reads::secrets_of;
+use engine::service::reads::load_secrets;
 use engine::{AppState, query};
 use percent_encoding::percent_decode_str;
 use policy::resources::ChannelAccount;
@@ -78,7 +78,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     }
     let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
-    let mut secrets = secrets_of(state, tenant, settings.secrets()).await?;
+    let mut secrets = load_secrets(state, tenant, settings.secrets()).await?;
     let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
     // The caller is not authenticated yet, so only the log has the reason.
     ActiveChannel::build(&account).map(Arc::new).map_err(|why| {

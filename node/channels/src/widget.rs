@@ -11,7 +11,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
 use engine::service::TokenClaims;
 use engine::service::availability::{Availability, prospect};
-use engine::service::reads::secrets_of;
+use engine::service::reads::load_secrets;
 use engine::{AppState, Reply};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ChannelAccount, Widget};
@@ -134,7 +134,7 @@ async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Res
     let Some(said) = said.and_then(|said| said.push) else {
         return Ok(None);
     };
-    let secrets = secrets_of(state, tenant, [said.key.as_str()].into_iter()).await?;
+    let secrets = load_secrets(state, tenant, [said.key.as_str()].into_iter()).await?;
     let key = secrets.get(&said.key).map(|secret| web_push::public_key(&secret.value));
     Ok(match key {
         Some(Ok(key)) => Some(WebPushConfig {

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Caller, RequestKey, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::{Start, resources_of};
+use engine::service::commands::{Start, list_resources};
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, Resource};
@@ -125,7 +125,7 @@ pub async fn mail(
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let view = state.authorize(&identity, Action::PostNote, conversation).await?;
-    let accounts = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let mailbox = accounts.iter().find_map(|account| {
         let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
         let mail = said.email.filter(|_| !said.paused)?;

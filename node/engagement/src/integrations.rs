@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::reads::secrets_of;
+use engine::service::reads::load_secrets;
 use engine::{AppState, query};
 use policy::mapping::Mapping;
 use policy::resources::{Resource, over};
@@ -90,7 +90,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
             format!("there is no resource `{name}` of the kind `{kind}`"),
         )
     })?;
-    let secrets = secrets_of(state, tenant, said.secrets.values().map(String::as_str)).await?;
+    let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;
     let secrets = said
         .secrets
         .iter()

@@ -8,7 +8,7 @@ use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::{Empty, ReceiptBody};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Action;
@@ -62,7 +62,7 @@ pub struct ChannelAccountList {
 /// The accounts by which staff can write to people who are not connected, and whether answers go out.
 #[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)))]
 pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelAccountList> {
-    let all = resources_of(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
+    let all = list_resources(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
     let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
     let channels = all.into_iter().filter_map(|resource| {
         let goes = go.iter().find(|one| one.name == resource.resource.name)?;

@@ -9,7 +9,7 @@ use axum::extract::State;
 use engine::http::caller::{Caller, RequestKey, check_rate_limit};
 use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply, feedback};
 use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
@@ -75,7 +75,7 @@ pub async fn after(
 ) -> Reply<PostChatSurvey> {
     let tenant = identity.tenant;
     let view = state.authorize(&identity, Action::Rate, conversation).await?;
-    let all = resources_of(&*state.backend, tenant, Survey::KIND).await?;
+    let all = list_resources(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
         let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
         let fits = view.answered_at_ms.is_some() && said.delayed.is_none() && said.is_for(view.queue);

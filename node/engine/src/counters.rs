@@ -63,14 +63,14 @@ async fn try_change<T: Serialize + DeserializeOwned + Default>(
     resource: &ResourceId,
     change: &impl Fn(&mut T) -> bool,
 ) -> Result<bool, EngineError> {
-    let (mut tally, kept) = read::<T>(core, tenant, resource).await?;
-    if !change(&mut tally) {
+    let (mut counter, kept) = read::<T>(core, tenant, resource).await?;
+    if !change(&mut counter) {
         return Ok(false);
     }
     let command = Command::Checkpoint {
         resource: resource.clone(),
         expected: kept.revision,
-        content: json!(tally).to_string().into(),
+        content: json!(counter).to_string().into(),
     };
     core.command(tenant, None, command).await.map(|_| true)
 }

@@ -212,7 +212,7 @@ impl Engine {
     }
 
     /// Whether the log would take the command now; nothing is proposed.
-    pub async fn fits(
+    pub async fn check_command_size(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,

@@ -48,11 +48,11 @@ struct Replica {
 
 /// Tells of replicas that were opened; as many as shards, each once.
 #[derive(Clone)]
-pub struct Opened(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
+pub struct OpenedReplicas(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
 
 impl Replicas {
     /// None yet.
-    pub fn new(directory: SharedMetadata) -> (Self, Opened) {
+    pub fn new(directory: SharedMetadata) -> (Self, OpenedReplicas) {
         let (opened, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
             directory,
@@ -63,7 +63,10 @@ impl Replicas {
             parts: RwLock::default(),
             opened,
         };
-        (Self { inner: Arc::new(inner) }, Opened(Arc::new(Mutex::new(receiver))))
+        (
+            Self { inner: Arc::new(inner) },
+            OpenedReplicas(Arc::new(Mutex::new(receiver))),
+        )
     }
 
     /// Makes the state machines that the cluster replicates.
@@ -97,7 +100,7 @@ impl Replicas {
     }
 
     /// Starts a supervisor for each replica, as they open.
-    pub async fn supervise(self, shards: Shards, subscriptions: Subscriptions, sinks: Sinks, opened: Opened) {
+    pub async fn supervise(self, shards: Shards, subscriptions: Subscriptions, sinks: Sinks, opened: OpenedReplicas) {
         let mut opened = opened.0.lock().await;
         while let Some(shard) = opened.recv().await {
             let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {

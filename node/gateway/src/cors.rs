@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, Method, header};
 use engine::http::caller::{IDEMPOTENCY_KEY, bearer};
-use engine::service::auth::origin_in;
+use engine::service::auth::unverified_origin;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 /// For so long a browser need not ask again before it sends a request.
@@ -16,14 +16,14 @@ const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(3600);
 
 /// Whose pages may speak with this node.
 #[derive(Clone)]
-pub struct Origins {
+pub struct AllowedOrigins {
     /// As the configuration has them; `*` for any.
     allowed: Arc<[String]>,
     /// Where the nodes of the cluster are reached.
     nodes: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 
-impl Origins {
+impl AllowedOrigins {
     /// Those of `allowed`, and the pages of all `nodes`: one whose node has died must reach another.
     pub fn new(allowed: &[String], nodes: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl Origins {
         let origins = self.clone();
         CorsLayer::new()
             .allow_origin(AllowOrigin::predicate(move |origin, request| {
-                let named = || bearer(&request.headers).and_then(origin_in);
+                let named = || bearer(&request.headers).and_then(unverified_origin);
                 request.method == Method::OPTIONS
                     || request.uri.path().starts_with("/v1/widgets/")
                     || origins.allow(&request.headers)
@@ -82,7 +82,7 @@ mod tests {
         // What a token of `https://named.example` says; nobody checks it here.
         let claims = "eyJvcmlnaW4iOiJodHRwczovL25hbWVkLmV4YW1wbGUifQ";
         let allowed = ["https://shop.example".to_owned()];
-        let origins = Origins::new(&allowed, || vec!["http://node-2.example:80".to_owned()]);
+        let origins = AllowedOrigins::new(&allowed, || vec!["http://node-2.example:80".to_owned()]);
         let routes = Router::new().route("/", post(|| async { StatusCode::UNAUTHORIZED }));
         let request = Request::builder()
             .method(method)

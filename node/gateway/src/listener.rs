@@ -51,13 +51,13 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::connection_state::{ConnectionState, Deadlines};
+use self::connection_state::{ConnectionDeadlines, ConnectionState};
 use self::slots::{ConnectionSlot, ConnectionSlots};
 use self::stream::{Connection, Stream};
 
 pub use crate::listener::connection_state::ClientInfo;
-pub use crate::listener::https::Https;
-pub use crate::listener::proxies::Proxies;
+pub use crate::listener::https::TlsCertificateStore;
+pub use crate::listener::proxies::TrustedProxies;
 pub use crate::listener::threads::ClientThreads;
 
 /// Pause after the system had no descriptor for a new connection.
@@ -77,7 +77,7 @@ pub struct ListenerLimits {
     /// Connections from one address; `None`: as many as there are in all.
     pub per_address: Option<u64>,
     /// Their connections are those of the clients whom they name.
-    pub proxies: Proxies,
+    pub proxies: TrustedProxies,
     /// A connection whose descriptor has this number or a higher one is not taken.
     pub descriptors_end: u64,
     /// Until a request's head is there.
@@ -97,7 +97,7 @@ impl Default for ListenerLimits {
             name: "page",
             connections: 1_000,
             per_address: None,
-            proxies: Proxies::default(),
+            proxies: TrustedProxies::default(),
             descriptors_end: u64::MAX,
             head: Duration::from_secs(10),
             idle: Duration::from_secs(60),
@@ -109,7 +109,7 @@ impl Default for ListenerLimits {
 
 impl ListenerLimits {
     /// Of the public listener: what is configured, as far as the system allows it.
-    pub fn public(limits: &LimitSettings, proxies: Proxies, descriptors: Descriptors) -> Self {
+    pub fn public(limits: &LimitSettings, proxies: TrustedProxies, descriptors: Descriptors) -> Self {
         let possible = descriptors.for_clients();
         if possible < limits.connections {
             tracing::warn!(
@@ -140,7 +140,7 @@ impl ListenerLimits {
             connections: limits.admin_connections.min(descriptors.for_admins()),
             per_address: None,
             descriptors_end: descriptors.admin_fd_ceiling(),
-            ..Self::public(limits, Proxies::default(), Descriptors::UNLIMITED)
+            ..Self::public(limits, TrustedProxies::default(), Descriptors::UNLIMITED)
         }
     }
 }
@@ -149,10 +149,10 @@ impl ListenerLimits {
 struct ListenerState {
     name: &'static str,
     slots: Arc<ConnectionSlots>,
-    proxies: Proxies,
-    https: Option<Https>,
+    proxies: TrustedProxies,
+    https: Option<TlsCertificateStore>,
     descriptors_end: u64,
-    deadlines: Deadlines,
+    deadlines: ConnectionDeadlines,
     turned_away: AtomicUsize,
     http: http1::Builder,
     router: TowerToHyperService<Router>,
@@ -163,12 +163,12 @@ struct ListenerState {
 /// Where connections come in, and whether they speak TLS.
 pub struct Listener {
     tcp: TcpListener,
-    https: Option<Https>,
+    https: Option<TlsCertificateStore>,
 }
 
 impl Listener {
     /// With TLS if there is a certificate.
-    pub fn new(tcp: TcpListener, https: Option<Https>) -> Self {
+    pub fn new(tcp: TcpListener, https: Option<TlsCertificateStore>) -> Self {
         Self { tcp, https }
     }
 }
@@ -191,7 +191,7 @@ pub async fn serve(listener: impl Into<Listener>, router: Router, limits: Listen
         proxies: limits.proxies,
         https,
         descriptors_end: limits.descriptors_end,
-        deadlines: Deadlines {
+        deadlines: ConnectionDeadlines {
             head: limits.head,
             idle: limits.idle,
             write: limits.write,
@@ -262,7 +262,7 @@ impl ListenerState {
         if self.turned_away.fetch_add(1, Ordering::Relaxed) < REJECTED_CONNECTIONS_MAX {
             let listener_state = Arc::clone(self);
             self.tasks.spawn(async move {
-                let _ = timeout(REJECTION_TIMEOUT, reject(tcp, crowded())).await;
+                let _ = timeout(REJECTION_TIMEOUT, reject(tcp, overloaded_response())).await;
                 listener_state.turned_away.fetch_sub(1, Ordering::Relaxed);
             });
         } else {
@@ -337,7 +337,7 @@ impl ListenerState {
                 }
                 Err(limit) => {
                     metrics::rate_limited(limit);
-                    Either::Right(std::future::ready(Ok(crowded().into_response())))
+                    Either::Right(std::future::ready(Ok(overloaded_response().into_response())))
                 }
             };
             let guest = Arc::clone(&guest);
@@ -397,7 +397,7 @@ impl ListenerState {
     }
 }
 
-fn crowded() -> Problem {
+fn overloaded_response() -> Problem {
     Problem::new(
         StatusCode::TOO_MANY_REQUESTS,
         "too_many_connections",

@@ -37,9 +37,9 @@ use runtime::problem::Problem;
 use runtime::rate_limit::RateLimiter;
 use runtime::shutdown::ShutdownSignal;
 
-use self::admission::Admission;
+use self::admission::ConnectionAdmission;
 use self::backend::GatewayBackend;
-use crate::cors::Origins;
+use crate::cors::AllowedOrigins;
 use crate::listener::ClientInfo;
 
 /// What of the configuration the gateway needs.
@@ -94,19 +94,19 @@ impl Default for GatewaySettings {
 pub(crate) struct Gateway {
     backend: Arc<dyn GatewayBackend>,
     settings: GatewaySettings,
-    admission: Admission,
-    origins: Origins,
+    admission: ConnectionAdmission,
+    origins: AllowedOrigins,
 }
 
 /// `GET /v1/ws`.
 pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Router {
     let nodes = Arc::clone(&backend);
-    let origins = Origins::new(&settings.allowed_origins, move || nodes.all_nodes());
+    let origins = AllowedOrigins::new(&settings.allowed_origins, move || nodes.all_nodes());
     let gateway = Arc::new(Gateway {
         origins,
         backend,
         settings,
-        admission: Admission::default(),
+        admission: ConnectionAdmission::default(),
     });
     Router::new().route("/v1/ws", get(upgrade)).with_state(gateway)
 }

@@ -155,7 +155,7 @@ impl Request {
             .get(header::RETRY_AFTER)
             .and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
         // One that breaks off has been given all the same.
-        let text = at_most(answer, RESPONSE_MAX_BYTES).await.unwrap_or_default();
+        let text = read_limited(answer, RESPONSE_MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         Ok(HttpResponse {
             status,
@@ -201,7 +201,7 @@ fn for_address(value: &Value) -> Value {
 
 /// # Errors
 /// It has more bytes, or breaks off: in words.
-pub async fn at_most(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
+pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
     while let Some(more) = answer.chunk().await.map_err(|error| short(&error))? {
         content.extend_from_slice(&more);

@@ -134,7 +134,7 @@ fn describe() {
         };
         match metric.kind {
             Kind::Counter => metrics::describe_counter!(metric.name, unit, metric.help),
-            Kind::Gauge | Kind::ExpiringGauges => metrics::describe_gauge!(metric.name, unit, metric.help),
+            Kind::Gauge | Kind::ExpiringGauge => metrics::describe_gauge!(metric.name, unit, metric.help),
             Kind::Histogram(_) => metrics::describe_histogram!(metric.name, unit, metric.help),
         }
     }

@@ -30,14 +30,14 @@ use engine::Feature;
 use engine::actors::sink::Sinks;
 use engine::engine::NodeService;
 use engine::metadata::SharedMetadata;
-use engine::replicas::{Opened, Replicas};
+use engine::replicas::{OpenedReplicas, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
 use engine::service::backend::NodeAuthenticator;
 use engine::subscriptions::Subscriptions;
 use engine::{AppState, Engine};
 use futures::future::select_all;
-use gateway::cors::Origins;
-use gateway::listener::{ClientThreads, Https, Listener, ListenerLimits, Proxies};
+use gateway::cors::AllowedOrigins;
+use gateway::listener::{ClientThreads, Listener, ListenerLimits, TlsCertificateStore, TrustedProxies};
 use gateway::websocket::GatewaySettings;
 use gateway::websocket::node::NodeBackend;
 use parking_lot::Mutex;
@@ -68,7 +68,7 @@ pub struct StorageFailed(String);
 
 /// When a node stops by itself.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Until {
+pub struct StopCondition {
     /// As well as on SIGINT and SIGTERM: when standard input closes (the process that started it has ended).
     pub stdin_closes: bool,
 }
@@ -89,16 +89,21 @@ pub struct Until {
 ///
 /// # Errors
 /// The data directory has another format, a listener's address is taken, storage cannot be opened, or it has failed since.
-pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> {
+pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Result<()> {
     // First, because a directory of another build must stay untouched, including its permissions.
     check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
     metrics::install().context("metrics cannot be recorded")?;
     restrict_permissions(&config, &file);
     let descriptors = Descriptors::raise();
-    let proxies = Proxies::new(&config.node.trusted_proxies);
+    let proxies = TrustedProxies::new(&config.node.trusted_proxies);
     let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);
     let for_admins = ListenerLimits::admin(&config.limits, descriptors);
-    let https = config.node.api_https.as_ref().map(Https::load).transpose();
+    let https = config
+        .node
+        .api_https
+        .as_ref()
+        .map(TlsCertificateStore::load)
+        .transpose();
     let https = https.context("node.api_tls_cert_file")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
     let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
@@ -230,7 +235,7 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
 }
 
 /// Opens storage and links, and puts the engine over them.
-async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, Opened)> {
+async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedReplicas)> {
     let directory = SharedMetadata::default();
     let (replicas, opened) = Replicas::new(directory.clone());
     let subscriptions = Subscriptions::new(rand::random(), directory);
@@ -298,7 +303,7 @@ fn routers(
     };
     let engine = engine.clone();
     let node_urls = move || -> Vec<String> { engine.metadata().nodes.values().cloned().collect() };
-    let cors = Origins::new(&config.auth.allowed_origins, node_urls.clone());
+    let cors = AllowedOrigins::new(&config.auth.allowed_origins, node_urls.clone());
     let Routers { public, admin } = Routers::new(features, &state);
     let public = public
         .layer(cors.layer())
@@ -334,7 +339,7 @@ async fn bind(address: SocketAddr) -> Result<TcpListener> {
 }
 
 /// SIGINT, SIGTERM, or what `until` adds.
-async fn wait_for_shutdown(until: Until) {
+async fn wait_for_shutdown(until: StopCondition) {
     use tokio::signal::unix::{SignalKind, signal};
     let named = |kind: SignalKind| async move {
         match signal(kind) {

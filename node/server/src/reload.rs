@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cluster::shards::Shards;
 use engine::service::auth::AdminKeys;
-use gateway::listener::Https;
+use gateway::listener::TlsCertificateStore;
 use parking_lot::Mutex;
 use protocol::status::ChangeBody;
 use runtime::config::NodeConfig;
@@ -27,7 +27,7 @@ pub struct Reloader {
     /// Certificates between nodes.
     pub shards: Shards,
     /// The certificate for clients.
-    pub https: Option<Https>,
+    pub https: Option<TlsCertificateStore>,
     /// Keys of the admin API.
     pub admin_keys: AdminKeys,
 }
@@ -52,7 +52,10 @@ impl Reloader {
         let changes = changes(running, &read, &live);
         // All is read before anything is taken. The certificates between nodes come last of what may fail: they read their own files.
         let https = read.node.api_https.as_ref().filter(|_| self.https.is_some());
-        let https = https.map(Https::load).transpose().map_err(|error| error.to_string())?;
+        let https = https
+            .map(TlsCertificateStore::load)
+            .transpose()
+            .map_err(|error| error.to_string())?;
         if only_look {
             return Ok(changes);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::metadata::MetadataCommand;
 use engine::{Engine, agent_cache, placement};
-use gateway::listener::Https;
+use gateway::listener::TlsCertificateStore;
 use runtime::certificate::{BETWEEN_NODES, CertificateMonitor, FOR_CLIENTS};
 use runtime::config::NodeConfig;
 
@@ -19,7 +19,7 @@ const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 const FEED_PURGE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Starts the workers. They run until the node stops.
-pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, reloader: Arc<Reloader>) {
+pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCertificateStore>, reloader: Arc<Reloader>) {
     let workers = engine.workers();
     let address = (config.node.api_advertise.clone(), config.node.zone.clone());
     workers.spawn_with("announce", (engine.clone(), address), |(engine, (url, zone))| {
@@ -29,7 +29,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<Https>, 
     workers.spawn_with("placement", engine.clone(), move |engine| {
         placement::run(engine, replace_after)
     });
-    workers.spawn_with("rosters", engine.clone(), agent_cache::run);
+    workers.spawn_with("agent_cache", engine.clone(), agent_cache::run);
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
         track_time(engine, https)
@@ -76,7 +76,7 @@ async fn purge_old_feeds(engine: Engine) {
 }
 
 /// Keeps the wall clock in step with the cluster, and warns of certificates that expire soon.
-async fn track_time(engine: Engine, https: Option<Https>) {
+async fn track_time(engine: Engine, https: Option<TlsCertificateStore>) {
     let (mut between_nodes, mut for_clients) = (
         CertificateMonitor::new(BETWEEN_NODES),
         CertificateMonitor::new(FOR_CLIENTS),

@@ -53,8 +53,8 @@ use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-pub const OURS: TenantId = TenantId(1);
-pub const THEIRS: TenantId = TenantId(2);
+pub const OWN_TENANT: TenantId = TenantId(1);
+pub const OTHER_TENANT: TenantId = TenantId(2);
 /// Of both tenants: ids say nothing of whose they are.
 pub const QUEUE: QueueId = QueueId(7);
 pub const AIKO: AgentId = AgentId(11);
@@ -90,15 +90,15 @@ pub fn token(tenant: TenantId, role: Role, subject: &str) -> String {
 }
 
 pub fn customer(name: &str) -> String {
-    token(OURS, Role::Customer, name)
+    token(OWN_TENANT, Role::Customer, name)
 }
 
 pub fn agent(name: &str) -> String {
-    token(OURS, Role::Agent, name)
+    token(OWN_TENANT, Role::Agent, name)
 }
 
 pub fn supervisor() -> String {
-    token(OURS, Role::Supervisor, "sue")
+    token(OWN_TENANT, Role::Supervisor, "sue")
 }
 
 /// A state and its rows.
@@ -326,7 +326,12 @@ impl CommandExecutor for InMemoryBackend {
 
 #[async_trait]
 impl Backend for InMemoryBackend {
-    async fn fits(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<(), EngineError> {
+    async fn check_command_size(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> Result<(), EngineError> {
         encoded(tenant, key, command, VERSION).map(drop)
     }
 
@@ -549,7 +554,7 @@ impl TestNode {
             ready,
             drained,
         };
-        for tenant in [OURS, THEIRS] {
+        for tenant in [OWN_TENANT, OTHER_TENANT] {
             rig.settle(tenant).await;
         }
         rig
@@ -616,7 +621,7 @@ impl TestNode {
             agent,
             explanation: Explanation::default(),
         };
-        self.run(OURS, offer).epoch.unwrap()
+        self.run(OWN_TENANT, offer).epoch.unwrap()
     }
 
     /// Ann's conversation, waiting; its id.

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams};
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply};
 use hmac::{Hmac, Mac};
 use policy::resources::{Resource, Secret, VoiceLine, WebRtc};
@@ -16,7 +16,7 @@ use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId};
 use runtime::clock::now_ms;
-use runtime::http_client::{at_most, client, short};
+use runtime::http_client::{client, read_limited, short};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -101,7 +101,7 @@ pub async fn setup(
     if !softphone && !may_call {
         return Ok(axum::Json(setup));
     }
-    let all = resources_of(&*state.backend, identity.tenant, WebRtc::KIND).await?;
+    let all = list_resources(&*state.backend, identity.tenant, WebRtc::KIND).await?;
     let all: Vec<WebRtc> = all
         .iter()
         .filter_map(|one| serde_json::from_str(one.body.as_deref()?).ok())
@@ -167,7 +167,7 @@ pub async fn softphone(
     if !answer.status().is_success() {
         return Err(away(answer.status().to_string()));
     }
-    let answer = at_most(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
+    let answer = read_limited(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
     let answer =
         serde_json::from_slice(&answer).map_err(|_| away("its answer is no session description".to_owned()))?;
     Ok(axum::Json(answer))

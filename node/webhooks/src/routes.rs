@@ -6,7 +6,7 @@ use engine::http::caller::{Administrator, RequestKey};
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, FeedPage};
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
 use policy::lint::{FindingBody, FindingSubject};
@@ -260,7 +260,7 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
         )
         .await?;
     let mut webhooks = Vec::new();
-    for resource in resources_of(&*state.backend, tenant, kind).await? {
+    for resource in list_resources(&*state.backend, tenant, kind).await? {
         let name = resource.resource.name.clone();
         let DestinationState {
             is_paused, progress, ..

@@ -308,7 +308,7 @@ pub async fn put(
         }
         if made.is_ok() {
             let key = Some(identity.key(key.instance, key.number));
-            state.backend.fits(tenant, key, command).await?;
+            state.backend.check_command_size(tenant, key, command).await?;
         }
         return Ok(axum::Json(SavePolicyResponse {
             version: Some(current),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine::AppState;
-use engine::service::reads::secrets_of;
+use engine::service::reads::load_secrets;
 use policy::language::{is_greeting, pick};
 use policy::resources::{Flow, FlowAnswerType, FlowHttpRequest, FlowStep};
 use routing::features::FlowState;
@@ -318,7 +318,7 @@ impl FlowRun<'_> {
 
     async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), FlowStop> {
         let named = &self.flow.secrets;
-        let found = secrets_of(self.state, self.talk.tenant, named.values().map(String::as_str))
+        let found = load_secrets(self.state, self.talk.tenant, named.values().map(String::as_str))
             .await
             .map_err(FlowStop::Cluster)?;
         let secrets: Value = named

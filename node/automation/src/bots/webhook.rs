@@ -9,7 +9,7 @@ use policy::resources::{Bot, Flow, Secret};
 use reqwest::header::CONTENT_TYPE;
 use routing::event::{ConversationView, Entry};
 use routing::turn::BotOutcome;
-use runtime::http_client::{at_most, client, short};
+use runtime::http_client::{client, read_limited, short};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -155,7 +155,7 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
     if !status.is_success() {
         return Err(BotCallError::Permanent(format!("the bot answered {status}")));
     }
-    let bytes = at_most(response, RESPONSE_MAX_BYTES)
+    let bytes = read_limited(response, RESPONSE_MAX_BYTES)
         .await
         .map_err(BotCallError::Transient)?;
     let reply = serde_json::from_slice(&bytes)

@@ -6,13 +6,17 @@ use axum::routing::post;
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{OURS, TestNode, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 async fn put(rig: &TestNode, kind: &str, name: &str, resource: Value) {
     let changes = json!({ "changes": [{ "kind": kind, "name": name, "resource": resource }] });
-    rig.admin("POST", &format!("/v1/admin/tenants/{OURS}/resources"), Some(changes))
-        .await
-        .ok();
+    rig.admin(
+        "POST",
+        &format!("/v1/admin/tenants/{OWN_TENANT}/resources"),
+        Some(changes),
+    )
+    .await
+    .ok();
 }
 
 /// Budgets begin anew at midnight.
@@ -216,7 +220,11 @@ async fn tried(rig: &TestNode, steps: &Value, said: &[&str]) -> Value {
     for text in said {
         let trial = json!({ "flow": { "steps": steps }, "text": text, "flow_state": last["flow_state"], "attributes": last["attributes"] });
         last = rig
-            .admin("POST", &format!("/v1/admin/tenants/{OURS}/flows/try"), Some(trial))
+            .admin(
+                "POST",
+                &format!("/v1/admin/tenants/{OWN_TENANT}/flows/try"),
+                Some(trial),
+            )
             .await
             .ok();
     }

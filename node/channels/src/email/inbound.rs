@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use engine::AppState;
-use engine::service::commands::resources_of;
+use engine::service::commands::list_resources;
 use policy::resources::{ChannelAccount, EmailService, Resource};
 use routing::channels::{DeliveryStatus, SentMessage};
 use routing::ids::TenantId;
@@ -55,7 +55,7 @@ impl MailboxCache {
         let mut tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
         tenants.sort_unstable();
         for tenant in tenants {
-            for resource in resources_of(&*state.backend, tenant, ChannelAccount::KIND).await? {
+            for resource in list_resources(&*state.backend, tenant, ChannelAccount::KIND).await? {
                 let said = resource
                     .body
                     .as_deref()

@@ -1,12 +1,12 @@
 //! Messages from asynchronous channels are always accepted, and a channel that no agent takes is reported.
 
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, TestNode, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
 
 use crate::email::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")
 }
 
 async fn put(rig: &TestNode, rest: &str, body: Value) {
@@ -54,13 +54,13 @@ async fn a_new_mailbox_is_known_at_once() {
 /// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.
 async fn both_are_queued(rig: &TestNode, sender: &str) {
     let before = waiting(rig).await;
-    let url = format!("/v1/channels/{OURS}/texts?key=ours&id={sender}&from={sender}&text=hello");
+    let url = format!("/v1/channels/{OWN_TENANT}/texts?key=ours&id={sender}&from={sender}&text=hello");
     let got = TestNode::send(&rig.public, TestNode::request("GET", &url, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 
     // LMTP and IMAP both deliver through `take`.
     let to = TenantMailbox {
-        tenant: OURS,
+        tenant: OWN_TENANT,
         account: "mailbox".to_owned(),
         channel: "email".to_owned(),
         said: serde_json::from_value(mailbox()).unwrap(),

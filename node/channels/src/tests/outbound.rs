@@ -3,15 +3,15 @@
 use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, provider_id};
 use routing::command::Command;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, TestNode, TestResponse, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
 async fn put(rig: &TestNode, resource: &str, body: Value) {
-    let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{resource}");
     rig.admin("PUT", &path, Some(body)).await.ok();
 }
 
 async fn delete(rig: &TestNode, resource: &str) {
-    let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{resource}");
     rig.admin("DELETE", &path, None).await.ok();
 }
 
@@ -33,7 +33,7 @@ async fn add_gateway(rig: &TestNode, channel: &str) {
 }
 
 async fn gateway_calls(rig: &TestNode, query: &str) {
-    let path = format!("/v1/channels/{OURS}/gateway?key=ours&{query}");
+    let path = format!("/v1/channels/{OWN_TENANT}/gateway?key=ours&{query}");
     let got = TestNode::send(&rig.public, TestNode::request("GET", &path, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 }
@@ -52,7 +52,11 @@ fn id_of(started: TestResponse) -> String {
 /// Returns `account address` if the entry is waiting to be sent.
 fn unsent(rig: &TestNode, conversation: &str, seq: u64) -> Option<String> {
     let state = rig.node.state.read();
-    match state.tenant(OURS).unwrap().route(conversation.parse().unwrap(), seq) {
+    match state
+        .tenant(OWN_TENANT)
+        .unwrap()
+        .route(conversation.parse().unwrap(), seq)
+    {
         DeliveryState::Unsent(ChannelAddress { account, address }) => Some(format!("{account} {address}")),
         DeliveryState::Settled | DeliveryState::Untracked => None,
     }
@@ -216,7 +220,7 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
 async fn a_reply_keeps_its_route_when_the_customer_changes_accounts() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;
-    let path = format!("/v1/admin/tenants/{OURS}/resources/channel/gateway");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/channel/gateway");
     let copy = rig.admin("GET", &path, None).await.ok()["resource"].clone();
     put(&rig, "channel/second", copy).await;
     let to = json!({"to": {"account": "second", "address": "090-1234-5678"}});
@@ -236,7 +240,7 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
         seq: 1,
     };
     let fate = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
-    rig.run(OURS, Command::UpdateDelivery { sent, fate });
+    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, fate });
     assert_eq!(unsent(&rig, &id, 1), None);
     let merge = json!({"merged_id": "guest"});
     rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();

@@ -2,14 +2,14 @@
 
 use axum::body::Body;
 use axum::http::Request;
-use engine::service::auth::origin_in;
+use engine::service::auth::unverified_origin;
 use serde_json::{Value, json};
-use testing::{OURS, TestNode, TestResponse};
+use testing::{OWN_TENANT, TestNode, TestResponse};
 
 const SHOP: &str = "https://shop.example";
 
 async fn ask(rig: &TestNode, method: &str, name: &str, origin: &str, body: Value) -> TestResponse {
-    let path = format!("/v1/widgets/{OURS}/{name}");
+    let path = format!("/v1/widgets/{OWN_TENANT}/{name}");
     let request = Request::builder().method(method).uri(path).header("origin", origin);
     let request = request.header("content-type", "application/json");
     let body = if method == "GET" {
@@ -24,7 +24,7 @@ async fn ask(rig: &TestNode, method: &str, name: &str, origin: &str, body: Value
 async fn pages_of_the_tenant_have_it_and_their_visitors_are_known_again() {
     let rig = crate::tests::rig().await;
     let widget = json!({ "kind": "widget", "name": "shop", "resource": { "origins": [SHOP], "color": "#1f6f5c" } });
-    let path = format!("/v1/admin/tenants/{OURS}/resources");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     let changes = json!({ "changes": [widget] });
     rig.admin("POST", &path, Some(changes)).await.ok();
 
@@ -44,7 +44,11 @@ async fn pages_of_the_tenant_have_it_and_their_visitors_are_known_again() {
     };
     let who = async |token: &str| rig.get("/v1/me", token).await.ok()["customer"].clone();
     let first = visit(json!({})).await;
-    assert_eq!(origin_in(&first).as_deref(), Some(SHOP), "no other page can use it");
+    assert_eq!(
+        unverified_origin(&first).as_deref(),
+        Some(SHOP),
+        "no other page can use it"
+    );
     let again = visit(json!({ "token": first })).await;
     let other = visit(json!({ "token": "made up" })).await;
     assert_eq!(who(&first).await, who(&again).await);

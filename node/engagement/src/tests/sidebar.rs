@@ -7,11 +7,11 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{OURS, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
+use testing::{OWN_TENANT, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
 
 impl TestNode {
     async fn resource(&self, kind: &str, name: &str, said: Value) -> TestResponse {
-        let path = format!("/v1/admin/tenants/{OURS}/resources/{kind}/{name}");
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{kind}/{name}");
         self.admin("PUT", &path, Some(said)).await
     }
 
@@ -27,7 +27,7 @@ impl TestNode {
     }
 
     pub(super) async fn writes(&self, id: u32, from: &str, text: &str) {
-        let path = format!("/v1/channels/{OURS}/pigeon?key=ours&id={id}&from={from}&text={text}");
+        let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=ours&id={id}&from={from}&text={text}");
         let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
         assert_eq!(got.status, 200, "{got:?}");
     }
@@ -163,7 +163,7 @@ async fn nobody_is_written_to_who_does_not_want_it() {
         "queue": QUEUE, "per_minute_max": 60000,
     });
     rig.resource("campaign", "october", campaign).await.ok();
-    let path = format!("/v1/admin/tenants/{OURS}/campaigns/october/messages");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/campaigns/october/messages");
     let send = async |values: Value| {
         let body = json!({"address": "090-1111-2222", "values": values});
         rig.admin("POST", &path, Some(body)).await

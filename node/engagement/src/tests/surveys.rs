@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -14,7 +14,7 @@ async fn served(ago_ms: u64) -> (TestNode, String, String) {
     rig.node.began_ms.store(now_ms() - ago_ms, Ordering::Relaxed);
     let questions =
         json!([{"name": "recommend", "type": "nps"}, {"name": "why"}, {"name": "solved", "choices": ["yes"]}]);
-    let path = format!("/v1/admin/tenants/{OURS}/resources/survey/after");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/survey/after");
     rig.admin("PUT", &path, Some(json!({"questions": questions})))
         .await
         .ok();
@@ -59,7 +59,7 @@ async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
     let words = json!([told["comments"][0]["comments"], told["comments"][1]["comments"]]);
     assert_eq!(words, json!([{"why": "quick"}, {"comment": "kind"}]));
 
-    rig.admin("DELETE", &format!("/v1/admin/tenants/{OURS}/customers/ann"), None)
+    rig.admin("DELETE", &format!("/v1/admin/tenants/{OWN_TENANT}/customers/ann"), None)
         .await
         .ok();
     assert_eq!(report(&rig, "agent").await["comments"], json!([]));

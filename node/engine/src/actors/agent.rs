@@ -12,7 +12,7 @@ use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use routing::view::Presence;
 
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::{LeaderContext, SupervisorMessage};
 use crate::rpc::{WirePushKind, WirePushRef};
 
@@ -74,7 +74,7 @@ impl Agent {
             .map_or(Presence::Offline, |a| a.presence.clone())
     }
 
-    fn start_grace(&self, grace: Duration, myself: &ActorRef<Posted<AgentMessage>>, state: &mut AgentState) {
+    fn start_grace(&self, grace: Duration, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
         state.graces += 1;
         let (number, mailbox) = (state.graces, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
@@ -84,7 +84,7 @@ impl Agent {
         });
     }
 
-    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Posted<AgentMessage>>, state: &mut AgentState) {
+    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
         let before = state.nodes.len();
         if count == 0 {
             state.nodes.remove(&node);
@@ -123,7 +123,7 @@ impl Agent {
 }
 
 impl Actor for Agent {
-    type Msg = Posted<AgentMessage>;
+    type Msg = Envelope<AgentMessage>;
     type State = AgentState;
     type Arguments = ();
 

@@ -22,7 +22,7 @@ pub struct EventBatch {
 
 /// What the supervisor takes from the feed.
 #[derive(Debug)]
-pub enum FeedItem {
+pub enum EventFeedUpdate {
     /// Batches, in order.
     Batches(Vec<Arc<EventBatch>>),
     /// More came than the feed holds, or the state was replaced by a snapshot: start again from the state.
@@ -138,16 +138,16 @@ impl EventFeed {
     }
 
     /// Waits for something and takes all of it.
-    pub async fn take(&self) -> FeedItem {
+    pub async fn take(&self) -> EventFeedUpdate {
         loop {
             let come = self.inner.come.notified();
             {
                 let mut pending = self.inner.pending.lock();
                 if std::mem::take(&mut pending.start_again) {
-                    return FeedItem::StartAgain;
+                    return EventFeedUpdate::StartAgain;
                 }
                 if !pending.batches.is_empty() {
-                    return FeedItem::Batches(pending.batches.drain(..).collect());
+                    return EventFeedUpdate::Batches(pending.batches.drain(..).collect());
                 }
             }
             come.await;
@@ -176,12 +176,12 @@ mod tests {
         for index in 2..(EVENTS_PENDING_MAX as u64 + 10) {
             feed.publish(index, events());
         }
-        assert!(matches!(feed.take().await, FeedItem::StartAgain));
+        assert!(matches!(feed.take().await, EventFeedUpdate::StartAgain));
         let next = feed.last_index() + 1;
         feed.publish(next, events());
         match feed.take().await {
-            FeedItem::Batches(batches) => assert_eq!(batches[0].index, next),
-            FeedItem::StartAgain => panic!("the feed goes on after it was emptied"),
+            EventFeedUpdate::Batches(batches) => assert_eq!(batches[0].index, next),
+            EventFeedUpdate::StartAgain => panic!("the feed goes on after it was emptied"),
         }
     }
 }

@@ -17,7 +17,7 @@ use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::effect::Effect;
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::{LeaderContext, SupervisorMessage};
 use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
@@ -100,7 +100,7 @@ impl Conversation {
         &self,
         node: NodeId,
         listeners: Listeners,
-        myself: &ActorRef<Posted<ConversationMessage>>,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
         state: &mut ConversationState,
     ) {
         let before = state.customers();
@@ -123,7 +123,7 @@ impl Conversation {
         self.report_if_idle(state);
     }
 
-    fn start_grace(myself: &ActorRef<Posted<ConversationMessage>>, state: &mut ConversationState) {
+    fn start_grace(myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.absences += 1;
         let (absence, mailbox) = (state.absences, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
@@ -151,7 +151,7 @@ impl Conversation {
         }
     }
 
-    fn enqueue(effect: Effect, myself: &ActorRef<Posted<ConversationMessage>>, state: &mut ConversationState) {
+    fn enqueue(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.linger = None;
         match state.effects.get_mut(&effect.destination) {
             Some(queue) if queue.len() < QUEUED_EFFECTS_MAX => queue.push_back(effect),
@@ -164,7 +164,7 @@ impl Conversation {
     }
 
     /// The task outlives a failure of the actor: canceling a delivery would leave its outcome unknown.
-    fn start_effect(effect: Effect, myself: &ActorRef<Posted<ConversationMessage>>) {
+    fn start_effect(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>) {
         // A new `Mailbox` has its own count, so the report is never rejected as overflow.
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
         let Effect { destination, work } = effect;
@@ -176,7 +176,7 @@ impl Conversation {
 
     fn effect_done(
         destination: &ResourceId,
-        myself: &ActorRef<Posted<ConversationMessage>>,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
         state: &mut ConversationState,
     ) {
         if let Some(next) = state.effects.get_mut(destination).and_then(VecDeque::pop_front) {
@@ -206,7 +206,7 @@ impl Conversation {
 }
 
 impl Actor for Conversation {
-    type Msg = Posted<ConversationMessage>;
+    type Msg = Envelope<ConversationMessage>;
     type State = ConversationState;
     type Arguments = ();
 

@@ -20,31 +20,31 @@ impl Drop for MailboxSlot {
 
 /// A message and its place.
 #[derive(Debug)]
-pub struct Posted<M> {
+pub struct Envelope<M> {
     message: M,
     posted_at: Instant,
     _place: MailboxSlot,
 }
 
-impl<M> Posted<M> {
+impl<M> Envelope<M> {
     /// Takes the message out: its place is free, and how long it waited is noted. Hold the second until the message is
     /// handled.
-    pub fn open(self, actor_type: &'static str) -> (M, Handling) {
+    pub fn open(self, actor_type: &'static str) -> (M, HandlingTimer) {
         let began_at = Instant::now();
         runtime::metrics::actor_mailbox_wait(actor_type, began_at.duration_since(self.posted_at));
-        (self.message, Handling { actor_type, began_at })
+        (self.message, HandlingTimer { actor_type, began_at })
     }
 }
 
 /// A message that is being handled; notes how long that took when it is dropped.
 #[must_use = "what is not held measures nothing"]
 #[derive(Debug)]
-pub struct Handling {
+pub struct HandlingTimer {
     actor_type: &'static str,
     began_at: Instant,
 }
 
-impl Drop for Handling {
+impl Drop for HandlingTimer {
     fn drop(&mut self) {
         runtime::metrics::actor_message_duration(self.actor_type, self.began_at.elapsed());
     }
@@ -52,7 +52,7 @@ impl Drop for Handling {
 
 /// A way into an actor. A cheap clone.
 pub struct Mailbox<M: Send + 'static> {
-    actor: ActorRef<Posted<M>>,
+    actor: ActorRef<Envelope<M>>,
     actor_type: &'static str,
     depth: Arc<AtomicUsize>,
     limit: usize,
@@ -82,7 +82,7 @@ pub enum PostError {
 
 impl<M: Send + 'static> Mailbox<M> {
     /// The way into `actor`.
-    pub fn new(actor: ActorRef<Posted<M>>, actor_type: &'static str) -> Self {
+    pub fn new(actor: ActorRef<Envelope<M>>, actor_type: &'static str) -> Self {
         Self {
             actor,
             actor_type,
@@ -100,7 +100,7 @@ impl<M: Send + 'static> Mailbox<M> {
             return Err(PostError::Full);
         }
         self.actor
-            .cast(Posted {
+            .cast(Envelope {
                 message,
                 posted_at: Instant::now(),
                 _place: place,
@@ -114,7 +114,7 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 
     /// The actor itself.
-    pub fn actor(&self) -> &ActorRef<Posted<M>> {
+    pub fn actor(&self) -> &ActorRef<Envelope<M>> {
         &self.actor
     }
 }

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::applied_events::EventBatch;
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::LeaderContext;
 use crate::query::WaitStatus;
 
@@ -98,7 +98,7 @@ impl QueueManager {
     }
 
     /// Proposes what should be proposed now, and sleeps until the next deadline.
-    fn pump(&self, myself: &ActorRef<Posted<QueueManagerMessage>>, state: &mut QueueManagerState) {
+    fn pump(&self, myself: &ActorRef<Envelope<QueueManagerMessage>>, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
         let room = DECISIONS_IN_FLIGHT.saturating_sub(state.in_flight);
         if room > 0 {
@@ -116,7 +116,7 @@ impl QueueManager {
         self.sleep_until_next(now_ms, myself, state);
     }
 
-    fn propose(&self, decision: Decision, myself: &ActorRef<Posted<QueueManagerMessage>>) {
+    fn propose(&self, decision: Decision, myself: &ActorRef<Envelope<QueueManagerMessage>>) {
         let (leader, tenant, myself) = (self.leader.clone(), self.tenant, myself.clone());
         let mut settling = Box::pin(async move {
             let kind = match &decision.command {
@@ -209,7 +209,7 @@ impl QueueManager {
     fn sleep_until_next(
         &self,
         now_ms: u64,
-        myself: &ActorRef<Posted<QueueManagerMessage>>,
+        myself: &ActorRef<Envelope<QueueManagerMessage>>,
         state: &mut QueueManagerState,
     ) {
         let next = state.decider.next_wakeup();
@@ -272,7 +272,7 @@ fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitStatus> 
 }
 
 impl Actor for QueueManager {
-    type Msg = Posted<QueueManagerMessage>;
+    type Msg = Envelope<QueueManagerMessage>;
     type State = QueueManagerState;
     type Arguments = ();
 

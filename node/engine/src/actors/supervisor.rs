@@ -26,12 +26,12 @@ use tokio_util::sync::CancellationToken;
 use self::restarts::Restarts;
 use self::shard_actors::{Child, ListeningNode, ShardActors};
 use super::agent::Agent;
-use super::applied_events::{EventBatch, EventFeed, FeedItem};
+use super::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
 use super::effect::Effect;
 use super::fan_out::FanOut;
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
 use super::telemetry::{ActorMetrics, EventMetrics};
@@ -54,7 +54,7 @@ pub enum SupervisorMessage {
     /// Leadership changed.
     Leadership(Leadership),
     /// Events, or a reason to start again.
-    FeedItem(FeedItem),
+    Feed(EventFeedUpdate),
     /// What a node listens to.
     Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
     /// Somebody types.
@@ -242,9 +242,9 @@ impl ShardSupervisor {
         }
     }
 
-    async fn fed(&self, fed: FeedItem, state: &mut SupervisorState) {
+    async fn fed(&self, fed: EventFeedUpdate, state: &mut SupervisorState) {
         match fed {
-            FeedItem::StartAgain => {
+            EventFeedUpdate::StartAgain => {
                 let Some(term) = state.actors.as_ref().map(|actors| actors.leader.term) else {
                     return;
                 };
@@ -252,7 +252,7 @@ impl ShardSupervisor {
                 self.end_term(state);
                 self.begin_term(term, state).await;
             }
-            FeedItem::Batches(batches) => {
+            EventFeedUpdate::Batches(batches) => {
                 if let Some(actors) = &state.actors {
                     actors.consumer.offer(&batches);
                     // All that there is goes out together.
@@ -300,7 +300,7 @@ impl ShardSupervisor {
         }
         if lost {
             // A queue manager that missed an event must not go on: it begins again from the state.
-            Box::pin(self.fed(FeedItem::StartAgain, state)).await;
+            Box::pin(self.fed(EventFeedUpdate::StartAgain, state)).await;
         }
     }
 
@@ -433,8 +433,8 @@ async fn pump_events(feed: EventFeed, to: Mailbox<SupervisorMessage>) {
         // Waits first, so that a restart of this worker drops no events that it has taken.
         wait_for_capacity(&to).await;
         let fed = feed.take().await;
-        if to.post(SupervisorMessage::FeedItem(fed)).is_err() {
-            post_when_ready(&to, SupervisorMessage::FeedItem(FeedItem::StartAgain)).await;
+        if to.post(SupervisorMessage::Feed(fed)).is_err() {
+            post_when_ready(&to, SupervisorMessage::Feed(EventFeedUpdate::StartAgain)).await;
         }
     }
 }
@@ -469,7 +469,7 @@ pub(super) async fn post_when_ready(to: &Mailbox<SupervisorMessage>, message: Su
 }
 
 impl Actor for ShardSupervisor {
-    type Msg = Posted<SupervisorMessage>;
+    type Msg = Envelope<SupervisorMessage>;
     type State = SupervisorState;
     type Arguments = ();
 
@@ -492,7 +492,7 @@ impl Actor for ShardSupervisor {
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             SupervisorMessage::Leadership(now) => self.leadership(now, state).await,
-            SupervisorMessage::FeedItem(fed) => self.fed(fed, state).await,
+            SupervisorMessage::Feed(fed) => self.fed(fed, state).await,
             SupervisorMessage::Listen(node, call, reply) => {
                 let answer = self.listen(node, call, state).await;
                 // A node that stopped waiting asks again.

@@ -26,7 +26,7 @@ use runtime::error::EngineError;
 use super::Engine;
 use crate::feedback::SURVEY_INVITATION;
 use crate::rpc::REDACTION_RULES;
-use crate::service::commands::resources_of;
+use crate::service::commands::list_resources;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
 const CACHE_TTL: Duration = Duration::from_secs(1);
@@ -49,7 +49,7 @@ struct Known {
 }
 
 impl Known {
-    fn holds_in(&self, tenant: &Tenant) -> bool {
+    fn is_valid_for(&self, tenant: &Tenant) -> bool {
         let version = tenant.resources_version();
         if self.held_at.load(Ordering::Relaxed) == version {
             return true;
@@ -68,7 +68,7 @@ fn mark(versions: impl Iterator<Item = u64>) -> RulesVersion {
 
 /// What people have written in it. Where somebody wants to be called back is none of that: a long number there is a telephone's. Nor is what
 /// a signed token says.
-fn written(command: &mut Command) -> Vec<&mut String> {
+fn user_text(command: &mut Command) -> Vec<&mut String> {
     let text = |value| match value {
         &mut Value::Text(ref mut text) => Some(text),
         _ => None,
@@ -85,8 +85,8 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         }
         Command::StartConversation {
             attributes, message, ..
-        } => written_at_start(attributes, message.as_mut()),
-        Command::StartOutbound(start) => written_at_start(&mut start.attributes, start.message.as_mut()),
+        } => initial_user_text(attributes, message.as_mut()),
+        Command::StartOutbound(start) => initial_user_text(&mut start.attributes, start.message.as_mut()),
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
         Command::UpdateContacts { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
         Command::ApplyTurn(turn) => {
@@ -104,7 +104,7 @@ fn written(command: &mut Command) -> Vec<&mut String> {
     }
 }
 
-fn written_at_start<'a>(
+fn initial_user_text<'a>(
     attributes: &'a mut std::collections::BTreeMap<String, Value>,
     message: Option<&'a mut routing::command::Body>,
 ) -> Vec<&'a mut String> {
@@ -141,7 +141,7 @@ impl Engine {
         shard: ShardId,
         command: &mut Command,
     ) -> Result<(), EngineError> {
-        let written = written(command);
+        let written = user_text(command);
         if !written.is_empty() {
             let redaction_rules = match self.cached_redaction_rules(tenant, shard) {
                 Some(redaction_rules) => redaction_rules,
@@ -159,7 +159,7 @@ impl Engine {
         let all = self.inner.redaction_rules.0.read();
         let known = all.get(&tenant)?;
         let holds = match state.as_ref().and_then(|state| state.tenant(tenant)) {
-            Some(here) => known.holds_in(here),
+            Some(here) => known.is_valid_for(here),
             None => known.asked.elapsed() < CACHE_TTL,
         };
         holds.then(|| known.redaction_rules.clone())
@@ -168,7 +168,7 @@ impl Engine {
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
     async fn load_redaction_rules(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
-        let resources = resources_of(self, tenant, RedactionRule::KIND).await?;
+        let resources = list_resources(self, tenant, RedactionRule::KIND).await?;
         let mark = mark(resources.iter().map(|resource| resource.version));
         let said = resources.iter().filter_map(|resource| resource.body.as_deref());
         let redaction_rules: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
@@ -244,12 +244,12 @@ mod tests {
             schedule: None,
             callback: Some("d".to_owned()),
         };
-        assert_eq!(written(&mut start), ["a", "c"]);
+        assert_eq!(user_text(&mut start), ["a", "c"]);
         let mut rated = Command::Rate {
             conversation,
             rating: 5,
             comment: Some("e".to_owned()),
         };
-        assert_eq!(written(&mut rated), ["e"]);
+        assert_eq!(user_text(&mut rated), ["e"]);
     }
 }

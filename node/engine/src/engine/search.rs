@@ -28,7 +28,7 @@ const SPAN_FIRST_MS: Millis = 3_600_000;
 const SPAN_MAX_MS: Millis = 10 * 366 * 24 * 3_600_000;
 
 /// A text as it is compared: capitals, wide letters and half-width katakana are as the others (NFKC).
-fn folded(text: &str) -> String {
+fn fold_for_search(text: &str) -> String {
     match text.is_ascii() {
         true => text.to_ascii_lowercase(),
         false => ComposingNormalizerBorrowed::new_nfkc().normalize(text).to_lowercase(),
@@ -37,19 +37,19 @@ fn folded(text: &str) -> String {
 
 /// Whether there is anything to look for.
 pub(crate) fn has_words(text: &str) -> bool {
-    !words_of(text).is_empty()
+    !search_terms(text).is_empty()
 }
 
 /// The words that are looked for, as they are compared.
-fn words_of(text: &str) -> Vec<String> {
-    folded(text).split_whitespace().map(str::to_owned).collect()
+fn search_terms(text: &str) -> Vec<String> {
+    fold_for_search(text).split_whitespace().map(str::to_owned).collect()
 }
 
 /// Around the last place where a word stands in a text.
 fn excerpt(text: &str, word: &str) -> String {
     let places: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
     // Folding changes lengths; but what stands behind the word has it no more.
-    let has_it = places.partition_point(|at| folded(&text[*at..]).contains(word));
+    let has_it = places.partition_point(|at| fold_for_search(&text[*at..]).contains(word));
     let (before, all) = EXCERPT;
     let from = has_it.saturating_sub(before + 1);
     let part = |at: usize| places.get(at).copied().unwrap_or(text.len());
@@ -63,7 +63,7 @@ fn excerpt(text: &str, word: &str) -> String {
     )
 }
 
-fn said(entry: &Entry) -> Option<&str> {
+fn message_text(entry: &Entry) -> Option<&str> {
     match &entry.kind {
         EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. } => {
             Some(&body.text)
@@ -98,7 +98,7 @@ pub(crate) struct Search<'a> {
 
 impl Search<'_> {
     pub(crate) fn run(&self, question: &query::Search) -> Result<SearchResult, EngineError> {
-        let words = words_of(&question.text);
+        let words = search_terms(&question.text);
         let until = Instant::now() + SEARCH_TIME;
         let mut result = SearchResult::default();
         let newest = clock::now_ms().saturating_add(GATEWAY_CLOCK_SKEW_MS);
@@ -197,7 +197,7 @@ impl Search<'_> {
             return Ok(None);
         }
         let texts = view.attributes.values().filter_map(|value| match value {
-            Value::Text(text) => Some(folded(text)),
+            Value::Text(text) => Some(fold_for_search(text)),
             _ => None,
         });
         let addresses = view
@@ -207,8 +207,8 @@ impl Search<'_> {
             .map(|one| &*one.reach.address);
         let names = view.features.tags.iter().map(String::as_str).chain(addresses);
         let known: Vec<String> = texts
-            .chain(names.map(folded))
-            .chain([folded(&view.customer.0)])
+            .chain(names.map(fold_for_search))
+            .chain([fold_for_search(&view.customer.0)])
             .collect();
         let mut missing: Vec<bool> = words
             .iter()
@@ -234,12 +234,12 @@ impl Search<'_> {
             }
             had = had_last(&page).or(had);
             for entry in &page {
-                let Some(text) = said(entry) else { continue };
-                let folded = folded(text);
+                let Some(text) = message_text(entry) else { continue };
+                let fold_for_search = fold_for_search(text);
                 let mut found = None;
                 let mut count = 0;
                 for (word, missing) in words.iter().zip(&mut missing) {
-                    if folded.contains(word) {
+                    if fold_for_search.contains(word) {
                         *missing = false;
                         count += 1;
                         found = found.or(Some(word));
@@ -283,8 +283,8 @@ mod tests {
             ("ＡＢＣ－１２", "abc"),
             ("Straße Σίσυφος", "σίσυφος"),
         ] {
-            let words = words_of(search);
-            assert!(words.iter().all(|word| folded(text).contains(word)), "{text}");
+            let words = search_terms(search);
+            assert!(words.iter().all(|word| fold_for_search(text).contains(word)), "{text}");
         }
     }
 

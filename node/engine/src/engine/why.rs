@@ -10,7 +10,7 @@ use routing::words::{self, Offer, why_not_chosen, why_this, why_waiting};
 use crate::query::RoutingExplanation;
 
 /// Of a waiting conversation (`waiting`), why not yet; of any other, why so, and why not `asked`. `now_ms`: the log's time.
-pub(crate) fn explained(
+pub(crate) fn explain_routing(
     tenant: &Tenant,
     now_ms: Millis,
     view: &ConversationView,

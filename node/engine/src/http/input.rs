@@ -77,7 +77,7 @@ impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
-        parse(&json_of(request, MOST).await?).map(Self)
+        parse(&read_json(request, MOST).await?).map(Self)
     }
 }
 
@@ -85,12 +85,12 @@ impl<S: Send + Sync> FromRequest<S> for RawJsonBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
-        tree_of(&json_of(request, REQUEST_MAX_BYTES).await?).map(Self)
+        parse_tree(&read_json(request, REQUEST_MAX_BYTES).await?).map(Self)
     }
 }
 
 /// The body of a request, of at most `most` bytes, that says that it is JSON.
-async fn json_of(request: Request, most: usize) -> Result<Bytes, Problem> {
+async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
     let declared = request
         .headers()
         .get(header::CONTENT_LENGTH)
@@ -157,11 +157,11 @@ fn is_json(headers: &HeaderMap) -> bool {
 /// Reads JSON by the schema of its type, which is what the API's description says; everything that is wrong is told, with its place.
 pub fn parse<T: ToSchema + DeserializeOwned + 'static>(bytes: &[u8]) -> Result<T, Problem> {
     let mut faults = Vec::new();
-    let read = schema_reader::read(&tree_of(bytes)?, &NoNames, &mut faults);
+    let read = schema_reader::read(&parse_tree(bytes)?, &NoNames, &mut faults);
     read.ok_or_else(|| faults.into_iter().collect())
 }
 
-fn tree_of(bytes: &[u8]) -> Result<Item, Problem> {
+fn parse_tree(bytes: &[u8]) -> Result<Item, Problem> {
     json_tree(bytes).map_err(|error| {
         let text = error.to_string();
         let text: String = text
@@ -197,7 +197,7 @@ impl FromIterator<ValidationError> for Problem {
 }
 
 /// serde's errors are texts; their beginnings are fixed by `serde::de::Error`. A test holds each of them.
-fn code_of(text: &str) -> &'static str {
+fn error_code(text: &str) -> &'static str {
     const SERDE_ERROR_PREFIXES: [(&str, &str); 7] = [
         ("unknown field", "unknown_field"),
         ("missing field", "missing_field"),
@@ -251,9 +251,13 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T>
                     .unwrap_or(&text);
                 let fault = text
                     .rsplit(": ")
-                    .find(|part| code_of(part) != "invalid_value")
+                    .find(|part| error_code(part) != "invalid_value")
                     .unwrap_or(text);
-                let code = match code_of(if code_of(text) == "invalid_value" { fault } else { text }) {
+                let code = match error_code(if error_code(text) == "invalid_value" {
+                    fault
+                } else {
+                    text
+                }) {
                     "unknown_field" => "unknown_parameter",
                     "bad_id" => "bad_id",
                     _ if text.contains(" id: it is written `") => "bad_id",

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::replica::Replica;
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor::SupervisorMessage;
-use crate::engine::why::explained;
+use crate::engine::why::explain_routing;
 use crate::replicas::Replicas;
 use crate::store::state_machine::SharedState;
 
@@ -84,7 +84,7 @@ impl Explain {
             let view = replica.conversation(conversation)?;
             let view = view.ok_or(EngineError::Rejected(Rejection::UnknownConversation(conversation)))?;
             let now_ms = replica.state.read().at_ms();
-            replica.with_tenant(|tenant| explained(tenant, now_ms, &view, agent, waiting.as_ref()))
+            replica.with_tenant(|tenant| explain_routing(tenant, now_ms, &view, agent, waiting.as_ref()))
         })
     }
 }

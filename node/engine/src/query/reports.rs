@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::replica::Replica;
 use crate::feedback::{self, FeedbackPage, Position};
-use crate::reports::wallboard::{WallboardSnapshot, board};
+use crate::reports::wallboard::{WallboardSnapshot, build_wallboard};
 use crate::reports::{self, LiveReport, ReportLine, ReportQuery};
 
 /// Returns the metrics of a period.
@@ -41,7 +41,7 @@ pub struct Wallboard {
 impl Wallboard {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<WallboardSnapshot>, EngineError> {
         let at_ms = replica.state.read().at_ms().max(self.now_ms);
-        replica.with_tenant(|tenant| Box::new(board(tenant, at_ms)))
+        replica.with_tenant(|tenant| Box::new(build_wallboard(tenant, at_ms)))
     }
 }
 

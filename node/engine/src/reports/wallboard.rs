@@ -75,7 +75,7 @@ pub struct BoardWaiting {
 }
 
 /// Of a tenant's state.
-pub fn board(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
+pub fn build_wallboard(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
     let live = live(tenant, at_ms);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();
     let mut agents = Vec::new();

@@ -284,7 +284,7 @@ impl Verifier {
 }
 
 /// The `origin` that a token names. Nothing is checked: whoever answers a request does that.
-pub fn origin_in(token: &str) -> Option<String> {
+pub fn unverified_origin(token: &str) -> Option<String> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Claims = serde_json::from_slice(&claims).ok()?;
     claims.get("origin")?.as_str().map(str::to_owned)

@@ -30,7 +30,12 @@ use crate::query::{AnyOutput, AnyQuery, Query};
 #[async_trait]
 #[allow(missing_docs)]
 pub trait Backend: CommandExecutor {
-    async fn fits(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<(), EngineError>;
+    async fn check_command_size(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> Result<(), EngineError>;
     fn metadata(&self) -> Arc<ClusterMetadata>;
     async fn refresh_metadata(&self) -> Result<(), EngineError>;
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError>;
@@ -92,8 +97,13 @@ impl CommandExecutor for Engine {
 
 #[async_trait]
 impl Backend for Engine {
-    async fn fits(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<(), EngineError> {
-        Engine::fits(self, tenant, key, command).await
+    async fn check_command_size(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> Result<(), EngineError> {
+        Engine::check_command_size(self, tenant, key, command).await
     }
 
     fn metadata(&self) -> Arc<ClusterMetadata> {

@@ -25,7 +25,7 @@ use runtime::error::EngineError;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
-use self::on_conversation::{OnConversation, epoch_of};
+use self::on_conversation::{OnConversation, current_epoch};
 use super::access_log::AccessLogDedup;
 use super::redact_errors;
 use crate::http::caller::RequestKey;
@@ -187,7 +187,7 @@ pub async fn view(
 }
 
 /// All resources of a kind, by name.
-pub async fn resources_of(
+pub async fn list_resources(
     core: &dyn CommandExecutor,
     tenant: TenantId,
     kind: &str,
@@ -424,7 +424,7 @@ async fn on_conversation(
         identity,
         conversation,
         given,
-        epoch: view.as_ref().map_or(given, |view| epoch_of(identity, given, view)),
+        epoch: view.as_ref().map_or(given, |view| current_epoch(identity, given, view)),
         view,
     };
     request.command(frame)

@@ -13,11 +13,11 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::resources_of;
+use super::commands::list_resources;
 use crate::query::{self, is_full};
 
 /// What these resources of the kind `secret` say, by their names.
-pub async fn secrets_of(
+pub async fn load_secrets(
     state: &AppState,
     tenant: TenantId,
     names: impl Iterator<Item = &str>,
@@ -45,7 +45,7 @@ pub async fn channel_findings(
     policy: &Policy,
     agents: &Agents,
 ) -> Result<Vec<Finding>, Problem> {
-    let resources = resources_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let resources = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let accounts: Vec<_> = (resources.into_iter())
         .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
         .collect();

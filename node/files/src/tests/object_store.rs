@@ -15,7 +15,7 @@ use routing::command::{Command, Principal};
 use routing::files::Blob;
 use routing::ids::FileId;
 use runtime::config::{FileSettings, Secret, settings};
-use testing::{OURS, TestNode, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -117,7 +117,7 @@ async fn a_file_in_the_store_is_had_as_any_other() {
     let (rig, path) = rig(&files).await;
     let whole: Vec<u8> = (0..200_000_u32).map(|n| (n * 7 / 3) as u8 | 0x80).collect();
     let file = sent(&rig, &path, &whole).await;
-    let object = format!("/files/ours/{OURS}/{}", file.rsplit('/').next().unwrap());
+    let object = format!("/files/ours/{OWN_TENANT}/{}", file.rsplit('/').next().unwrap());
     let sealed = store.objects.lock()[&object].clone();
     assert_eq!(sealed.len(), whole.len() + 4 * TAG_BYTES, "four parts, each sealed");
     assert!(!sealed.windows(16).any(|some| some == &whole[..16]));
@@ -214,10 +214,10 @@ async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
             bytes,
         };
         let (offset, content) = (0, content.clone());
-        rig.run(OURS, begin);
-        rig.run(OURS, Command::AppendFile { file, offset, content });
+        rig.run(OWN_TENANT, begin);
+        rig.run(OWN_TENANT, Command::AppendFile { file, offset, content });
         let whose = FileRef {
-            tenant: OURS,
+            tenant: OWN_TENANT,
             conversation,
             file,
         };
@@ -234,10 +234,10 @@ async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
             },
             false => Command::RemoveFile { file, bytes },
         };
-        rig.run(OURS, end);
+        rig.run(OWN_TENANT, end);
         left_behind.look(&*rig.node, &files, vec![]).await;
     }
     let objects = store.objects.lock();
     let kept: Vec<_> = objects.keys().collect();
-    assert_eq!(kept, [&format!("/files/ours/{OURS}/{}", FileId(1))]);
+    assert_eq!(kept, [&format!("/files/ours/{OWN_TENANT}/{}", FileId(1))]);
 }

@@ -29,7 +29,7 @@ const SETTLED: u8 = 3;
 
 /// How long each step may take.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Deadlines {
+pub(super) struct ConnectionDeadlines {
     pub(super) head: Duration,
     pub(super) idle: Duration,
     pub(super) write: Duration,
@@ -121,7 +121,7 @@ impl ConnectionState {
     }
 
     /// When it has taken too long, and over what.
-    pub(super) fn due(&self, deadlines: &Deadlines) -> Option<(Instant, &'static str)> {
+    pub(super) fn due(&self, deadlines: &ConnectionDeadlines) -> Option<(Instant, &'static str)> {
         let at = |since, most| self.began + Duration::from_millis(since) + most;
         let unread_since = self.unread_since.load(Relaxed);
         if unread_since != NOTHING_BUFFERED {

@@ -16,7 +16,7 @@ const HANDSHAKE: u8 = 22;
 
 /// The certificate that clients are shown. A cheap clone.
 #[derive(Clone)]
-pub struct Https {
+pub struct TlsCertificateStore {
     loaded: Arc<RwLock<Loaded>>,
 }
 
@@ -25,7 +25,7 @@ struct Loaded {
     not_after_unix: i64,
 }
 
-impl Https {
+impl TlsCertificateStore {
     /// Reads the files.
     ///
     /// # Errors

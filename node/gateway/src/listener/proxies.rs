@@ -7,9 +7,9 @@ use ipnet::IpNet;
 
 /// Those whose word is believed on where a request comes from. Anybody else may write what they like.
 #[derive(Clone, Debug, Default)]
-pub struct Proxies(Vec<IpNet>);
+pub struct TrustedProxies(Vec<IpNet>);
 
-impl Proxies {
+impl TrustedProxies {
     /// These.
     pub fn new(networks: &[IpNet]) -> Self {
         Self(networks.to_vec())
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_last_stranger_is_the_client() {
-        let proxies = Proxies::new(&["10.0.0.0/8", "2001:db8::/32"].map(|network| network.parse().unwrap()));
+        let proxies = TrustedProxies::new(&["10.0.0.0/8", "2001:db8::/32"].map(|network| network.parse().unwrap()));
         let client = |lines: &[&'static str]| {
             let mut headers = HeaderMap::new();
             for line in lines {

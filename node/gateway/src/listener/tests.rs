@@ -35,7 +35,7 @@ async fn open(limits: ListenerLimits) -> (SocketAddr, CancellationToken) {
     open_with(None, limits).await
 }
 
-async fn open_with(https: Option<Https>, limits: ListenerLimits) -> (SocketAddr, CancellationToken) {
+async fn open_with(https: Option<TlsCertificateStore>, limits: ListenerLimits) -> (SocketAddr, CancellationToken) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let router = Router::new()
@@ -260,7 +260,7 @@ async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
     let open = async |proxy: &str| {
         let limits = ListenerLimits {
             per_address: Some(1),
-            proxies: Proxies::new(&[proxy.parse().unwrap()]),
+            proxies: TrustedProxies::new(&[proxy.parse().unwrap()]),
             ..limits()
         };
         open(limits).await
@@ -301,7 +301,7 @@ async fn with_a_certificate_it_speaks_tls_and_tells_who_does_not() {
     let folder = tempfile::tempdir().unwrap();
     make_authority(folder.path()).unwrap();
     let files = issue_node(folder.path(), NodeId(1), &["chat.example".to_owned()]).unwrap();
-    let https = Https::load(&HttpsFiles {
+    let https = TlsCertificateStore::load(&HttpsFiles {
         certificate: files.certificate,
         key: files.key,
     });

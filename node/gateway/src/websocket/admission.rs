@@ -13,18 +13,18 @@ use crate::listener::ClientInfo;
 
 /// Counts connections. A cheap clone.
 #[derive(Clone, Default)]
-pub(super) struct Admission {
+pub(super) struct ConnectionAdmission {
     principals: Arc<Mutex<HashMap<(TenantId, Principal), u64>>>,
 }
 
 /// A place among the connections of a principal; given back when dropped.
 pub(super) struct AdmissionPermit {
-    admission: Admission,
+    admission: ConnectionAdmission,
     visitor: Option<ClientInfo>,
     principal: Option<(TenantId, Principal)>,
 }
 
-impl Admission {
+impl ConnectionAdmission {
     /// For one who has not greeted yet.
     pub(super) fn place(&self, visitor: Option<ClientInfo>) -> AdmissionPermit {
         AdmissionPermit {
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn places_are_counted_and_given_back() {
-        let admission = Admission::default();
+        let admission = ConnectionAdmission::default();
         let greeted = |tenant| {
             let mut place = admission.place(None);
             let agent = Principal::Agent(AgentId(1));

@@ -29,7 +29,7 @@ pub struct Caller {
 }
 
 /// Ends what was begun when dropped.
-pub type Guard = Box<dyn Send + Sync>;
+pub type SubscriptionGuard = Box<dyn Send + Sync>;
 
 /// A node, as a connection sees it.
 #[async_trait]
@@ -61,11 +61,11 @@ pub trait GatewayBackend: CommandExecutor {
         conversation: ConversationId,
         listen_as: ListenAs,
         to: Inbox,
-    ) -> Guard;
+    ) -> SubscriptionGuard;
     /// [`engine::subscriptions::Subscriptions::follow_agent`].
-    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard;
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard;
     /// [`engine::subscriptions::Subscriptions::watch_drain`].
-    fn watch_drain(&self, to: Inbox) -> Guard;
+    fn watch_drain(&self, to: Inbox) -> SubscriptionGuard;
     /// [`engine::subscriptions::Subscriptions::typing`].
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
     /// [`engine::subscriptions::Subscriptions::signal`].

@@ -1,6 +1,6 @@
 //! One greeted connection, without its socket: commands in order, what is followed, what is sent.
 //!
-//! All that waits is a future in `jobs`; its result comes back as a [`Done`]. Commands about one conversation are a lane:
+//! All that waits is a future in `jobs`; its result comes back as a [`JobResult`]. Commands about one conversation are a lane:
 //! the next starts when the one before is answered. [`crate::websocket::socket`] drives this and moves the bytes.
 
 mod agent_snapshot;
@@ -33,14 +33,14 @@ use runtime::problem::Problem;
 
 use self::permissions::PermissionState;
 use self::subscriptions::{AgentFollowed, Followed};
-use super::backend::{Caller, GatewayBackend, Guard};
-use super::outbound::Outbound;
+use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
+use super::outbound::OutboundQueue;
 
 /// A lane: commands about one conversation, or (`None`) about none.
 type Lane = Option<ConversationId>;
 
 /// What came of a job.
-pub(super) enum Done {
+pub(super) enum JobResult {
     Command {
         id: u64,
         lane: Lane,
@@ -96,7 +96,7 @@ pub struct Connection {
     caller: Arc<Caller>,
     instance: u64,
     pushes: Inbox,
-    pub(super) jobs: FuturesUnordered<BoxFuture<'static, Done>>,
+    pub(super) jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
     conversations: HashMap<ConversationId, Followed>,
@@ -108,7 +108,7 @@ pub struct Connection {
     rounds: u64,
     agent: Option<AgentFollowed>,
     rights: PermissionState,
-    _drain: Guard,
+    _drain: SubscriptionGuard,
 }
 
 impl Connection {
@@ -144,7 +144,7 @@ impl Connection {
 
     /// Waits for a job or a push, and gives all there are of both: an acknowledgement and its entry go out in one write. May be dropped at
     /// any point.
-    pub(super) fn news(&mut self) -> impl Future<Output = (Vec<Done>, Pushed)> {
+    pub(super) fn news(&mut self) -> impl Future<Output = (Vec<JobResult>, Pushed)> {
         std::future::poll_fn(|context| {
             let mut done = Vec::new();
             while let Poll::Ready(Some(one)) = self.jobs.poll_next_unpin(context) {
@@ -168,7 +168,7 @@ impl Connection {
     }
 
     /// A frame came.
-    pub(super) fn frame(&mut self, FromClient { id, frame }: FromClient, out: &mut Outbound) {
+    pub(super) fn frame(&mut self, FromClient { id, frame }: FromClient, out: &mut OutboundQueue) {
         match frame {
             ClientFrame::Ping {} => out.push(&ServerFrame::Pong {
                 id,
@@ -243,7 +243,7 @@ impl Connection {
                 true => Box::pin(start(&*backend, &caller.identity, asked)).await,
                 false => commands::execute(&*backend, &caller.identity, asked).await,
             };
-            Done::Command {
+            JobResult::Command {
                 id,
                 lane,
                 started,
@@ -253,35 +253,35 @@ impl Connection {
     }
 
     /// A job is done.
-    pub(super) fn done(&mut self, done: Done, out: &mut Outbound) {
+    pub(super) fn done(&mut self, done: JobResult, out: &mut OutboundQueue) {
         match done {
-            Done::Command {
+            JobResult::Command {
                 id,
                 lane,
                 started,
                 result,
             } => self.command_done(id, lane, started, result, out),
-            Done::Follow {
+            JobResult::Follow {
                 id,
                 cursor,
                 conversation,
                 result,
             } => self.follow_checked(id, cursor, conversation, result, out),
-            Done::Read {
+            JobResult::Read {
                 conversation,
                 round,
                 result,
             } => out.of_read(|out| self.read_done(conversation, round, result, out)),
-            Done::Checked { conversation, view } => self.checked(conversation, view.as_deref()),
-            Done::Waiting {
+            JobResult::Checked { conversation, view } => self.checked(conversation, view.as_deref()),
+            JobResult::Waiting {
                 conversation,
                 round,
                 place,
             } => self.wait_status_done(conversation, round, place, out),
-            Done::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
-            Done::Identified(result) => self.identified(result, out),
-            Done::Mine(result) => self.open_conversations_done(result),
-            Done::Targets { id, result } => match result {
+            JobResult::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
+            JobResult::Identified(result) => self.identified(result, out),
+            JobResult::Mine(result) => self.open_conversations_done(result),
+            JobResult::Targets { id, result } => match result {
                 Ok(targets) => out.push(&ServerFrame::Targets { id, targets }),
                 Err(problem) => fail(id, problem, out),
             },
@@ -294,7 +294,7 @@ impl Connection {
         lane: Lane,
         started: bool,
         result: Result<Receipt, Problem>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         self.commands -= 1;
         match result {
@@ -324,7 +324,7 @@ impl Connection {
         }
     }
 
-    fn typing(&mut self, id: u64, conversation: ConversationId, typing: bool, out: &mut Outbound) {
+    fn typing(&mut self, id: u64, conversation: ConversationId, typing: bool, out: &mut OutboundQueue) {
         let identity = &self.caller.identity;
         let seen = self
             .conversations
@@ -353,7 +353,7 @@ pub(super) fn role_of(caller: &Caller) -> &'static str {
 }
 
 /// Tells a problem.
-pub(super) fn fail(id: u64, problem: Problem, out: &mut Outbound) {
+pub(super) fn fail(id: u64, problem: Problem, out: &mut OutboundQueue) {
     out.push(&problem.frame(Some(id)));
 }
 

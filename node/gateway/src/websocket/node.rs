@@ -22,7 +22,7 @@ use routing::settings::{AgentSettings, Classification};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
-use super::backend::{Caller, GatewayBackend, Guard};
+use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 
 /// A node, as its gateway sees it.
 pub struct NodeBackend {
@@ -35,7 +35,7 @@ pub struct NodeBackend {
 }
 
 /// Whose token it is, by the same rules as for REST.
-pub async fn caller_of(
+pub async fn authenticate_caller(
     authority: &dyn Authenticator,
     engine: &dyn backend::Backend,
     token: &str,
@@ -86,7 +86,7 @@ impl CommandExecutor for NodeBackend {
 #[async_trait]
 impl GatewayBackend for NodeBackend {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        caller_of(&*self.state.authority, &self.engine, token).await
+        authenticate_caller(&*self.state.authority, &self.engine, token).await
     }
 
     fn permissions_version(&self) -> u64 {
@@ -126,7 +126,7 @@ impl GatewayBackend for NodeBackend {
         conversation: ConversationId,
         listen_as: ListenAs,
         to: Inbox,
-    ) -> Guard {
+    ) -> SubscriptionGuard {
         Box::new(
             self.engine
                 .subscriptions()
@@ -134,11 +134,11 @@ impl GatewayBackend for NodeBackend {
         )
     }
 
-    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard {
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {
         Box::new(self.engine.subscriptions().follow_agent(tenant, agent, to))
     }
 
-    fn watch_drain(&self, to: Inbox) -> Guard {
+    fn watch_drain(&self, to: Inbox) -> SubscriptionGuard {
         Box::new(self.engine.subscriptions().watch_drain(to))
     }
 

@@ -9,7 +9,7 @@ use runtime::limits::{PUSHES_PENDING_MAX, READ_BUFFER_BYTES};
 
 /// Frames that wait to be written.
 #[derive(Debug)]
-pub struct Outbound {
+pub struct OutboundQueue {
     /// Each with whether it was read for the client.
     frames: VecDeque<(Utf8Bytes, bool)>,
     bytes: usize,
@@ -21,7 +21,7 @@ pub struct Outbound {
     given_up: Option<&'static str>,
 }
 
-impl Outbound {
+impl OutboundQueue {
     pub(super) fn new(bytes_max: usize) -> Self {
         Self {
             frames: VecDeque::new(),

@@ -23,7 +23,7 @@ use super::Gateway;
 use super::admission::AdmissionPermit;
 use super::backend::Caller;
 use super::connection::{Connection, fail, role_of};
-use super::outbound::Outbound;
+use super::outbound::OutboundQueue;
 
 /// Label of metrics.
 const TRANSPORT: &str = "websocket";
@@ -84,7 +84,7 @@ struct Socket {
     stranger: Option<String>,
     sink: SplitSink<WebSocket, Message>,
     stream: SplitStream<WebSocket>,
-    out: Outbound,
+    out: OutboundQueue,
     /// Written, but not yet flushed.
     unflushed: bool,
     /// When something could last be written, or nothing waited.
@@ -111,7 +111,7 @@ pub(super) async fn serve(
     let (sink, stream) = socket.split();
     let now = Instant::now();
     let mut socket = Socket {
-        out: Outbound::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
+        out: OutboundQueue::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
         gateway,
         stranger,
         sink,
@@ -525,7 +525,7 @@ impl Socket {
 /// Writes what waits, and flushes. May be dropped at any point and begun anew.
 async fn write(
     sink: &mut SplitSink<WebSocket, Message>,
-    out: &mut Outbound,
+    out: &mut OutboundQueue,
     unflushed: &mut bool,
     wrote_at: &mut Instant,
 ) -> Result<(), axum::Error> {

@@ -18,7 +18,7 @@ pub enum Kind {
     /// Goes up and down.
     Gauge,
     /// The same, told again every few seconds; it ends with what it tells of.
-    ExpiringGauges,
+    ExpiringGauge,
     /// Distribution; with buckets of its own, if those of its unit do not suit.
     Histogram(Option<&'static [f64]>),
 }
@@ -59,7 +59,7 @@ const fn gauge(name: &'static str, help: &'static str) -> Metric {
 const fn expiring_gauge(name: &'static str, help: &'static str) -> Metric {
     Metric {
         name,
-        kind: Kind::ExpiringGauges,
+        kind: Kind::ExpiringGauge,
         help,
     }
 }
@@ -523,7 +523,7 @@ pub(super) fn document() -> String {
     for metric in METRICS {
         let kind = match metric.kind {
             Kind::Counter => "counter",
-            Kind::Gauge | Kind::ExpiringGauges => "gauge",
+            Kind::Gauge | Kind::ExpiringGauge => "gauge",
             Kind::Histogram(_) => "histogram",
         };
         let from_the_start = INITIAL_COUNTERS.iter().any(|(name, _)| *name == metric.name);

@@ -99,7 +99,7 @@ fn every_metric_of_the_table_has_a_function_and_is_rendered_as_its_kind() {
     for metric in own() {
         let kind = match metric.kind {
             Kind::Counter => "counter",
-            Kind::Gauge | Kind::ExpiringGauges => "gauge",
+            Kind::Gauge | Kind::ExpiringGauge => "gauge",
             Kind::Histogram(_) => "histogram",
         };
         assert!(

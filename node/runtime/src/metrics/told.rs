@@ -94,7 +94,7 @@ impl ExpiringGauges {
     }
 }
 
-/// The process' recorder: Prometheus', and for what the table calls [`Kind::ExpiringGauges`] the above.
+/// The process' recorder: Prometheus', and for what the table calls [`Kind::ExpiringGauge`] the above.
 pub(super) struct Recorders {
     pub(super) others: PrometheusRecorder,
     pub(super) told: ExpiringGauges,
@@ -119,7 +119,7 @@ impl Recorder for Recorders {
 
     fn register_gauge(&self, key: &Key, metadata: &Metadata<'_>) -> Gauge {
         let is_told =
-            |metric: &&crate::metrics::table::Metric| metric.kind == Kind::ExpiringGauges && metric.name == key.name();
+            |metric: &&crate::metrics::table::Metric| metric.kind == Kind::ExpiringGauge && metric.name == key.name();
         match METRICS.iter().find(is_told) {
             Some(_) => self.told.gauge(key),
             None => self.others.register_gauge(key, metadata),

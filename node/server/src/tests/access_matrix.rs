@@ -531,7 +531,7 @@ async fn everybody_at_everything_else() {
 async fn administration_is_for_api_keys_alone() {
     let (rig, conversation, _) = scene("assigned").await;
     let before = rig.node.rows_hash();
-    let tenant = testing::OURS.to_string();
+    let tenant = testing::OWN_TENANT.to_string();
     for route in routes().iter().filter(|route| route.contains(FOR_API_KEYS)) {
         let (method, path) = route.split_once(' ').unwrap();
         let path = path

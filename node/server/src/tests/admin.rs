@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, THEIRS, TestNode, customer, supervisor};
+use testing::{API_KEY, OTHER_TENANT, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
 
 fn of_ours(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}{rest}")
 }
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn nothing_without_an_api_key() {
             continue;
         }
         let path = path
-            .replace("{tenant}", &OURS.to_string())
+            .replace("{tenant}", &OWN_TENANT.to_string())
             .replace("{queue}", &QUEUE.to_string());
         let path = path.replace("{conversation}", "conv_00000000000000000000000000000001");
         let path = path
@@ -249,17 +249,24 @@ async fn conversations_are_those_of_the_tenant_in_the_path() {
     let id = rig.waiting_conversation().await;
     let path = |tenant, rest: &str| format!("/v1/admin/tenants/{tenant}/conversations/{id}{rest}");
     assert_eq!(
-        rig.admin("GET", &path(THEIRS, ""), None).await.problem(),
+        rig.admin("GET", &path(OTHER_TENANT, ""), None).await.problem(),
         (404, "unknown_conversation")
     );
     let change = Some(json!({"change": {"priority": 1}}));
-    let got = rig.admin("POST", &path(THEIRS, "/override"), change.clone()).await;
+    let got = rig
+        .admin("POST", &path(OTHER_TENANT, "/override"), change.clone())
+        .await;
     assert_eq!(got.problem(), (404, "unknown_conversation"));
-    rig.admin("POST", &path(OURS, "/override"), change).await.ok();
-    assert_eq!(rig.admin("GET", &path(OURS, ""), None).await.ok()["priority"], 1);
-    rig.admin("GET", &path(OURS, "/why"), None).await.ok();
-    rig.admin("POST", &path(OURS, "/close"), Some(json!({}))).await.ok();
-    assert_eq!(rig.admin("GET", &path(OURS, ""), None).await.ok()["phase"], "closed");
+    rig.admin("POST", &path(OWN_TENANT, "/override"), change).await.ok();
+    assert_eq!(rig.admin("GET", &path(OWN_TENANT, ""), None).await.ok()["priority"], 1);
+    rig.admin("GET", &path(OWN_TENANT, "/why"), None).await.ok();
+    rig.admin("POST", &path(OWN_TENANT, "/close"), Some(json!({})))
+        .await
+        .ok();
+    assert_eq!(
+        rig.admin("GET", &path(OWN_TENANT, ""), None).await.ok()["phase"],
+        "closed"
+    );
 }
 
 #[tokio::test]

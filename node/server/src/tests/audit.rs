@@ -2,12 +2,16 @@
 
 use routing::audit::AuditVerifier;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, SUE, THEIRS, TestNode, agent, customer, supervisor};
+use testing::{AIKO, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, supervisor};
 
 /// The records after a number, which are right; without their hashes.
 async fn records(rig: &TestNode, after: u64) -> Vec<Value> {
     let got = rig
-        .admin("GET", &format!("/v1/admin/tenants/{OURS}/audit?after={after}"), None)
+        .admin(
+            "GET",
+            &format!("/v1/admin/tenants/{OWN_TENANT}/audit?after={after}"),
+            None,
+        )
         .await;
     assert_eq!(got.header("content-type"), Some("application/jsonl"), "{got:?}");
     let mut verifier = AuditVerifier::default();
@@ -56,7 +60,7 @@ async fn whoever_changes_settings_is_in_it() {
     let before = records(&rig, 0).await;
     assert_eq!(before[0]["action"], "put_tenant");
     let last = before.len() as u64;
-    let tenant = format!("/v1/admin/tenants/{OURS}");
+    let tenant = format!("/v1/admin/tenants/{OWN_TENANT}");
     let hello = json!({ "text": "my secret words" });
     rig.admin("PUT", &format!("{tenant}/resources/canned_response/hello"), Some(hello))
         .await
@@ -84,7 +88,7 @@ async fn whoever_changes_settings_is_in_it() {
     assert_eq!((end.status.as_u16(), end.text.as_str()), (200, ""));
     let bad = rig.admin("GET", &page("limit=0"), None).await;
     assert_eq!(bad.problem(), (400, "bad_parameter"));
-    let theirs = format!("/v1/admin/tenants/{THEIRS}/audit");
+    let theirs = format!("/v1/admin/tenants/{OTHER_TENANT}/audit");
     let theirs = rig.admin("GET", &theirs, None).await;
     assert!(!theirs.text.contains("billing"), "each tenant has its own");
 }

@@ -3,7 +3,7 @@
 use protocol::token::Role;
 use runtime::error::EngineError;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, QUEUE, SUE, THEIRS, TestNode, agent, customer, supervisor, token};
+use testing::{AIKO, BERT, OTHER_TENANT, QUEUE, SUE, TestNode, agent, customer, supervisor, token};
 
 /// A body that is right for an operation on a conversation, so that only authorisation can refuse it.
 pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
@@ -87,8 +87,11 @@ async fn another_tenant_on_every_verb() {
         (Role::Agent, "aiko"),
         (Role::Supervisor, "sue"),
     ] {
-        refused_everywhere(&rig, &token(THEIRS, role, name), &id, epoch).await;
-        let got = rig.get("/v1/conversations", &token(THEIRS, role, name)).await.ok();
+        refused_everywhere(&rig, &token(OTHER_TENANT, role, name), &id, epoch).await;
+        let got = rig
+            .get("/v1/conversations", &token(OTHER_TENANT, role, name))
+            .await
+            .ok();
         assert_eq!(got["conversations"], json!([]));
     }
 }

@@ -7,7 +7,7 @@ use rand::{Rng, SeedableRng};
 use runtime::error::EngineError;
 use runtime::limits::REQUEST_MAX_BYTES;
 use serde_json::json;
-use testing::{AIKO, API_KEY, OURS, THEIRS, TestNode, agent, customer, supervisor, token, token_until};
+use testing::{AIKO, API_KEY, OTHER_TENANT, OWN_TENANT, TestNode, agent, customer, supervisor, token, token_until};
 
 /// (body, status, code, pointer) for `POST …/messages` by ann.
 fn bodies() -> Vec<(String, u16, &'static str, Option<&'static str>)> {
@@ -266,7 +266,7 @@ async fn tokens() {
     let (head, tail) = good.rsplit_once('.').unwrap();
     let none = "eyJhbGciOiJub25lIiwia2lkIjoia2V5LTEifQ";
     let claims = head.split_once('.').unwrap().1;
-    let expired = token_until(OURS, Role::Customer, "ann", unix_now_s() - 60);
+    let expired = token_until(OWN_TENANT, Role::Customer, "ann", unix_now_s() - 60);
     let cases = [
         (None, "unauthenticated"),
         (Some(String::new()), "unauthenticated"),
@@ -304,9 +304,9 @@ async fn tokens() {
 async fn agents_who_are_none() {
     let rig = crate::tests::rig().await;
     for (tenant, role, name) in [
-        (OURS, Role::Agent, "nobody"),
-        (OURS, Role::Supervisor, "aiko"),
-        (THEIRS, Role::Agent, "agt_000000000000000000000000000000ff"),
+        (OWN_TENANT, Role::Agent, "nobody"),
+        (OWN_TENANT, Role::Supervisor, "aiko"),
+        (OTHER_TENANT, Role::Agent, "agt_000000000000000000000000000000ff"),
     ] {
         let got = rig.get("/v1/me", &token(tenant, role, name)).await;
         assert_eq!(got.problem(), (403, "forbidden"), "{name}");
@@ -426,7 +426,7 @@ async fn nothing_is_replaced_by_nothing() {
     let before = rig.node.rows_hash();
     for part in ["policy?force=true", "routing", "rules"] {
         let got = rig
-            .admin("PUT", &format!("/v1/admin/tenants/{OURS}/{part}"), None)
+            .admin("PUT", &format!("/v1/admin/tenants/{OWN_TENANT}/{part}"), None)
             .await;
         assert_eq!(got.problem(), (400, "missing_body"), "{part}");
     }
@@ -437,7 +437,7 @@ async fn nothing_is_replaced_by_nothing() {
 async fn moments_are_those_that_every_reader_has_exactly() {
     let rig = crate::tests::rig().await;
     for of in ["reports", "history/conversations", "history/presences"] {
-        let until = |ms: u64| format!("/v1/admin/tenants/{OURS}/{of}?from_ms=0&until_ms={ms}");
+        let until = |ms: u64| format!("/v1/admin/tenants/{OWN_TENANT}/{of}?from_ms=0&until_ms={ms}");
         rig.admin("GET", &until(1 << 53), None).await.ok();
         let got = rig.admin("GET", &until((1 << 53) + 1), None).await;
         assert_eq!(got.problem(), (400, "bad_parameter"), "{of}");

@@ -2,7 +2,7 @@
 
 use protocol::token::Role;
 use serde_json::{Value, json};
-use testing::{OURS, THEIRS, TestNode, agent, customer, supervisor, token};
+use testing::{OTHER_TENANT, OWN_TENANT, TestNode, agent, customer, supervisor, token};
 
 async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
@@ -10,7 +10,7 @@ async fn rig() -> TestNode {
         { "kind": "customer_field", "name": "plan", "resource": { "choices": ["free", "gold"] } },
         { "kind": "customer_field", "name": "orders", "resource": { "type": "number" } },
     ]});
-    let path = format!("/v1/admin/tenants/{OURS}/resources");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     rig.admin("POST", &path, Some(fields)).await.ok();
     rig
 }
@@ -72,7 +72,7 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
 #[tokio::test]
 async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OURS}/customers");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/customers");
     let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "update": { "fields": { "orders": n } } });
     let all: Vec<Value> = (0..250).map(one).collect();
     rig.admin("POST", &path, Some(json!({ "customers": all }))).await.ok();
@@ -166,7 +166,11 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
         started.ok()["receipt"]["conversation"].as_str().unwrap()
     );
     assert_eq!(rig.get(&chat, &customer("ann")).await.status, 404);
-    for wrong in ["x".to_owned(), agent("aiko"), token(THEIRS, Role::Customer, "guest-7")] {
+    for wrong in [
+        "x".to_owned(),
+        agent("aiko"),
+        token(OTHER_TENANT, Role::Customer, "guest-7"),
+    ] {
         let refused = rig
             .post("/v1/me/identify", &customer("ann"), json!({ "visitor": wrong }))
             .await;

@@ -6,7 +6,7 @@ use routing::ids::QueueId;
 use routing::settings::{AgentSettings, Classification, QueueSettings, Rule};
 use serde_json::{Value, json};
 use testing::uploads::{PNG, send};
-use testing::{AIKO, OURS, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 const GENERAL: QueueId = QueueId(21);
 const BILLING: QueueId = QueueId(22);
@@ -31,14 +31,14 @@ enum Deletion {
 async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
     let (conversation, agent) = (id.parse().unwrap(), AIKO);
     let presence = PresenceChange::Available;
-    rig.run(OURS, Command::SignIn { agent, presence });
+    rig.run(OWN_TENANT, Command::SignIn { agent, presence });
     let epoch = rig.offer(id, agent);
     let accept = Command::AcceptOffer {
         conversation,
         agent,
         epoch,
     };
-    rig.run(OURS, accept);
+    rig.run(OWN_TENANT, accept);
     let attributes = [(
         "topic".to_owned(),
         Some(routing::command::Value::Text("invoice".to_owned())),
@@ -48,20 +48,20 @@ async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
         conversation,
         attributes,
     };
-    rig.run(OURS, topic);
+    rig.run(OWN_TENANT, topic);
     let close = Command::Close {
         conversation,
         by: Author::Agent { agent, epoch },
         disposition: None,
         resolved: None,
     };
-    rig.run(OURS, close);
+    rig.run(OWN_TENANT, close);
 
     let settings = AgentSettings {
         queues: Default::default(),
-        ..(*rig.node.agent_settings(OURS, agent).unwrap()).clone()
+        ..(*rig.node.agent_settings(OWN_TENANT, agent).unwrap()).clone()
     };
-    rig.run(OURS, Command::PutAgent { agent, settings });
+    rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
     let queues = [(GENERAL, "general"), (BILLING, "billing")].map(|(id, name)| (id, QueueSettings::named(name)));
     let invoices = Rule {
         name: "invoices".to_owned(),
@@ -85,14 +85,14 @@ async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
             by: Principal::Admin("ops".to_owned()),
             note: String::new(),
         };
-        rig.run(OURS, activate);
+        rig.run(OWN_TENANT, activate);
         return;
     }
     for (queue, settings) in queues {
-        rig.run(OURS, Command::PutQueue { queue, settings });
+        rig.run(OWN_TENANT, Command::PutQueue { queue, settings });
     }
-    rig.run(OURS, Command::PutRules { rules, fallback });
-    rig.run(OURS, Command::RemoveQueue { queue: QUEUE });
+    rig.run(OWN_TENANT, Command::PutRules { rules, fallback });
+    rig.run(OWN_TENANT, Command::RemoveQueue { queue: QUEUE });
 }
 
 /// Returns the conversation's phase, queue and priority.

@@ -1,7 +1,7 @@
 //! What supervisors have forgotten.
 
 use serde_json::json;
-use testing::{OURS, TestNode, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn supervisors_have_it_forgotten_once_it_is_closed() {
@@ -27,7 +27,9 @@ async fn supervisors_have_it_forgotten_once_it_is_closed() {
     assert_eq!(rig.get(&path, &supervisor()).await.status.as_u16(), 404);
     assert_eq!(forget(&path, &supervisor()).await.status.as_u16(), 404);
 
-    let feed = rig.admin("GET", &format!("/v1/admin/tenants/{OURS}/feed"), None).await;
+    let feed = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/feed"), None)
+        .await;
     let told = feed.ok();
     let events = told["events"].as_array().unwrap();
     assert_eq!(events.last().unwrap()["type"], "conversation.erased");

@@ -1,7 +1,7 @@
 //! Tags, mentions, external participants and push subscriptions are independent of a conversation's attributes.
 
 use serde_json::{Map, Value, json};
-use testing::{BERT, OURS, TestNode, agent, customer};
+use testing::{BERT, OWN_TENANT, TestNode, agent, customer};
 
 #[tokio::test]
 async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
@@ -12,7 +12,7 @@ async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
         ("tag/press", json!({})),
         ("channel/push", json!({ "channel": "web_chat", "push": push })),
     ] {
-        let path = format!("/v1/admin/tenants/{OURS}/resources/{resource}");
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{resource}");
         rig.admin("PUT", &path, Some(body)).await.ok();
     }
     let (id, _) = rig.assigned_conversation().await;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use testing::{OURS, TestNode, agent, customer};
+use testing::{OWN_TENANT, TestNode, agent, customer};
 
 async fn read(rig: &TestNode, query: &str) -> Value {
-    let path = format!("/v1/admin/tenants/{OURS}/feed?{query}");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/feed?{query}");
     rig.admin("GET", &path, None).await.ok()
 }
 
@@ -66,7 +66,7 @@ async fn who_waits_is_told_when_something_happens() {
 #[tokio::test]
 async fn a_cursor_of_another_time_says_where_to_begin() {
     let rig = crate::tests::rig().await;
-    let path = |after: &str| format!("/v1/admin/tenants/{OURS}/feed?after={after}");
+    let path = |after: &str| format!("/v1/admin/tenants/{OWN_TENANT}/feed?after={after}");
     let latest = read(&rig, "after=latest").await["next"].as_str().unwrap().to_owned();
     let (incarnation, number) = latest.split_once('-').unwrap();
     let gone = rig.admin("GET", &path(&format!("feedfeed-{number}")), None).await;

@@ -3,7 +3,7 @@
 use routing::command::Command;
 use routing::settings::{Classification, Rule};
 use serde_json::{Value, json};
-use testing::{OURS, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn a_conversation_from_start_to_end() {
@@ -273,7 +273,7 @@ async fn what_no_rule_wants_is_refused() {
         )],
     };
     rig.run(
-        OURS,
+        OWN_TENANT,
         Command::PutRules {
             rules: vec![wanted],
             fallback: None,
@@ -321,7 +321,7 @@ async fn a_customer_asks_whether_anybody_is_there_before_they_write() {
         json!({"open": true, "can_wait": true, "staffed": true, "p50_ms": 40_000, "p90_ms": 90_000})
     );
     // The log of these tests is in 1970, long before the first hours of a calendar that is made today.
-    let path = |rest: &str| format!("/v1/admin/tenants/{OURS}/{rest}");
+    let path = |rest: &str| format!("/v1/admin/tenants/{OWN_TENANT}/{rest}");
     let calendar = "cal_00000000000000000000000000000001";
     let office = json!({"name": "office", "time_zone": "Asia/Tokyo",
         "weekly": [{"weekday": 1, "from_minute": 540, "to_minute": 1080}]});

@@ -2,11 +2,11 @@
 
 use routing::command::{Command, PresenceChange};
 use serde_json::{Value, json};
-use testing::{BERT, OURS, SUE, TestNode, agent, customer, supervisor};
+use testing::{BERT, OWN_TENANT, SUE, TestNode, agent, customer, supervisor};
 
 fn sign_in(rig: &TestNode, who: routing::ids::AgentId) {
     let presence = PresenceChange::Available;
-    rig.run(OURS, Command::SignIn { agent: who, presence });
+    rig.run(OWN_TENANT, Command::SignIn { agent: who, presence });
 }
 
 fn has(entries: &Value, kind: &str) -> bool {

@@ -6,10 +6,10 @@ use axum::body::Body;
 use axum::http::Request;
 use routing::ids::QueueId;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, TestNode};
+use testing::{API_KEY, OWN_TENANT, QUEUE, TestNode};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/policy{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/policy{rest}")
 }
 
 fn paths(changes: &Value) -> Vec<&str> {
@@ -151,7 +151,7 @@ async fn a_policy_too_large_for_one_command_is_refused_and_can_be_saved_in_parts
     }
     assert!(before == rig.node.rows_hash());
     for id in &ids {
-        let one = format!("/v1/admin/tenants/{OURS}/queues/{id}");
+        let one = format!("/v1/admin/tenants/{OWN_TENANT}/queues/{id}");
         rig.admin("PUT", &one, Some(policy["queues"][id].clone())).await.ok();
     }
     assert_eq!(rig.admin("GET", &path(""), None).await.ok()["policy"], policy);

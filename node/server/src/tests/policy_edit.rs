@@ -1,14 +1,14 @@
 //! Parts of the policy that are saved alone: what the linter refuses, what it says, and what it leaves alone.
 
 use serde_json::{Value, json};
-use testing::{OURS, QUEUE, TestNode};
+use testing::{OWN_TENANT, QUEUE, TestNode};
 
 const OTHER: &str = "que_00000000000000000000000000000021";
 const THIRD: &str = "que_00000000000000000000000000000022";
 const OFFICE: &str = "cal_00000000000000000000000000000001";
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")
 }
 
 fn codes(saved: &Value) -> Vec<&str> {

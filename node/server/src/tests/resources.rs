@@ -2,10 +2,10 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{API_KEY, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/resources{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/resources{rest}")
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn several_resources_change_together_or_not_at_all() {
 #[tokio::test]
 async fn a_queue_that_a_resource_names_stays() {
     let rig = crate::tests::rig().await;
-    let other = format!("/v1/admin/tenants/{OURS}/queues/que_00000000000000000000000000000021");
+    let other = format!("/v1/admin/tenants/{OWN_TENANT}/queues/que_00000000000000000000000000000021");
     rig.admin("PUT", &other, Some(json!({ "name": "other" }))).await.ok();
     let said = json!({ "text": "x", "queues": ["que_00000000000000000000000000000021"] });
     rig.admin("PUT", &path("/canned_response/x"), Some(said)).await.ok();

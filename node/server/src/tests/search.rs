@@ -68,7 +68,7 @@ async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
         .await
         .ok();
     assert_eq!(found(&page), ["ann"]);
-    let path = format!("/v1/admin/tenants/{}/audit", testing::OURS);
+    let path = format!("/v1/admin/tenants/{}/audit", testing::OWN_TENANT);
     let audit = rig.admin("GET", &path, None).await.text;
     assert!(audit.contains("\"action\":\"view\"") && audit.contains(&id), "{audit}");
     for nothing in ["", "%20"] {

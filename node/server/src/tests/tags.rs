@@ -1,7 +1,7 @@
 //! Tags: set by staff, as the tenant has them.
 
 use serde_json::json;
-use testing::{AIKO, OURS, TestNode, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn staff_puts_on_conversations_what_there_is() {
@@ -18,7 +18,7 @@ async fn staff_puts_on_conversations_what_there_is() {
         ("vip", json!({})),
         ("old", json!({ "archived": true })),
     ] {
-        let path = format!("/v1/admin/tenants/{OURS}/resources/tag/{name}");
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/tag/{name}");
         rig.admin("PUT", &path, Some(said)).await.ok();
     }
     for unknown in ["pres", "old"] {
@@ -40,7 +40,7 @@ async fn staff_puts_on_conversations_what_there_is() {
 #[tokio::test]
 async fn rules_see_the_tags_that_a_conversation_begins_with() {
     let rig = crate::tests::rig().await;
-    let admin = format!("/v1/admin/tenants/{OURS}");
+    let admin = format!("/v1/admin/tenants/{OWN_TENANT}");
     let other = "que_00000000000000000000000000000021";
     let queue = json!({ "name": "press office" });
     rig.admin("PUT", &format!("{admin}/queues/{other}"), Some(queue))

@@ -1,10 +1,10 @@
 //! Nobody who waits is left behind by a change of settings: names, agents, skills.
 
 use serde_json::json;
-use testing::{AIKO, BERT, OURS, QUEUE, TestNode};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")
 }
 
 #[tokio::test]

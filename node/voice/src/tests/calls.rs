@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use axum::routing::post;
 use axum::{Json, Router};
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, THEIRS, TestNode, TestResponse, agent, customer, supervisor};
+use testing::{AIKO, OTHER_TENANT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
 async fn set(rig: &TestNode, path: &str, said: Value) {
-    rig.admin("PUT", &format!("/v1/admin/tenants/{OURS}/{path}"), Some(said))
+    rig.admin("PUT", &format!("/v1/admin/tenants/{OWN_TENANT}/{path}"), Some(said))
         .await
         .ok();
 }
@@ -32,7 +32,7 @@ async fn rig() -> TestNode {
 }
 
 async fn report(rig: &TestNode, said: Value) -> Value {
-    rig.post(&format!("/v1/voice-lines/{OURS}/main/calls"), "main", said)
+    rig.post(&format!("/v1/voice-lines/{OWN_TENANT}/main/calls"), "main", said)
         .await
         .ok()
 }
@@ -57,7 +57,7 @@ async fn answered(rig: &TestNode) -> (String, u64) {
 #[tokio::test]
 async fn a_line_needs_a_known_country() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OURS}/resources/voice_line/main");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/voice_line/main");
     for (country, status) in [("JP", 200), ("UK", 422)] {
         let mut settings = line("main");
         settings["country"] = json!(country);
@@ -71,7 +71,7 @@ async fn a_line_needs_a_known_country() {
 
 async fn upload(rig: &TestNode, line: &str, id: &str) -> TestResponse {
     rig.post(
-        &format!("/v1/voice-lines/{OURS}/{line}/files?conversation={id}&at_ms=5"),
+        &format!("/v1/voice-lines/{OWN_TENANT}/{line}/files?conversation={id}&at_ms=5"),
         line,
         json!("sound"),
     )
@@ -89,7 +89,12 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
         ("GET", "changes"),
         ("POST", "files"),
     ] {
-        for (tenant, token) in [(OURS, ""), (OURS, "other"), (OURS, &supervisor()), (THEIRS, "main")] {
+        for (tenant, token) in [
+            (OWN_TENANT, ""),
+            (OWN_TENANT, "other"),
+            (OWN_TENANT, &supervisor()),
+            (OTHER_TENANT, "main"),
+        ] {
             let got = rig
                 .call(
                     method,
@@ -101,7 +106,7 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
             assert_eq!(got.status, 401, "{method} {what}");
         }
     }
-    let others = format!("/v1/voice-lines/{OURS}/other/calls");
+    let others = format!("/v1/voice-lines/{OWN_TENANT}/other/calls");
     for id in [&id, &chat] {
         let plan = rig
             .post(&others, "other", json!({"conversation": id, "caller": "hung_up"}))

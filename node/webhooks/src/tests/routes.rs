@@ -3,14 +3,14 @@
 use policy::resources::{Webhook, id_of};
 use routing::command::Command;
 use serde_json::json;
-use testing::{OURS, TestNode, agent};
+use testing::{OWN_TENANT, TestNode, agent};
 
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 #[tokio::test]
 async fn a_secret_goes_in_and_never_comes_out() {
     let rig = crate::tests::rig().await;
-    let resources = format!("/v1/admin/tenants/{OURS}/resources");
+    let resources = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     let hook = |secrets: &[&str], url: &str| json!({ "url": url, "secrets": secrets });
     let put = async |path: &str, said| rig.admin("PUT", &format!("{resources}/{path}"), Some(said)).await;
     let url = "https://crm.example.org/kaiwa";
@@ -53,7 +53,7 @@ async fn a_secret_goes_in_and_never_comes_out() {
 #[tokio::test]
 async fn what_was_parked_and_what_came_after_is_sent_again() {
     let rig = crate::tests::rig().await;
-    let path = |rest: &str| format!("/v1/admin/tenants/{OURS}/{rest}");
+    let path = |rest: &str| format!("/v1/admin/tenants/{OWN_TENANT}/{rest}");
     rig.admin("PUT", &path("resources/secret/crm"), Some(json!({ "value": SECRET })))
         .await
         .ok();
@@ -83,7 +83,7 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
         expected: 0,
         content: stopped.to_string().into(),
     };
-    rig.run(OURS, checkpoint);
+    rig.run(OWN_TENANT, checkpoint);
     assert_eq!(status().await["state"], "stopped");
     let deliveries = async || {
         rig.admin("GET", &path("webhooks/crm/deliveries?limit=500"), None)

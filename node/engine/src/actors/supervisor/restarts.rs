@@ -9,9 +9,9 @@ use super::shard_actors::Child;
 use super::{
     ACTOR_TYPE, ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready, pump_events, pump_leadership,
 };
-use crate::actors::applied_events::FeedItem;
+use crate::actors::applied_events::EventFeedUpdate;
 use crate::actors::conversation::{self, ConversationMessage};
-use crate::actors::mailbox::{Mailbox, Posted};
+use crate::actors::mailbox::{Envelope, Mailbox};
 use crate::actors::{agent, queue_manager};
 use crate::rpc::Followed;
 
@@ -73,7 +73,7 @@ impl ShardSupervisor {
     pub(super) async fn child_failed(&self, cell: &ActorCell, error: &ActorProcessingErr, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
         // By type, so that an actor that fails while it is being passivated does not count against the budget either.
-        if cell.is_message_type_of::<Posted<ConversationMessage>>() == Some(true) {
+        if cell.is_message_type_of::<Envelope<ConversationMessage>>() == Some(true) {
             tracing::error!(shard = %self.shard, actor_type = conversation::ACTOR_TYPE, %error, "an actor failed");
             runtime::metrics::actor_restart(conversation::ACTOR_TYPE, "failed");
             if let Some(Child::Followed(tenant, Followed::Conversation(id))) = actors.children.remove(&cell.get_id()) {
@@ -115,7 +115,7 @@ impl ShardSupervisor {
         let myself = myself.clone();
         tokio::spawn(async move {
             tokio::time::sleep(RESTART_DELAY).await;
-            post_when_ready(&myself, SupervisorMessage::FeedItem(FeedItem::StartAgain)).await;
+            post_when_ready(&myself, SupervisorMessage::Feed(EventFeedUpdate::StartAgain)).await;
         });
     }
 

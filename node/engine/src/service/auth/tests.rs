@@ -13,8 +13,8 @@ const PUBLIC_PEM: &str = "-----BEGIN PUBLIC KEY-----
 MCowBQYDK2VwAyEA2+Jj2UvNCvQiUPNYRgSi0cJSPiJI6Rs6D0UTeEpQVj8=
 -----END PUBLIC KEY-----
 ";
-const OURS: TenantId = TenantId(1);
-const THEIRS: TenantId = TenantId(2);
+const OWN_TENANT: TenantId = TenantId(1);
+const OTHER_TENANT: TenantId = TenantId(2);
 
 fn verifier() -> Verifier {
     Verifier {
@@ -31,16 +31,16 @@ fn lookup(kid: &str) -> Option<(TenantId, TenantKey)> {
         material: material.to_owned(),
     };
     match kid {
-        "hs" => Some((OURS, key(KeyAlgorithm::Hs256, SECRET))),
-        "ed" => Some((OURS, key(KeyAlgorithm::EdDsa, PUBLIC_PEM))),
-        "theirs" => Some((THEIRS, key(KeyAlgorithm::Hs256, OTHER_SECRET))),
+        "hs" => Some((OWN_TENANT, key(KeyAlgorithm::Hs256, SECRET))),
+        "ed" => Some((OWN_TENANT, key(KeyAlgorithm::EdDsa, PUBLIC_PEM))),
+        "theirs" => Some((OTHER_TENANT, key(KeyAlgorithm::Hs256, OTHER_SECRET))),
         _ => None,
     }
 }
 
 fn grant() -> Grant {
     Grant {
-        tenant: OURS,
+        tenant: OWN_TENANT,
         role: Role::Customer,
         subject: "ann".to_owned(),
         audience: "kaiwa".to_owned(),
@@ -71,7 +71,7 @@ fn forged(header: serde_json::Value, claims: serde_json::Value, secret: &[u8]) -
 
 fn claims() -> serde_json::Value {
     serde_json::json!({
-        "sub": "ann", "tenant": OURS, "role": "customer", "aud": "kaiwa", "exp": unix_now_s() + 600,
+        "sub": "ann", "tenant": OWN_TENANT, "role": "customer", "aud": "kaiwa", "exp": unix_now_s() + 600,
     })
 }
 
@@ -100,7 +100,7 @@ fn tokens_of_both_algorithms_are_verified() {
     let verified = verify(&hs(&grant())).unwrap();
     assert_eq!(
         (verified.tenant, verified.role, verified.subject.as_str()),
-        (OURS, Role::Customer, "ann")
+        (OWN_TENANT, Role::Customer, "ann")
     );
     assert_eq!(verified.agent, None);
     let agent = AgentId(7);
@@ -278,7 +278,7 @@ fn garbage_is_refused() {
         bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
         // The last character of a part may carry bits that decoding ignores or refuses; it never becomes another token.
         if let Ok(verified) = verify(&String::from_utf8(bytes).unwrap()) {
-            assert_eq!((verified.tenant, verified.subject.as_str()), (OURS, "ann"));
+            assert_eq!((verified.tenant, verified.subject.as_str()), (OWN_TENANT, "ann"));
         }
     }
     let header = serde_json::json!({"alg": "HS256"});

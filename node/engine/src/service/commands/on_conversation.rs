@@ -13,7 +13,7 @@ use super::not_a_command;
 
 /// The epoch under which they act, where they name none: that of the assignment as it is. Harmless for who does not own the
 /// conversation (the state compares the agent too) and right for the repeat of an act that ended their ownership.
-pub(super) fn epoch_of(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
+pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
     let owns = identity.agent().is_some() && view.agent == identity.agent();
     given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
 }

@@ -12,11 +12,11 @@ use runtime::problem::Problem;
 use tokio::time::Instant;
 
 use super::subscriptions::ENDED_FOLLOW_TTL;
-use super::{Connection, Done};
-use crate::websocket::outbound::Outbound;
+use super::{Connection, JobResult};
+use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
-    pub(super) fn stream_done(&mut self, result: Result<AgentStream, Problem>, out: &mut Outbound) {
+    pub(super) fn stream_done(&mut self, result: Result<AgentStream, Problem>, out: &mut OutboundQueue) {
         let Some(agent) = &mut self.agent else { return };
         let stream = match result {
             Ok(stream) => stream,
@@ -34,7 +34,7 @@ impl Connection {
         self.send_items(&read.later, out);
     }
 
-    fn desk(&mut self, stream: &AgentStream, out: &mut Outbound) {
+    fn desk(&mut self, stream: &AgentStream, out: &mut OutboundQueue) {
         let mut parts = parts(stream.desk.iter().map(|view| self.render_conversation(view)));
         let last = parts.pop().unwrap_or_default();
         for conversations in parts {
@@ -63,7 +63,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn send_items(&mut self, items: &[Arc<AgentItem>], out: &mut Outbound) {
+    pub(super) fn send_items(&mut self, items: &[Arc<AgentItem>], out: &mut OutboundQueue) {
         for item in items {
             out.push(&ServerFrame::of_item(item));
             let ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL);
@@ -103,7 +103,7 @@ impl Connection {
                 Ok(view) => view.map(Box::new),
                 Err(_) => None,
             };
-            Done::Checked { conversation, view }
+            JobResult::Checked { conversation, view }
         }));
     }
 

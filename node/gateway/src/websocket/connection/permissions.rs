@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use runtime::problem::Problem;
 
-use super::{Connection, Done, READ_RETRY_DELAY};
+use super::{Connection, JobResult, READ_RETRY_DELAY};
 use crate::websocket::backend::Caller;
-use crate::websocket::outbound::Outbound;
+use crate::websocket::outbound::OutboundQueue;
 
 /// What a connection knows of its right to be there.
 pub(super) struct PermissionState {
@@ -47,7 +47,7 @@ impl Connection {
             if result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
                 tokio::time::sleep(READ_RETRY_DELAY).await;
             }
-            Done::Identified(result)
+            JobResult::Identified(result)
         }));
     }
 
@@ -56,7 +56,7 @@ impl Connection {
         self.rights.over
     }
 
-    pub(super) fn identified(&mut self, result: Result<Caller, Problem>, out: &mut Outbound) {
+    pub(super) fn identified(&mut self, result: Result<Caller, Problem>, out: &mut OutboundQueue) {
         self.rights.checking = false;
         let who = |caller: &Caller| (caller.identity.tenant, caller.identity.principal());
         match result {
@@ -78,7 +78,7 @@ impl Connection {
     }
 
     /// With other settings: what they may no longer see is no longer followed.
-    fn drop_invisible(&mut self, out: &mut Outbound) {
+    fn drop_invisible(&mut self, out: &mut OutboundQueue) {
         let identity = &self.caller.identity;
         let views = self.conversations.values().filter_map(|followed| followed.view.clone());
         let hidden: Vec<_> = views.filter(|view| !identity.may_see(view)).collect();

@@ -8,7 +8,7 @@ use routing::ids::ConversationId;
 use runtime::problem::Problem;
 
 use super::{Connection, fail};
-use crate::websocket::outbound::Outbound;
+use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
     fn other_end(&self, conversation: ConversationId, from: Reader) -> Option<Reader> {
@@ -16,7 +16,7 @@ impl Connection {
         other_end(from, followed.view.as_deref()?).filter(|_| !followed.cursor.is_visibility_stale())
     }
 
-    pub(super) fn signal(&self, id: u64, conversation: ConversationId, signal: &str, out: &mut Outbound) {
+    pub(super) fn signal(&self, id: u64, conversation: ConversationId, signal: &str, out: &mut OutboundQueue) {
         if signal.len() > SIGNAL_MAX_BYTES {
             let detail = format!("a signal has at most {SIGNAL_MAX_BYTES} bytes");
             return fail(id, Problem::unprocessable("too_large", detail), out);
@@ -34,7 +34,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn on_signal(&self, conversation: ConversationId, from: Reader, signal: &str, out: &mut Outbound) {
+    pub(super) fn on_signal(&self, conversation: ConversationId, from: Reader, signal: &str, out: &mut OutboundQueue) {
         let to = self.other_end(conversation, from);
         if to.is_some() && to == self.caller.identity.reader() {
             let signal = signal.to_owned();

@@ -19,10 +19,10 @@ use runtime::{metrics, traces};
 use tokio::time::Instant;
 
 use super::waiting::WaitStatusState;
-use super::{Connection, Done, PageRead, READ_RETRY_DELAY, fail};
-use crate::websocket::backend::{GatewayBackend, Guard};
+use super::{Connection, JobResult, PageRead, READ_RETRY_DELAY, fail};
+use crate::websocket::backend::{GatewayBackend, SubscriptionGuard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
-use crate::websocket::outbound::Outbound;
+use crate::websocket::outbound::OutboundQueue;
 
 /// How long an agent goes on following a conversation that has ended: its last entries may come after the word of its end.
 pub(super) const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
@@ -40,12 +40,12 @@ pub(super) struct Followed {
     pub(super) view_pushed: bool,
     pub(super) round: u64,
     pub(super) waiting: WaitStatusState,
-    _guard: Guard,
+    _guard: SubscriptionGuard,
 }
 
 pub(super) struct AgentFollowed {
     pub(super) cursor: AgentCursor,
-    _guard: Guard,
+    _guard: SubscriptionGuard,
 }
 
 impl Connection {
@@ -69,7 +69,7 @@ impl Connection {
             }
             let backend = Arc::clone(&self.backend);
             self.jobs.push(Box::pin(async move {
-                Done::Mine(open_conversations(&*backend, tenant, customer).await)
+                JobResult::Mine(open_conversations(&*backend, tenant, customer).await)
             }));
         }
     }
@@ -83,7 +83,7 @@ impl Connection {
                 tokio::time::sleep(READ_RETRY_DELAY).await; // nobody else repeats what came with the hello
                 result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             }
-            Done::Follow {
+            JobResult::Follow {
                 id,
                 cursor,
                 conversation,
@@ -98,7 +98,7 @@ impl Connection {
         cursor: Seq,
         conversation: ConversationId,
         result: Result<Arc<ConversationView>, Problem>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         let result = result.and_then(|view| {
             let last = self.caller.identity.viewer().conversation(&view).last_seq;
@@ -216,7 +216,7 @@ impl Connection {
     }
 
     /// A push came.
-    pub(in crate::websocket) fn pushed(&mut self, push: Push, out: &mut Outbound) {
+    pub(in crate::websocket) fn pushed(&mut self, push: Push, out: &mut OutboundQueue) {
         match push {
             Push::Entry(entry) => {
                 if let Some(followed) = self.conversations.get_mut(&entry.conversation) {
@@ -293,7 +293,7 @@ impl Connection {
     }
 
     /// Starts the reads that are wanted, as far as the outbound queue has room for their pages.
-    pub(in crate::websocket) fn start_reads(&mut self, out: &Outbound) {
+    pub(in crate::websocket) fn start_reads(&mut self, out: &OutboundQueue) {
         let (backend, tenant) = (&self.backend, self.caller.identity.tenant);
         if out.has_room()
             && let Some(agent_id) = self.caller.identity.agent()
@@ -307,7 +307,7 @@ impl Connection {
                 if result.is_err() {
                     tokio::time::sleep(READ_RETRY_DELAY).await;
                 }
-                Done::Stream(result)
+                JobResult::Stream(result)
             }));
         }
         while self.reads < READS_IN_FLIGHT_MAX && out.has_room() {
@@ -330,7 +330,7 @@ impl Connection {
                 if result.is_err() {
                     tokio::time::sleep(READ_RETRY_DELAY).await;
                 }
-                Done::Read {
+                JobResult::Read {
                     conversation,
                     round,
                     result,
@@ -344,7 +344,7 @@ impl Connection {
         conversation: ConversationId,
         round: u64,
         result: Result<PageRead, Problem>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         self.reads -= 1;
         let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
@@ -376,7 +376,7 @@ impl Connection {
         self.want_read(conversation);
     }
 
-    pub(super) fn send_entries(&mut self, frames: Vec<TranscriptEntry>, out: &mut Outbound) {
+    pub(super) fn send_entries(&mut self, frames: Vec<TranscriptEntry>, out: &mut OutboundQueue) {
         for frame in frames {
             if matches!(frame.content, EntryContent::Message { .. } | EntryContent::Note { .. }) {
                 metrics::message("out", self.role());

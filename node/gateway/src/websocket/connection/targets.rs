@@ -10,12 +10,12 @@ use routing::ids::{QueueId, TenantId};
 use routing::limits::NAME_MAX_BYTES;
 use runtime::problem::Problem;
 
-use super::{Connection, Done, fail};
+use super::{Connection, JobResult, fail};
 use crate::websocket::backend::GatewayBackend;
-use crate::websocket::outbound::Outbound;
+use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
-    pub(super) fn targets(&mut self, id: u64, wanted: WantedTargets, out: &mut Outbound) {
+    pub(super) fn targets(&mut self, id: u64, wanted: WantedTargets, out: &mut OutboundQueue) {
         if self.caller.identity.agent().is_none() || permit(&self.caller.identity, Action::Transfer).is_err() {
             return fail(id, Problem::forbidden("this is for agents"), out);
         }
@@ -27,7 +27,7 @@ impl Connection {
         let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);
         self.jobs.push(Box::pin(async move {
             let result = page(&*backend, tenant, wanted, limit).await;
-            Done::Targets { id, result }
+            JobResult::Targets { id, result }
         }));
     }
 }

@@ -11,7 +11,7 @@ use routing::ids::{AgentId, ConversationId};
 use super::Connection;
 use super::subscriptions::Followed;
 use super::waiting::WaitStatusState;
-use crate::websocket::outbound::Outbound;
+use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
     /// The conversation as they may see it.
@@ -40,7 +40,12 @@ impl Connection {
 
     /// They may no longer see it, as REST would say: nothing of it goes out any more, and they are told so. Who had it until it closed
     /// sees it close.
-    pub(super) fn revoke_visibility(&mut self, view: &ConversationView, page: (&[Entry], bool), out: &mut Outbound) {
+    pub(super) fn revoke_visibility(
+        &mut self,
+        view: &ConversationView,
+        page: (&[Entry], bool),
+        out: &mut OutboundQueue,
+    ) {
         let conversation = view.conversation;
         let me = self.caller.identity.agent();
         let Some(followed) = self.conversations.get_mut(&conversation) else {
@@ -77,7 +82,7 @@ impl Connection {
     }
 
     /// A view came by push, perhaps late: newer ones may have overtaken it.
-    pub(super) fn view_pushed(&mut self, view: Arc<ConversationView>, out: &mut Outbound) {
+    pub(super) fn view_pushed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;
         };
@@ -95,7 +100,7 @@ impl Connection {
     }
 
     /// The conversation as it is now; they may see it.
-    pub(super) fn view_changed(&mut self, view: Arc<ConversationView>, out: &mut Outbound) {
+    pub(super) fn view_changed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;
         };

@@ -10,8 +10,8 @@ use routing::ids::ConversationId;
 use runtime::limits::{WAIT_STATUS_INTERVAL_MAX, WAIT_STATUS_INTERVAL_MIN};
 use tokio::time::Instant;
 
-use super::{Connection, Done};
-use crate::websocket::outbound::Outbound;
+use super::{Connection, JobResult};
+use crate::websocket::outbound::OutboundQueue;
 
 /// What the follower of a waiting conversation has been told.
 #[derive(Default)]
@@ -44,7 +44,7 @@ impl Connection {
         self.jobs.push(Box::pin(async move {
             let place = backend.query(tenant, query::QueuePosition { conversation }).await;
             let place = place.ok().flatten();
-            Done::Waiting {
+            JobResult::Waiting {
                 conversation,
                 round,
                 place,
@@ -57,7 +57,7 @@ impl Connection {
         conversation: ConversationId,
         round: u64,
         place: Option<WaitStatus>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
             return;

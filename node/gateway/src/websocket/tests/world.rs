@@ -31,7 +31,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::listener::{self, ListenerLimits};
-use crate::websocket::backend::{Caller, GatewayBackend, Guard};
+use crate::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use crate::websocket::{GatewaySettings, router};
 
 pub(super) const TENANT: TenantId = TenantId(7);
@@ -232,7 +232,7 @@ impl World {
             .unwrap_or_default()
     }
 
-    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: Inbox) -> Guard {
+    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: Inbox) -> SubscriptionGuard {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         self.inner.lock().followers.push(Follower {
             number,
@@ -496,18 +496,24 @@ impl GatewayBackend for Node {
         })
     }
 
-    fn follow_conversation(&self, _: TenantId, conversation: ConversationId, listen_as: ListenAs, to: Inbox) -> Guard {
+    fn follow_conversation(
+        &self,
+        _: TenantId,
+        conversation: ConversationId,
+        listen_as: ListenAs,
+        to: Inbox,
+    ) -> SubscriptionGuard {
         let reader = (listen_as == ListenAs::Customer).then_some(Reader::Customer);
         let following = self.world.follow(What::Conversation(conversation), reader, to.clone());
         to.put(Push::Resync(conversation));
         following
     }
 
-    fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> Guard {
+    fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {
         self.world.follow(What::Agent(agent), None, to)
     }
 
-    fn watch_drain(&self, to: Inbox) -> Guard {
+    fn watch_drain(&self, to: Inbox) -> SubscriptionGuard {
         self.world.follow(What::Drain(self.number), None, to)
     }
 

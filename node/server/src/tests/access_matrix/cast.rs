@@ -10,10 +10,10 @@ use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use futures::StreamExt;
-use gateway::websocket::backend::{Caller, GatewayBackend, Guard};
+use gateway::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use gateway::websocket::connection::Connection;
-use gateway::websocket::node::caller_of;
-use gateway::websocket::outbound::Outbound;
+use gateway::websocket::node::authenticate_caller;
+use gateway::websocket::outbound::OutboundQueue;
 use protocol::frames::{FromClient, Resume};
 use protocol::token::Role;
 use routing::command::{Command, IdempotencyKey, PresenceChange, Reader};
@@ -23,7 +23,7 @@ use routing::settings::{AgentSettings, Classification, Membership, QueueSettings
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, InMemoryBackend, OURS, QUEUE, SUE, THEIRS, TestNode, agent, customer, token};
+use testing::{AIKO, BERT, InMemoryBackend, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, token};
 
 /// What may be said of a conversation's life. `asked` and `company`: assigned, and Bert is asked in, or consulted.
 pub(super) const PHASES: [&str; 9] = [
@@ -64,9 +64,12 @@ pub(super) fn strangers() -> [(&'static str, String); 5] {
     [
         ("another customer", customer("bob")),
         ("another agent", agent("dan")),
-        ("another tenant's customer", token(THEIRS, Role::Customer, "ann")),
-        ("another tenant's agent", token(THEIRS, Role::Agent, "aiko")),
-        ("another tenant's supervisor", token(THEIRS, Role::Supervisor, "sue")),
+        ("another tenant's customer", token(OTHER_TENANT, Role::Customer, "ann")),
+        ("another tenant's agent", token(OTHER_TENANT, Role::Agent, "aiko")),
+        (
+            "another tenant's supervisor",
+            token(OTHER_TENANT, Role::Supervisor, "sue"),
+        ),
     ]
 }
 
@@ -81,10 +84,10 @@ pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
         wrap_up,
         ..QueueSettings::named("support")
     };
-    rig.run(OURS, Command::PutQueue { queue: QUEUE, settings });
+    rig.run(OWN_TENANT, Command::PutQueue { queue: QUEUE, settings });
     for (number, name, queues) in [(14, "cleo", Some(QUEUE)), (15, "dan", None)] {
         let core: &dyn CommandExecutor = &*rig.node;
-        let Ok(Some(aiko)) = core.query(OURS, query::Agent(AIKO)).await else {
+        let Ok(Some(aiko)) = core.query(OWN_TENANT, query::Agent(AIKO)).await else {
             panic!("aiko is there");
         };
         let settings = AgentSettings {
@@ -94,12 +97,12 @@ pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
             ..AgentSettings::clone(&aiko.settings)
         };
         let agent = AgentId(number);
-        rig.run(OURS, Command::PutAgent { agent, settings });
-        rig.run(OURS, sign_in(agent));
+        rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
+        rig.run(OWN_TENANT, sign_in(agent));
     }
     [BERT, SUE]
         .into_iter()
-        .for_each(|agent| _ = rig.run(OURS, sign_in(agent)));
+        .for_each(|agent| _ = rig.run(OWN_TENANT, sign_in(agent)));
     let (id, epoch) = lead_to(&rig, phase).await;
     (rig, id, epoch)
 }
@@ -118,7 +121,7 @@ async fn lead_to(rig: &TestNode, phase: &str) -> (String, u64) {
             return (started["receipt"]["conversation"].as_str().unwrap().to_owned(), 0);
         }
         "offered" => {
-            rig.run(OURS, sign_in(AIKO));
+            rig.run(OWN_TENANT, sign_in(AIKO));
             let id = rig.waiting_conversation().await;
             let Epoch(epoch) = rig.offer(&id, AIKO);
             return (id, epoch);
@@ -179,7 +182,7 @@ impl CommandExecutor for Sockets {
 #[async_trait]
 impl GatewayBackend for Sockets {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        caller_of(&*self.authority, &*self.node, token).await
+        authenticate_caller(&*self.authority, &*self.node, token).await
     }
 
     fn permissions_version(&self) -> u64 {
@@ -197,15 +200,15 @@ impl GatewayBackend for Sockets {
         })
     }
 
-    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> Guard {
+    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 
-    fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> Guard {
+    fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 
-    fn watch_drain(&self, _: Inbox) -> Guard {
+    fn watch_drain(&self, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 
@@ -233,7 +236,7 @@ impl GatewayBackend for Sockets {
 /// A greeted connection.
 pub(super) struct Line {
     connection: Connection,
-    out: Outbound,
+    out: OutboundQueue,
     number: u64,
 }
 
@@ -248,7 +251,7 @@ impl Line {
         let greeted = (Arc::new(caller), token.to_owned());
         let mut line = Self {
             connection: Connection::new(backend, greeted, 7, Resume::default(), to),
-            out: Outbound::new(usize::MAX),
+            out: OutboundQueue::new(usize::MAX),
             number: 0,
         };
         line.settle().await;

@@ -24,7 +24,7 @@ SENDERS = 4
 
 def customer(number):
     address = {"channel": "email", "address": f"c{number}@example.org"}
-    return {"customer": f"customer-{number:08}", "known": {"fields": {"plan": f"plan {number % 7}"}, "add_addresses": [address]}}
+    return {"customer": f"customer-{number:08}", "update": {"fields": {"plan": f"plan {number % 7}"}, "add_addresses": [address]}}
 
 
 def send(node, path, numbers):
@@ -56,8 +56,8 @@ def main():
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, Node(given.kaiwa, folder).running() as node:
         tenant = f"/v1/admin/tenants/{node.with_the_demo()}"
-        field = {"kind": "customer_field", "name": "plan", "document": {}}
-        node.ask("POST", f"{tenant}/documents", {"changes": [field]})
+        field = {"kind": "customer_field", "name": "plan", "resource": {}}
+        node.ask("POST", f"{tenant}/resources", {"changes": [field]})
         process = subprocess.run(["pgrep", "-f", str(node.file)], capture_output=True, text=True).stdout.split()[0]
         known = 0
         for count in given.counts:

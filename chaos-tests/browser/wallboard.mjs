@@ -54,7 +54,7 @@ await play("wallboard", async (scene) => {
   const traffic = setInterval(() => comes().then(goes).catch((error) => console.error(error.message)), 1000 / RATE);
   scene.after(() => clearInterval(traffic));
 
-  const link = (at, query = "?wall=1") => `${node}/office${query}#token=${scene.token("supervisor", `agent ${at}`)}`;
+  const link = (at, query = "?wall=1") => `${node}/console${query}#token=${scene.token("supervisor", `agent ${at}`)}`;
   const close = (tab) => chrome.ask("Target.closeTarget", { targetId: tab.target });
   // Tabs behind others ask for nothing.
   const open = async (url) => {
@@ -62,7 +62,7 @@ await play("wallboard", async (scene) => {
     await soon("all agents are shown", () => tab.run(`document.querySelector(".agents")?.children.length === ${AGENTS}`));
     return tab;
   };
-  const updates = (tab) => tab.run(`performance.getEntriesByType("resource").filter(({ name, responseStatus }) => name.endsWith("/board") && responseStatus === 200).length`);
+  const updates = (tab) => tab.run(`performance.getEntriesByType("resource").filter(({ name, responseStatus }) => name.endsWith("/wallboard") && responseStatus === 200).length`);
   const ofBrowser = async () => (await chrome.ask("SystemInfo.getProcessInfo")).processInfo.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
   for (const [name, query] of [["wall", "?wall=1"], ["desk", ""]]) {
     const [tab, taken] = [await open(link(0, query)), []];

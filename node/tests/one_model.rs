@@ -96,7 +96,7 @@ impl Chat {
     /// In a conversation beside this one, whose customer writes by a service that takes nothing.
     async fn loses_an_answer(&mut self) {
         let key = json!({"value": "ours"});
-        self.nodes.admin(Method::PUT, "documents/secret/key", Some(key)).await;
+        self.nodes.admin(Method::PUT, "resources/secret/key", Some(key)).await;
         let service = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"},
             "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
@@ -104,7 +104,7 @@ impl Chat {
             "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to.nowhere}"},
         }});
         self.nodes
-            .admin(Method::PUT, "documents/channel/pigeon", Some(service))
+            .admin(Method::PUT, "resources/channel/pigeon", Some(service))
             .await;
         let api = self.nodes.cluster.api_url(1).unwrap();
         let path = format!("/v1/channels/{}/pigeon", super::real_nodes::TENANT);
@@ -274,9 +274,9 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.accepted("bert").await;
     let in_an_hour = 1_000 * (unix_now_s() + 3_600);
     let later = json!({"schedule": {"at_ms": in_an_hour, "agent": id("bert"), "keep_age": true}});
-    chat.does("bert", "schedule", later).await;
+    chat.does("bert", "snooze", later).await;
     chat.compare("put off").await;
-    chat.does("sue", "schedule/cancel", json!({})).await;
+    chat.does("sue", "unsnooze", json!({})).await;
     chat.does("sue", "assign", json!({"agent": id("aiko")})).await;
     chat.does("aiko", "close", json!({"disposition": "solved"})).await;
     chat.compare("in wrap-up").await;

@@ -16,7 +16,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use runtime::config::NodeConfig;
 use serde_json::{Value, json};
-use server::Until;
+use server::StopCondition;
 use server::run;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -47,13 +47,15 @@ async fn run_node(file: PathBuf) {
     register(Driver::new::<PigeonConfig>("pigeon")).unwrap();
     let config = NodeConfig::load(&file).unwrap();
     runtime::logging::install(&config.log).unwrap();
-    Box::pin(run(config, file, Until { stdin_closes: true })).await.unwrap();
+    Box::pin(run(config, file, StopCondition { stdin_closes: true }))
+        .await
+        .unwrap();
 }
 
 /// Saves the account `loft` with this `driver` table, and returns the status and the response.
 async fn save_account(nodes: &Nodes, driver: Value) -> (u16, Value) {
     let admin = nodes.cluster.admin_url(1).unwrap();
-    let url = format!("{admin}/v1/admin/tenants/{TENANT}/documents/channel/loft");
+    let url = format!("{admin}/v1/admin/tenants/{TENANT}/resources/channel/loft");
     let request = nodes.http.put(url).bearer_auth(nodes.cluster.admin_key());
     let account = json!({"channel": "pigeon", "driver": driver});
     let response = request.json(&account).send().await.unwrap();
@@ -82,7 +84,7 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
     let tenant_file = PLAIN.replace("name = \"general\"", greeting);
     let nodes = Nodes::with_tenant_on(1, &tenant_file, node_setup()).await;
     let secret = json!({"value": "coo"});
-    nodes.admin(Method::PUT, "documents/secret/loft", Some(secret)).await;
+    nodes.admin(Method::PUT, "resources/secret/loft", Some(secret)).await;
 
     let refusals = [
         (json!({"name": "owl"}), "unknown_driver", "/driver/name", "pigeon"),

@@ -7,13 +7,13 @@ use utoipa::ToSchema;
 
 use crate::audit::AuditRecord;
 use crate::command::{Author, Body, Due, Explanation, Reader, Role, Schedule, Timer};
-use crate::customers::CustomerFact;
-use crate::documents::DocumentVersion;
+use crate::customers::ContactUpdateRecord;
 use crate::files::{Blob, FileHead};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
-use crate::report::{Figures, RowKey};
+use crate::report::{Metrics, RowKey};
+use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
 use crate::view::{Demand, Presence, QueueRates, QueueView, Supply};
 
@@ -173,7 +173,7 @@ pub enum Event {
         rating: u8,
     },
     /// KPIs leave the state: of an old quarter hour, or news of one that has left before. Rows of equal key add up.
-    ReportClosed { key: RowKey, figures: Arc<Figures> },
+    ReportClosed { key: RowKey, figures: Arc<Metrics> },
     /// A customer has had the first word of an agent since they came to the queue: `waited_ms` until that agent had them.
     Answered {
         conversation: ConversationId,
@@ -181,10 +181,10 @@ pub enum Event {
         agent: AgentId,
         waited_ms: u64,
     },
-    /// A document changed, or was removed.
-    Document(Arc<DocumentVersion>),
+    /// A resource changed, or was removed.
+    Resource(Arc<ResourceVersion>),
     /// Something else is known of a customer.
-    Customer(Arc<CustomerFact>),
+    Customer(Arc<ContactUpdateRecord>),
     /// The next part of a file.
     FilePart {
         file: FileId,
@@ -197,7 +197,7 @@ pub enum Event {
     /// It is there no longer, or never became whole.
     FileRemoved { file: FileId, bytes: u64 },
     /// What was said in it is forgotten, for good.
-    Forgotten { conversation: ConversationId },
+    Erased { conversation: ConversationId },
     /// There are other keys, or fewer.
     KeysChanged,
     /// The audit log has a record more.
@@ -382,7 +382,7 @@ pub enum CloseOutcome {
     /// Taken at the cap, for later.
     Offline,
     /// Closed before the answer by somebody else.
-    Cancelled,
+    Canceled,
     /// Assigned, and the customer had gone without a sign.
     SilentAbandoned,
 }
@@ -587,7 +587,7 @@ pub struct Receipt {
     pub at_ms: Millis,
     /// The conversation it made or touched.
     pub conversation: Option<ConversationId>,
-    /// The entry it made, or the version of documents.
+    /// The entry it made, or the version of resources.
     pub seq: Option<Seq>,
     /// The epoch it made or confirmed.
     pub epoch: Option<Epoch>,

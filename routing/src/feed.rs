@@ -1,15 +1,15 @@
-//! The feed of a tenant: what happened in it, numbered without gap, for whoever reads it later. It refers to entries and documents, and does
+//! The feed of a tenant: what happened in it, numbered without gap, for whoever reads it later. It refers to entries and resources, and does
 //! not repeat them. The state counts; the items themselves are told as [`Event`]s.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::customers::Known;
-use crate::documents::DocumentId;
+use crate::customers::ContactUpdate;
 use crate::event::{AgentItem, AgentItemKind, Entry, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
 use crate::limits;
+use crate::resources::ResourceId;
 use crate::view::Presence;
 
 /// What an item of the feed tells.
@@ -26,14 +26,14 @@ pub enum FeedItem {
     Entry { conversation: ConversationId, seq: Seq },
     /// An agent is there, or not any more.
     Presence { agent: AgentId, presence: Presence },
-    /// A document changed, or was removed.
-    Document { document: DocumentId, version: u64 },
+    /// A resource changed, or was removed.
+    Resource { resource: ResourceId, version: u64 },
     /// Another version of the policy is in force.
     Policy { version: u64 },
     /// Something else is known of a customer.
     Customer { customer: CustomerId },
     /// What was said in a conversation is forgotten, for good: whoever has copies of it should do the same.
-    Forgotten { conversation: ConversationId },
+    Erased { conversation: ConversationId },
 }
 
 impl FeedItem {
@@ -62,15 +62,15 @@ impl FeedItem {
                 agent: *agent,
                 presence: presence.clone(),
             },
-            Event::Document(said) => Self::Document {
-                document: said.document.clone(),
+            Event::Resource(said) => Self::Resource {
+                resource: said.resource.clone(),
                 version: said.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },
-            Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => Self::Customer {
+            Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => Self::Customer {
                 customer: fact.customer.clone(),
             },
-            Event::Forgotten { conversation } => Self::Forgotten {
+            Event::Erased { conversation } => Self::Erased {
                 conversation: *conversation,
             },
             _ => return None,

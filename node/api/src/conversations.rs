@@ -4,15 +4,15 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
 use engine::service::commands::Start;
 use engine::{AppState, Reply};
-use policy::rules::Wishes;
-use protocol::access::{Action, Identity, Who};
+use policy::rules::RoutingOverrides;
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::attribute::{AttributeOrNull, Attributes, without_nulls};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::frames::{ScheduledFor, Text, web_chat};
@@ -27,7 +27,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::model::explanation::WhyBody;
+use crate::model::explanation::ExplanationResponse;
 use crate::tags;
 
 /// The routes of this file.
@@ -84,7 +84,7 @@ pub struct StartBody {
 
 /// A conversation that has begun.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Started {
+pub struct StartConversationResponse {
     /// The acknowledgement; `receipt.conversation` is the id.
     pub receipt: ReceiptBody,
     /// The conversation, when it could be read and the caller may see it.
@@ -100,8 +100,8 @@ pub struct Started {
 #[utoipa::path(
     post, path = "/v1/conversations", tag = "conversations", request_body = StartBody,
     responses(
-        (status = 201, body = Started, headers(("Location" = String))),
-        (status = 200, description = "Nothing began: the customer goes on with the one that is open.", body = Started,
+        (status = 201, body = StartConversationResponse, headers(("Location" = String))),
+        (status = 200, description = "Nothing began: the customer goes on with the one that is open.", body = StartConversationResponse,
             headers(("Location" = String)))
     )
 )]
@@ -109,7 +109,7 @@ pub async fn start(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(body): Given<StartBody>,
+    JsonBody(body): JsonBody<StartBody>,
 ) -> Result<Response, Problem> {
     let customer = on_behalf_of(&identity, body.customer)?;
     if identity.customer().is_some() {
@@ -135,7 +135,7 @@ pub async fn start(
                 .await?
         }
     };
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         queues: body.queues,
         priority: body.priority,
         required: body.required,
@@ -154,7 +154,7 @@ pub async fn start(
         }
         None => start.command(classification),
     };
-    let axum::Json(receipt) = state.act(&identity, key, command).await?;
+    let axum::Json(receipt) = state.submit(&identity, key, command).await?;
     // The receipt says which: after a repeat it is not the one proposed now.
     let id = receipt.conversation.ok_or_else(Problem::internal)?;
     let status = match id == conversation || receipt.repeated {
@@ -166,9 +166,14 @@ pub async fn start(
         .await
         .ok()
         .filter(|view| identity.may_see(view));
-    let conversation = view.map(|view| state.shown(&identity, &view));
+    let conversation = view.map(|view| state.render_conversation(&identity, &view));
     let location = [(header::LOCATION, format!("/v1/conversations/{id}"))];
-    Ok((status, location, axum::Json(Started { receipt, conversation })).into_response())
+    Ok((
+        status,
+        location,
+        axum::Json(StartConversationResponse { receipt, conversation }),
+    )
+        .into_response())
 }
 
 fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId, Problem> {
@@ -196,7 +201,7 @@ fn only_staff(given: bool, pointer: &str) -> Result<(), Problem> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Intent {
+pub struct AvailabilityParams {
     /// By which channel; `web_chat` unless given.
     pub channel: Option<String>,
     /// What the rules look at, as a JSON object: `{"language": "ja"}`.
@@ -205,13 +210,13 @@ pub struct Intent {
 
 /// Whether anybody is there for the caller, before a conversation begins.
 #[utoipa::path(
-    get, path = "/v1/availability", tag = "conversations", params(Intent),
+    get, path = "/v1/availability", tag = "conversations", params(AvailabilityParams),
     responses((status = 200, body = Availability))
 )]
 pub async fn availability(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Asked(intent): Asked<Intent>,
+    QueryParams(intent): QueryParams<AvailabilityParams>,
 ) -> Reply<Availability> {
     let attributes: Attributes = match &intent.attributes {
         Some(given) => serde_json::from_str(given)
@@ -226,7 +231,7 @@ pub async fn availability(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Wanted {
+pub struct ConversationListParams {
     /// Waiting or offered in this queue. For agents of the queue, and supervisors.
     pub queue: Option<QueueId>,
     /// Of this agent. For supervisors.
@@ -240,7 +245,7 @@ pub struct Wanted {
     pub limit: Option<usize>,
 }
 
-impl Wanted {
+impl ConversationListParams {
     /// The one filter that is given.
     pub fn filter(&self) -> Result<Option<ConversationFilter>, Problem> {
         match (self.queue, self.agent, &self.customer) {
@@ -261,12 +266,12 @@ pub async fn page(
     state: &AppState,
     identity: &Identity,
     filter: ConversationFilter,
-    wanted: &Wanted,
+    wanted: &ConversationListParams,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor;
     let views = state
-        .ask(identity.tenant, query::Conversations { filter, after, limit })
+        .query(identity.tenant, query::Conversations { filter, after, limit })
         .await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     Ok(axum::Json(ConversationPage {
@@ -280,30 +285,32 @@ pub fn shown(state: &AppState, views: &[ConversationView], identity: &Identity) 
     views
         .iter()
         .filter(|view| identity.may_see(view))
-        .map(|view| state.shown(identity, view))
+        .map(|view| state.render_conversation(identity, view))
         .collect()
 }
 
 /// Conversations: a customer's own; an agent's desk, or what waits in one of their queues; for supervisors any.
 #[utoipa::path(
-    get, path = "/v1/conversations", tag = "conversations", params(Wanted),
+    get, path = "/v1/conversations", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Asked(wanted): Asked<Wanted>,
+    QueryParams(wanted): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
     let filter = match (&identity.who, wanted.filter()?) {
-        (Who::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
-        (Who::Customer(_), Some(_)) => return Err(Problem::forbidden("customers list only their own conversations")),
-        (Who::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
-        (Who::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
+        (IdentityKind::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
+        (IdentityKind::Customer(_), Some(_)) => {
+            return Err(Problem::forbidden("customers list only their own conversations"));
+        }
+        (IdentityKind::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
+        (IdentityKind::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
             if settings.queues.contains_key(&queue) =>
         {
             ConversationFilter::Queue(queue)
         }
-        (Who::Agent { .. }, Some(_)) => {
+        (IdentityKind::Agent { .. }, Some(_)) => {
             return Err(Problem::forbidden(
                 "an agent lists their own conversations and those of their queues",
             ));
@@ -322,18 +329,21 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
+    PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<Conversation> {
     shown_whole(&state, &identity, conversation).await
 }
 
 /// One conversation, and where it stands as long as it waits.
 pub async fn shown_whole(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
-    let view = state.permitted(identity, Action::Read, conversation).await?;
-    let mut shown = state.shown(identity, &view);
+    let view = state.authorize(identity, Action::Read, conversation).await?;
+    let mut shown = state.render_conversation(identity, &view);
     if view.phase == Phase::Waiting {
         // Not told of it is better than not told of the conversation.
-        if let Ok(place) = state.ask(identity.tenant, query::QueuePosition { conversation }).await {
+        if let Ok(place) = state
+            .query(identity.tenant, query::QueuePosition { conversation })
+            .await
+        {
             shown.waiting = place.map(Into::into);
         }
     }
@@ -344,7 +354,7 @@ pub async fn shown_whole(state: &AppState, identity: &Identity, conversation: Co
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct WhyNot {
+pub struct ExplanationParams {
     /// Why not this agent?
     pub agent: Option<AgentId>,
 }
@@ -352,15 +362,15 @@ pub struct WhyNot {
 /// Why it went to whom it went, or why it still waits. For staff.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/why", tag = "conversations",
-    params(("conversation" = String, Path, description = "`conv_…`"), WhyNot),
-    responses((status = 200, body = WhyBody))
+    params(("conversation" = String, Path, description = "`conv_…`"), ExplanationParams),
+    responses((status = 200, body = ExplanationResponse))
 )]
 pub async fn why(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(WhyNot { agent }): Asked<WhyNot>,
-) -> Reply<WhyBody> {
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
+) -> Reply<ExplanationResponse> {
     answer_why(&state, &identity, conversation, agent).await
 }
 
@@ -370,10 +380,10 @@ pub async fn answer_why(
     identity: &Identity,
     conversation: ConversationId,
     agent: Option<AgentId>,
-) -> Reply<WhyBody> {
-    state.permitted(identity, Action::Why, conversation).await?;
+) -> Reply<ExplanationResponse> {
+    state.authorize(identity, Action::Why, conversation).await?;
     let why = state
-        .ask(identity.tenant, query::Explain { conversation, agent })
+        .query(identity.tenant, query::Explain { conversation, agent })
         .await?;
     Ok(axum::Json(why.into()))
 }

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use axum::extract::State;
 use engine::customers::Profile;
 use engine::http::caller::{Caller, RequestKey, Staff, verify};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
-use engine::service::commands::documents_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply};
-use policy::documents::{ChannelAccount, CustomerField, Document};
+use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::PAGE_MAX;
 use protocol::token::Role;
 use routing::command::{Command, Value};
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,7 @@ pub struct Customer {
     /// The id that stands for them.
     pub customer: String,
     /// Other ids that have stood for the same person.
-    pub others: Vec<String>,
+    pub merged_ids: Vec<String>,
     /// By name.
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub fields: Attributes,
@@ -79,7 +79,7 @@ pub struct CustomerPage {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct CustomersAsked {
+pub struct ContactListParams {
     /// Whoever is reached at this address of `channel`.
     pub address: Option<String>,
     /// Goes with `address`; `email` unless given.
@@ -94,8 +94,8 @@ pub struct CustomersAsked {
 /// What else is known of a customer.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct CustomerNews {
-    /// Fields that the tenant has set up (documents of the kind `customer_field`); `null`: not known any more. Others stay.
+pub struct ContactUpdateRequest {
+    /// Fields that the tenant has set up (resources of the kind `customer_field`); `null`: not known any more. Others stay.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
     /// Where they are reached, too.
@@ -109,16 +109,16 @@ pub struct CustomerNews {
 /// Another id.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OtherCustomer {
+pub struct MergeContactRequest {
     /// Which.
     #[schema(min_length = 1, max_length = 128)]
-    pub other: String,
+    pub merged_id: String,
 }
 
 /// Who somebody was until now.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Visitor {
+pub struct IdentifyVisitorRequest {
     /// The token that they have had: it proves that what it began is theirs.
     pub visitor: String,
 }
@@ -127,7 +127,7 @@ pub struct Visitor {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct HistoryAsked {
+pub struct ContactHistoryParams {
     /// `next_cursor` of the page before.
     pub cursor: Option<ConversationId>,
     /// Rows, 1–500; 100 unless given.
@@ -143,7 +143,7 @@ impl From<Profile> for Customer {
         };
         Self {
             customer: known.customer.0,
-            others: known.others.into_iter().map(|other| other.0).collect(),
+            merged_ids: known.others.into_iter().map(|other| other.0).collect(),
             fields: known
                 .fields
                 .into_iter()
@@ -156,18 +156,20 @@ impl From<Profile> for Customer {
 }
 
 /// A page of customers.
-pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: CustomersAsked) -> Reply<CustomerPage> {
+pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactListParams) -> Reply<CustomerPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let (found, next) = match wanted.address {
         Some(address) => {
             let address = normalize_email(address);
             let channel = Channel(wanted.channel.unwrap_or_else(|| "email".to_owned()));
-            let found = state.ask(tenant, query::ContactsByAddress { channel, address }).await?;
+            let found = state
+                .query(tenant, query::ContactsByAddress { channel, address })
+                .await?;
             (found, None)
         }
         None => {
             let after = wanted.cursor.map(CustomerId);
-            let found = state.ask(tenant, query::Contacts { after, limit }).await?;
+            let found = state.query(tenant, query::Contacts { after, limit }).await?;
             let next = found.last().filter(|_| is_full(&found, limit));
             let next = next.map(|last| last.customer.0.clone());
             (found, next)
@@ -185,27 +187,27 @@ pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String
         "unknown_customer",
         format!("nothing is known of a customer `{customer}`"),
     );
-    let found = state.ask(tenant, query::Contact(CustomerId(customer))).await?;
+    let found = state.query(tenant, query::Contact(CustomerId(customer))).await?;
     found.ok_or(unknown)
 }
 
 /// The tenant's contact fields and channel accounts, against which contact updates are validated.
-pub(super) struct Fields {
+pub(super) struct ContactValidator {
     fields: BTreeMap<String, CustomerField>,
     accounts: Vec<ChannelAccount>,
     drivers: Arc<dyn ChannelDrivers>,
 }
 
-impl Fields {
+impl ContactValidator {
     pub(super) async fn of(state: &AppState, tenant: TenantId) -> Result<Self, Problem> {
-        let fields = documents_of(&*state.backend, tenant, CustomerField::KIND)
+        let fields = list_resources(&*state.backend, tenant, CustomerField::KIND)
             .await?
             .into_iter();
         let said = fields.filter_map(|field| {
             let said = serde_json::from_str(field.body.as_deref()?).ok()?;
-            Some((field.document.name, said))
+            Some((field.resource.name, said))
         });
-        let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+        let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
         let accounts = accounts
             .iter()
             .filter_map(|account| serde_json::from_str(account.body.as_deref()?).ok());
@@ -228,7 +230,7 @@ impl Fields {
     }
 
     /// As facts; what is wrong is told with its place below `at`.
-    pub(super) fn read(&self, news: CustomerNews, at: &str) -> Result<Vec<Known>, Problem> {
+    pub(super) fn read(&self, news: ContactUpdateRequest, at: &str) -> Result<Vec<ContactUpdate>, Problem> {
         let mut all = Vec::new();
         let mut fields = BTreeMap::new();
         for (name, value) in news.fields {
@@ -239,7 +241,7 @@ impl Fields {
                 (None, Some(_)) => {
                     let known: Vec<_> = self.0.keys().map(String::as_str).take(20).collect();
                     let known = match known.is_empty() {
-                        true => "set up documents of the kind `customer_field` first".to_owned(),
+                        true => "set up resources of the kind `customer_field` first".to_owned(),
                         false => format!("there are {}", known.join(", ")),
                     };
                     Some(("unknown_field", format!("customers have no field `{name}`: {known}")))
@@ -255,10 +257,10 @@ impl Fields {
             fields.insert(name, value);
         }
         if !fields.is_empty() {
-            all.push(Known::Fields(fields));
+            all.push(ContactUpdate::Fields(fields));
         }
         for (addresses, theirs) in [(news.add_addresses, true), (news.remove_addresses, false)] {
-            all.extend(addresses.into_iter().map(|address| Known::Address {
+            all.extend(addresses.into_iter().map(|address| ContactUpdate::Address {
                 address: self.normalize_address(&address.channel, address.address),
                 channel: Channel(address.channel),
                 theirs,
@@ -270,13 +272,13 @@ impl Fields {
 
 /// Customers of whom something is known, or who have begun something; or the one with an address.
 #[utoipa::path(
-    get, path = "/v1/customers", tag = "customers", params(CustomersAsked),
+    get, path = "/v1/customers", tag = "customers", params(ContactListParams),
     responses((status = 200, body = CustomerPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    Asked(wanted): Asked<CustomersAsked>,
+    QueryParams(wanted): QueryParams<ContactListParams>,
 ) -> Reply<CustomerPage> {
     page(&state, identity.tenant, wanted).await
 }
@@ -287,14 +289,18 @@ pub async fn list(
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = Customer))
 )]
-pub async fn get(State(state): State<AppState>, Staff(identity): Staff, At(customer): At<String>) -> Reply<Customer> {
+pub async fn get(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(customer): PathParams<String>,
+) -> Reply<Customer> {
     let profile = profile(&state, identity.tenant, customer).await?;
     Ok(axum::Json(profile.into()))
 }
 
 /// Notes what else is known of a customer; nothing has to be known of them before.
 #[utoipa::path(
-    patch, path = "/v1/customers/{customer}", tag = "customers", request_body = CustomerNews,
+    patch, path = "/v1/customers/{customer}", tag = "customers", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -302,10 +308,10 @@ pub async fn patch(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(customer): At<String>,
-    Given(news): Given<CustomerNews>,
+    PathParams(customer): PathParams<String>,
+    JsonBody(news): JsonBody<ContactUpdateRequest>,
 ) -> Reply<ReceiptBody> {
-    let known = Fields::of(&state, identity.tenant).await?.read(news, "")?;
+    let known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
     learn(
         &state,
@@ -321,24 +327,24 @@ pub(super) async fn learn(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
-    news: Vec<(CustomerId, Known)>,
+    news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
     let by = identity.principal();
-    state.act(identity, key, Command::LearnOfCustomers { news, by }).await
+    state.submit(identity, key, Command::UpdateContacts { news, by }).await
 }
 
 /// What a customer has begun under any of their ids, the newest first: an agent sees here what there was, and reads what is
 /// theirs, and all of a customer whom they serve now.
 #[utoipa::path(
     get, path = "/v1/customers/{customer}/conversations", tag = "customers",
-    params(("customer" = String, Path, description = "Their id"), HistoryAsked),
+    params(("customer" = String, Path, description = "Their id"), ContactHistoryParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn history(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(customer): At<String>,
-    Asked(wanted): Asked<HistoryAsked>,
+    PathParams(customer): PathParams<String>,
+    QueryParams(wanted): QueryParams<ContactHistoryParams>,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let profile = profile(&state, identity.tenant, customer).await?;
@@ -349,9 +355,12 @@ pub async fn history(
         before,
         limit,
     };
-    let views = state.ask(identity.tenant, question).await?;
+    let views = state.query(identity.tenant, question).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
-    let conversations: Vec<Conversation> = views.iter().map(|view| state.shown(&identity, view)).collect();
+    let conversations: Vec<Conversation> = views
+        .iter()
+        .map(|view| state.render_conversation(&identity, view))
+        .collect();
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|view| view.conversation.to_string()),
         conversations,
@@ -361,25 +370,31 @@ pub async fn history(
 async fn same(
     (state, identity, key): (AppState, Identity, RequestKey),
     customer: String,
-    OtherCustomer { other }: OtherCustomer,
+    MergeContactRequest { merged_id }: MergeContactRequest,
     merged: bool,
 ) -> Reply<ReceiptBody> {
-    let other = CustomerId(other);
+    let other = CustomerId(merged_id);
     let customer = CustomerId(customer);
     if merged {
-        let found = state.ask(identity.tenant, query::Contact(customer.clone())).await?;
+        let found = state.query(identity.tenant, query::Contact(customer.clone())).await?;
         let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {
             let detail = format!("`{}` is part of `{}` already", customer.0, other.0);
-            return Err(Problem::invalid("already_merged", "/other", detail));
+            return Err(Problem::invalid("already_merged", "/merged_id", detail));
         }
     }
-    learn(&state, &identity, key, vec![(customer, Known::Other { other, merged })]).await
+    learn(
+        &state,
+        &identity,
+        key,
+        vec![(customer, ContactUpdate::Merge { other, merged })],
+    )
+    .await
 }
 
 /// Another id has stood for the same person: what is known of it, and what it began, is this customer's from now on.
 #[utoipa::path(
-    post, path = "/v1/customers/{customer}/merge", tag = "customers", request_body = OtherCustomer,
+    post, path = "/v1/customers/{customer}/merge", tag = "customers", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The id that stands for them from now on")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -387,15 +402,15 @@ pub async fn merge(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(customer): At<String>,
-    Given(other): Given<OtherCustomer>,
+    PathParams(customer): PathParams<String>,
+    JsonBody(other): JsonBody<MergeContactRequest>,
 ) -> Reply<ReceiptBody> {
     same((state, identity, key), customer, other, true).await
 }
 
 /// They were two after all: each has again what was theirs.
 #[utoipa::path(
-    post, path = "/v1/customers/{customer}/unmerge", tag = "customers", request_body = OtherCustomer,
+    post, path = "/v1/customers/{customer}/unmerge", tag = "customers", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The id that stood for both")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -403,8 +418,8 @@ pub async fn unmerge(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(customer): At<String>,
-    Given(other): Given<OtherCustomer>,
+    PathParams(customer): PathParams<String>,
+    JsonBody(other): JsonBody<MergeContactRequest>,
 ) -> Reply<ReceiptBody> {
     same((state, identity, key), customer, other, false).await
 }
@@ -412,14 +427,14 @@ pub async fn unmerge(
 /// For a visitor who has signed in: with the token of who they are now, and in the body the one that they had until then. What they have
 /// begun, also what is still open, goes on as theirs.
 #[utoipa::path(
-    post, path = "/v1/me/identify", tag = "me", request_body = Visitor,
+    post, path = "/v1/me/identify", tag = "me", request_body = IdentifyVisitorRequest,
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn identify(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(Visitor { visitor }): Given<Visitor>,
+    JsonBody(IdentifyVisitorRequest { visitor }): JsonBody<IdentifyVisitorRequest>,
 ) -> Reply<ReceiptBody> {
     let Some(customer) = identity.customer().cloned() else {
         return Err(Problem::forbidden("this is for customers"));
@@ -431,5 +446,7 @@ pub async fn identify(
         return Err(wrong("it is not a customer's of this tenant"));
     }
     let visitor = CustomerId(before.subject);
-    state.act(&identity, key, Command::Identify { visitor, customer }).await
+    state
+        .submit(&identity, key, Command::Identify { visitor, customer })
+        .await
 }

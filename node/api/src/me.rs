@@ -2,11 +2,11 @@
 
 use axum::extract::State;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::Given;
+use engine::http::input::JsonBody;
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
-use protocol::access::Who;
+use protocol::access::IdentityKind;
 use protocol::frames::{ClientFrame, WantedPresence};
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -18,7 +18,7 @@ use crate::conversations::shown;
 use crate::model::agent::{Agent, Me, RoleName};
 
 /// Conversations of a customer that `/v1/me` shows; `/v1/conversations` gives all, by pages.
-const CUSTOMERS_FIRST: usize = 100;
+const CUSTOMER_CONVERSATIONS_MAX: usize = 100;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -33,31 +33,33 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)))]
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
-        Who::Customer(_) => RoleName::Customer,
-        Who::Supervisor { .. } => RoleName::Supervisor,
-        Who::Agent { .. } | Who::Admin(_) => RoleName::Agent,
+        IdentityKind::Customer(_) => RoleName::Customer,
+        IdentityKind::Supervisor { .. } => RoleName::Supervisor,
+        IdentityKind::Agent { .. } | IdentityKind::Admin(_) => RoleName::Agent,
     };
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {
-            let Some(record) = state.ask(identity.tenant, query::Agent(agent)).await? else {
+            let Some(record) = state.query(identity.tenant, query::Agent(agent)).await? else {
                 return Err(Problem::not_found("unknown_agent", "the agent is no more"));
             };
             // A cursor from the future: no items, only the desk.
             let after = u64::MAX;
-            let stream = state.ask(identity.tenant, query::AgentEvents { agent, after }).await?;
+            let stream = state
+                .query(identity.tenant, query::AgentEvents { agent, after })
+                .await?;
             (Some(record), stream.desk)
         }
         (None, Some(customer)) => {
             let question = query::Conversations {
                 filter: ConversationFilter::Customer(customer.clone()),
                 after: None,
-                limit: CUSTOMERS_FIRST,
+                limit: CUSTOMER_CONVERSATIONS_MAX,
             };
-            (None, state.ask(identity.tenant, question).await?)
+            (None, state.query(identity.tenant, question).await?)
         }
         (None, None) => return Err(Problem::internal()),
     };
-    let is_page = identity.customer().is_some() && is_full(&views, CUSTOMERS_FIRST);
+    let is_page = identity.customer().is_some() && is_full(&views, CUSTOMER_CONVERSATIONS_MAX);
     let next = views.last().filter(|_| is_page);
     Ok(axum::Json(Me {
         role,
@@ -81,7 +83,7 @@ pub struct SignInBody {
 /// A presence.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PresenceGiven {
+pub struct SetPresenceRequest {
     /// Which.
     pub presence: WantedPresence,
 }
@@ -100,11 +102,11 @@ pub async fn sign_in(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(SignInBody { presence }): Given<SignInBody>,
+    JsonBody(SignInBody { presence }): JsonBody<SignInBody>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
     state
-        .carry_out(&identity, key, ClientFrame::SignIn { number, presence })
+        .execute(&identity, key, ClientFrame::SignIn { number, presence })
         .await
 }
 
@@ -117,25 +119,25 @@ pub async fn sign_out(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(SignOutBody {}): Given<SignOutBody>,
+    JsonBody(SignOutBody {}): JsonBody<SignOutBody>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
-    state.carry_out(&identity, key, ClientFrame::SignOut { number }).await
+    state.execute(&identity, key, ClientFrame::SignOut { number }).await
 }
 
 /// Sets the agent's presence.
 #[utoipa::path(
-    put, path = "/v1/me/presence", tag = "me", request_body = PresenceGiven,
+    put, path = "/v1/me/presence", tag = "me", request_body = SetPresenceRequest,
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn set_presence(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(PresenceGiven { presence }): Given<PresenceGiven>,
+    JsonBody(SetPresenceRequest { presence }): JsonBody<SetPresenceRequest>,
 ) -> Reply<ReceiptBody> {
     let number = key.number;
     state
-        .carry_out(&identity, key, ClientFrame::Presence { number, presence })
+        .execute(&identity, key, ClientFrame::Presence { number, presence })
         .await
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::Given;
+use engine::http::input::JsonBody;
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply, query};
@@ -25,7 +25,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// A note in which the caller is mentioned, or a delivery failure in one of their conversations.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct MentionShown {
+pub struct MentionResponse {
     /// Give it as `until` when it has been seen.
     pub agent_seq: u64,
     /// When.
@@ -42,15 +42,15 @@ pub struct MentionShown {
 
 /// Mentions that have not been seen yet.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Mentions {
+pub struct MentionList {
     /// Oldest first; the last hundred.
-    pub mentions: Vec<MentionShown>,
+    pub mentions: Vec<MentionResponse>,
 }
 
 /// Up to where they have been seen.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SeenUntil {
+pub struct MarkMentionsSeenRequest {
     /// `agent_seq` of the last.
     pub until: u64,
 }
@@ -61,15 +61,15 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 }
 
 /// Notes that ask the caller to look at a conversation, until they have seen them.
-#[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = Mentions)))]
-pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Mentions> {
+#[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = MentionList)))]
+pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MentionList> {
     let agent = of(&identity)?;
-    let all = state.ask(identity.tenant, query::Mentions(agent)).await?;
+    let all = state.query(identity.tenant, query::Mentions(agent)).await?;
     let mentions = try_join_all(all.into_iter().map(|mention| shown(&state, &identity, mention))).await?;
-    Ok(axum::Json(Mentions { mentions }))
+    Ok(axum::Json(MentionList { mentions }))
 }
 
-async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Result<MentionShown, Problem> {
+async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Result<MentionResponse, Problem> {
     let Mention {
         agent_seq,
         at_ms,
@@ -86,30 +86,32 @@ async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Resul
             )
     };
     let view = state
-        .ask(identity.tenant, query::Conversation(conversation))
+        .query(identity.tenant, query::Conversation(conversation))
         .await?
         .filter(|view| identity.may_see(view));
-    Ok(MentionShown {
+    Ok(MentionResponse {
         agent_seq,
         at_ms,
         by,
         by_name: state.backend.agent_name(identity.tenant, by),
         entry: entries.into_iter().find(is_it).filter(|_| view.is_some()),
-        conversation: view.map(|view| state.shown(identity, &view)),
+        conversation: view.map(|view| state.render_conversation(identity, &view)),
     })
 }
 
 /// Takes those from the list that the caller has seen.
 #[utoipa::path(
-    post, path = "/v1/me/mentions/seen", tag = "me", request_body = SeenUntil,
+    post, path = "/v1/me/mentions/seen", tag = "me", request_body = MarkMentionsSeenRequest,
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn see(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,
-    Given(SeenUntil { until }): Given<SeenUntil>,
+    JsonBody(MarkMentionsSeenRequest { until }): JsonBody<MarkMentionsSeenRequest>,
 ) -> Reply<ReceiptBody> {
     let agent = of(&identity)?;
-    state.act(&identity, key, Command::SeeMentions { agent, until }).await
+    state
+        .submit(&identity, key, Command::MarkMentionsSeen { agent, until })
+        .await
 }

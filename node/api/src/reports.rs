@@ -13,9 +13,9 @@ use std::num::NonZeroU16;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use engine::http::caller::{Caller, Supervisor, oversees};
-use engine::http::input::{Asked, Given, moment};
-use engine::reports::{Grouping, ReportLine, ReportQuestion};
+use engine::http::caller::{Caller, Supervisor, require_supervisor};
+use engine::http::input::{JsonBody, QueryParams, moment};
+use engine::reports::{Grouping, ReportLine, ReportQuery};
 use engine::{AppState, Reply, query};
 use protocol::access::Identity;
 use protocol::limits::JSON_WHOLE_MAX;
@@ -28,11 +28,11 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::feedback::{FeedbackBody, FeedbackWanted};
-use self::intraday::{DayBody, DayWanted};
-use self::replay::{ReplayBody, ReplayWanted};
-use self::wallboard::BoardBody;
-use crate::admin::policy::{PolicyView, VersionList, in_force, last_versions};
+use self::feedback::{FeedbackReport, FeedbackReportParams};
+use self::intraday::{IntradayParams, IntradayReport};
+use self::replay::{ReplayRequest, ReplayResponse};
+use self::wallboard::Wallboard;
+use crate::admin::policy::{PolicyVersionList, PolicyView, in_force, last_versions};
 use crate::model::report::{LiveBody, Report, ReportRow};
 
 /// The routes of this file.
@@ -52,22 +52,22 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Wanted {
+pub struct ReportParams {
     /// From the quarter hour (UTC) that this moment is in, Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
     /// Quarter hours that begin before this moment.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// By what lines are told apart: any of `quarter`, `queue`, `agent`, `channel`, with commas between them. None: one line.
+    /// By what lines are told apart: any of `interval`, `queue`, `agent`, `channel`, with commas between them. None: one line.
     #[param(
-        example = "queue,quarter",
+        example = "queue,interval",
         pattern = "^((quarter|queue|agent|channel|tenant)(,|$))*$"
     )]
     pub by: Option<String>,
-    /// With `by=quarter`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
+    /// With `by=interval`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
-    pub quarters: Option<NonZeroU16>,
+    pub intervals: Option<NonZeroU16>,
     /// Of this queue only.
     pub queue: Option<QueueId>,
     /// Of this agent only. Agents and queues are two views of the same work and cannot be asked for together.
@@ -84,14 +84,14 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
     let mut grouping = Grouping::default();
     for word in by.split(',').map(str::trim).filter(|word| !word.is_empty()) {
         match word {
-            "quarter" => grouping.quarter = true,
+            "interval" => grouping.quarter = true,
             "queue" => grouping.queue = true,
             "agent" => grouping.agent = true,
             "channel" => grouping.channel = true,
             // Lines are the tenant's anyway.
             "tenant" => {}
             other => {
-                let detail = format!("by: `{other}` is none of quarter, queue, agent, channel, tenant");
+                let detail = format!("by: `{other}` is none of interval, queue, agent, channel, tenant");
                 return Err(Problem::bad_request("bad_parameter", detail));
             }
         }
@@ -99,13 +99,13 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
     Ok(grouping)
 }
 
-impl Wanted {
-    fn question(&self) -> Result<ReportQuestion, Problem> {
+impl ReportParams {
+    fn question(&self) -> Result<ReportQuery, Problem> {
         let no = |detail: &str| Err(Problem::bad_request("bad_parameter", detail));
         if self.from_ms >= self.until_ms {
             return no("the period is empty: from_ms is not before until_ms");
         }
-        let question = ReportQuestion {
+        let question = ReportQuery {
             from_ms: self.from_ms,
             until_ms: self.until_ms,
             by: grouping(self.by.as_deref().unwrap_or_default())?,
@@ -136,10 +136,10 @@ impl Wanted {
 }
 
 /// Supervisors, and agents who ask for their own.
-fn may_read(identity: &Identity, wanted: &Wanted) -> Result<(), Problem> {
+fn may_read(identity: &Identity, wanted: &ReportParams) -> Result<(), Problem> {
     match identity.agent() {
         Some(own) if wanted.agent == Some(own) => Ok(()),
-        _ => oversees(identity),
+        _ => require_supervisor(identity),
     }
 }
 
@@ -158,14 +158,14 @@ fn in_steps(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<Report
 pub(crate) async fn answer(
     state: &AppState,
     tenant: TenantId,
-    wanted: &Wanted,
+    wanted: &ReportParams,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
     let (question, csv) = (wanted.question()?, wanted.wants_csv(headers)?);
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
-    let lines = state.ask(tenant, query::Report(question)).await?;
-    let quarters = wanted.quarters.map_or(1, NonZeroU16::get);
-    let lines = in_steps(lines, from_ms, u64::from(quarters) * QUARTER_HOUR_MS);
+    let lines = state.query(tenant, query::Report(question)).await?;
+    let intervals = wanted.intervals.map_or(1, NonZeroU16::get);
+    let lines = in_steps(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
     if !csv {
         let report = Report {
@@ -219,14 +219,14 @@ fn no_formula(cell: &str) -> Cow<'_, str> {
 
 /// The tenant now.
 pub(crate) async fn now(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
-    let live = state.ask(tenant, query::LiveMetrics).await?;
+    let live = state.query(tenant, query::LiveMetrics).await?;
     Ok(axum::Json(LiveBody::from(*live)))
 }
 
 /// KPIs of a period: exact sums per quarter hour, and the formulas over them. The current quarter hour is told of as far as it has come. Agents
 /// read their own (`agent`).
 #[utoipa::path(
-    get, path = "/v1/reports", tag = "reports", params(Wanted),
+    get, path = "/v1/reports", tag = "reports", params(ReportParams),
     responses((status = 200, description = "JSON, or CSV with the same names as headings",
         content((Report = "application/json"), (String = "text/csv"))))
 )]
@@ -234,7 +234,7 @@ pub async fn report(
     State(state): State<AppState>,
     Caller(identity): Caller,
     headers: HeaderMap,
-    Asked(wanted): Asked<Wanted>,
+    QueryParams(wanted): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
     may_read(&identity, &wanted)?;
     answer(&state, identity.tenant, &wanted, &headers).await
@@ -248,8 +248,8 @@ pub async fn live(State(state): State<AppState>, Supervisor(identity): Superviso
 
 /// What a wallboard shows: queues, agents, offers and the longest waits, at most a second old. Cheap to ask for every second.
 #[utoipa::path(
-    get, path = "/v1/reports/board", tag = "reports",
-    responses((status = 200, body = BoardBody))
+    get, path = "/v1/reports/wallboard", tag = "reports",
+    responses((status = 200, body = Wallboard))
 )]
 pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Result<Response, Problem> {
     wallboard::answer(&state, identity.tenant).await
@@ -257,40 +257,40 @@ pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supe
 
 /// A day again, minute by minute: how many waited, were served, and were available; and its longest waits.
 #[utoipa::path(
-    get, path = "/v1/reports/day", tag = "reports", params(DayWanted),
-    responses((status = 200, body = DayBody))
+    get, path = "/v1/reports/day", tag = "reports", params(IntradayParams),
+    responses((status = 200, body = IntradayReport))
 )]
 pub async fn own_day(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    Asked(wanted): Asked<DayWanted>,
-) -> Reply<DayBody> {
+    QueryParams(wanted): QueryParams<IntradayParams>,
+) -> Reply<IntradayReport> {
     intraday::answer(&state, identity.tenant, wanted).await
 }
 
 /// What customers said of the conversations of a period, and bought after them: satisfaction, NPS, their words, conversion.
 #[utoipa::path(
-    get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackWanted),
-    responses((status = 200, body = FeedbackBody))
+    get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackReportParams),
+    responses((status = 200, body = FeedbackReport))
 )]
 pub async fn own_feedback(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    Asked(wanted): Asked<FeedbackWanted>,
-) -> Reply<FeedbackBody> {
+    QueryParams(wanted): QueryParams<FeedbackReportParams>,
+) -> Reply<FeedbackReport> {
     feedback::answer(&state, identity.tenant, wanted).await
 }
 
 /// Runs a period again under other policies, with the same customers and shifts. Changes nothing.
 #[utoipa::path(
-    post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayWanted,
-    responses((status = 200, body = ReplayBody))
+    post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayRequest,
+    responses((status = 200, body = ReplayResponse))
 )]
 pub async fn own_replay(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    Given(wanted): Given<ReplayWanted, POLICY_MAX_BYTES>,
-) -> Reply<ReplayBody> {
+    JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
+) -> Reply<ReplayResponse> {
     replay::answer(&state, identity.tenant, wanted).await
 }
 
@@ -301,8 +301,8 @@ pub async fn own_policy(State(state): State<AppState>, Supervisor(identity): Sup
 }
 
 /// Its last versions, newest first.
-#[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = VersionList)))]
-pub async fn own_versions(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<VersionList> {
+#[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)))]
+pub async fn own_versions(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyVersionList> {
     last_versions(&state, identity.tenant).await
 }
 
@@ -326,7 +326,7 @@ mod tests {
         assert_eq!((back[1].arrived, back[1].service_level), (100, Some(0.7778)));
         let nothing = String::from_utf8(csv_of(&[]).expect("to memory")).expect("text");
         assert_eq!(nothing.lines().count(), 1);
-        assert!(nothing.starts_with("quarter_ms,queue,agent,name,channel,service_level,"));
+        assert!(nothing.starts_with("interval_ms,queue,agent,name,channel,service_level,"));
     }
 
     #[test]
@@ -364,7 +364,7 @@ mod tests {
 
     #[test]
     fn lines_are_told_apart_by_known_words_only() {
-        let both = grouping("queue, quarter").expect("known words");
+        let both = grouping("queue, interval").expect("known words");
         assert!(both.queue && both.quarter && !both.agent);
         assert!(grouping("queue,day").is_err());
     }

@@ -1,6 +1,6 @@
 //! Later: put off until a time or an agent's return, called back; and what the customer says of it at the end.
 
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, ScheduledFor};
@@ -10,22 +10,22 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::handling::Nothing;
+use crate::handling::EmptyRequest;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(schedule))
-        .routes(routes!(cancel))
+        .routes(routes!(snooze))
+        .routes(routes!(unsnooze))
         .routes(routes!(call_back))
-        .routes(routes!(want_person))
+        .routes(routes!(request_human))
         .routes(routes!(rate))
 }
 
 /// Until when.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PutOffBody {
+pub struct SnoozeRequest {
     /// Of an agent's assignment: refused when it is another one by now. Left out: as it is.
     pub epoch: Option<u64>,
     /// Until when.
@@ -55,75 +55,75 @@ pub struct RatingBody {
 
 /// Puts an open conversation off until a time, or until an agent is available again.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/schedule", tag = "later", request_body = PutOffBody,
+    post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = SnoozeRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn schedule(Act(on, body): Act<PutOffBody>) -> Reply<ReceiptBody> {
-    let frame = ClientFrame::Schedule {
+pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Snooze {
         number: on.number(),
         conversation: on.conversation,
         epoch: body.epoch.map(Epoch),
         schedule: body.schedule,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// What was put off waits now. For its customer, the agent who had it last or is waited for, and supervisors.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/schedule/cancel", tag = "later", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn cancel(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
-    let frame = ClientFrame::CancelSchedule {
+pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::Unsnooze {
         number: on.number(),
         conversation: on.conversation,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// A waiting customer wants to be called back: keeps the place, and need not stay. For customers and supervisors.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/callback", tag = "later", request_body = CallbackBody,
+    post, path = "/v1/conversations/{conversation}/callback", tag = "scheduling", request_body = CallbackBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn call_back(Act(on, CallbackBody { contact }): Act<CallbackBody>) -> Reply<ReceiptBody> {
+pub async fn call_back(ActionRequest(on, CallbackBody { contact }): ActionRequest<CallbackBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Callback {
         number: on.number(),
         conversation: on.conversation,
         contact,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/person", tag = "later", request_body = Nothing,
+    post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn want_person(Act(on, Nothing {}): Act<Nothing>) -> Reply<ReceiptBody> {
-    let frame = ClientFrame::WantPerson {
+pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
+    let frame = ClientFrame::RequestHuman {
         number: on.number(),
         conversation: on.conversation,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }
 
 /// The customer says how it was: once, after an agent has answered.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/rating", tag = "later", request_body = RatingBody,
+    post, path = "/v1/conversations/{conversation}/rating", tag = "feedback", request_body = RatingBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn rate(Act(on, RatingBody { rating, comment }): Act<RatingBody>) -> Reply<ReceiptBody> {
+pub async fn rate(ActionRequest(on, RatingBody { rating, comment }): ActionRequest<RatingBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Rate {
         number: on.number(),
         conversation: on.conversation,
         rating,
         comment,
     };
-    on.carry_out(frame).await
+    on.execute(frame).await
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use axum::extract::State;
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::documents_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply};
-use policy::documents::{Document, Tag};
+use policy::resources::{Resource, Tag};
 use protocol::access::Action;
 use routing::command::Command;
 use routing::ids::TenantId;
@@ -18,7 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 /// Of those that are named to who asks for one that is not there.
-const NAMED_MAX: usize = 50;
+const SUGGESTED_TAGS_MAX: usize = 50;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -29,10 +29,10 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TagChanges {
-    /// Documents of the kind `tag`, by name.
+    /// Resources of the kind `tag`, by name.
     #[schema(max_items = 64, example = json!(["press"]))]
     pub add: Vec<String>,
-    /// Also those that are no documents any more.
+    /// Also those that are no resources any more.
     #[schema(max_items = 64)]
     pub remove: Vec<String>,
 }
@@ -48,15 +48,19 @@ pub(super) async fn known(
         return Ok(BTreeSet::new());
     }
     let mut offered = Vec::new();
-    for document in documents_of(&*state.backend, tenant, Tag::KIND).await? {
-        let tag: Option<Tag> = document.body.and_then(|said| serde_json::from_str(&said).ok());
-        offered.extend(tag.filter(|tag| !tag.archived).map(|_| document.document.name));
+    for resource in list_resources(&*state.backend, tenant, Tag::KIND).await? {
+        let tag: Option<Tag> = resource.body.and_then(|said| serde_json::from_str(&said).ok());
+        offered.extend(tag.filter(|tag| !tag.archived).map(|_| resource.resource.name));
     }
     let set = |(at, tag): (usize, String)| match offered.contains(&tag) {
         true => Ok(tag),
         false => {
-            let more = if offered.len() > NAMED_MAX { ", …" } else { "" };
-            let names = offered[..offered.len().min(NAMED_MAX)].join(", ");
+            let more = if offered.len() > SUGGESTED_TAGS_MAX {
+                ", …"
+            } else {
+                ""
+            };
+            let names = offered[..offered.len().min(SUGGESTED_TAGS_MAX)].join(", ");
             let there = if names.is_empty() {
                 "none".to_owned()
             } else {
@@ -77,9 +81,9 @@ pub(super) async fn known(
 )]
 pub async fn change(
     State(state): State<AppState>,
-    Act(on, TagChanges { add, remove }): Act<TagChanges>,
+    ActionRequest(on, TagChanges { add, remove }): ActionRequest<TagChanges>,
 ) -> Reply<ReceiptBody> {
-    on.permitted(Action::Tag).await?;
+    on.authorize(Action::Tag).await?;
     let command = Command::ChangeTags {
         conversation: on.conversation,
         add: known(&state, on.identity.tenant, add, "/add").await?,

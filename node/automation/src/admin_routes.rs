@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::message_text::text_and_choices;
 use engine::{AppState, Reply, counters, query};
-use policy::documents::{Article, Document, Flow, id_of};
 use policy::language::{detect, folded};
+use policy::resources::{Article, Flow, Resource, id_of};
 use protocol::attribute::{Attribute, attributes_in, attributes_out};
 use protocol::frames::{Text, web_chat};
 use routing::command::Value;
 use routing::features::FlowState;
 use routing::ids::{QueueId, TenantId};
-use routing::turn::{Moves, Then};
-use runtime::limits::SEARCH_ANSWER_WITHIN;
+use routing::turn::{BotActions, BotOutcome};
+use runtime::limits::SEARCH_RESPONSE_BUDGET;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -24,14 +24,14 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::bots::flow;
-use crate::bots::turn::{Talk, attribute, language_of, wants_person};
+use crate::bots::turn::{BotTurn, attribute, language_of, wants_person};
 use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
-use crate::routes::{ArticleQuestion, FoundArticles, Translation, TranslationAsked};
+use crate::routes::{ArticleSearchRequest, ArticleSearchResponse, Translation, TranslationRequest};
 
 /// For the look-ups of a flow that is tried.
-const TRIAL_MAX: Duration = Duration::from_secs(20);
+const FLOW_TEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The newest conversations in which questions are looked for, and the questions that are listed.
-const LOOKED_AT_MAX: usize = 10_000;
+const SCANNED_CONVERSATIONS_MAX: usize = 10_000;
 const QUESTIONS_MAX: usize = 100;
 
 /// The routes of this file.
@@ -47,7 +47,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// One turn of a flow, which need not be saved.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct FlowTrial {
+pub struct FlowTestRequest {
     /// It.
     pub flow: Flow,
     /// What the customer says.
@@ -66,12 +66,12 @@ pub struct FlowTrial {
 
 /// What the bot would do.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct FlowTried {
+pub struct FlowTestResponse {
     /// Its messages.
     pub say: Vec<String>,
     /// Answers to the last one.
     pub choices: Vec<String>,
-    /// `wait`, `hand_over` or `end`.
+    /// `wait`, `handoff` or `end`.
     pub then: &'static str,
     /// Why it gave up.
     pub note: Option<String>,
@@ -83,23 +83,23 @@ pub struct FlowTried {
 
 /// Runs one turn of a flow without a conversation. Its look-ups are really made.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "help", request_body = FlowTrial,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTried))
+    post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTestRequest,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse))
 )]
 pub async fn try_flow(
     State(state): State<AppState>,
     by: Administrator,
-    At(tenant): At<TenantId>,
-    Given(trial): Given<FlowTrial>,
-) -> Reply<FlowTried> {
-    if let Some((field, why)) = trial.flow.mistake() {
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(trial): JsonBody<FlowTestRequest>,
+) -> Reply<FlowTestResponse> {
+    if let Some((field, why)) = trial.flow.validation_error() {
         return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
     }
     if !trial.flow.secrets.is_empty() {
-        // They go where no saved document says.
+        // They go where no saved resource says.
         let names: Vec<_> = trial.flow.secrets.values().cloned().collect();
         state
-            .note_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))
+            .audit_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))
             .await?;
     }
     knowledge_base::refresh(&state, tenant).await?;
@@ -107,14 +107,14 @@ pub async fn try_flow(
     if let Some(language) = detect(&trial.text).filter(|_| trial.flow_state.is_none()) {
         attributes.insert("language".to_owned(), attribute(language));
     }
-    let mut talk = Talk {
+    let mut talk = BotTurn {
         tenant,
         channel: web_chat().0,
         language: language_of(&attributes).to_owned(),
         people: QueueId(0),
         said: vec![trial.text],
         attributes,
-        moves: Moves::default(),
+        moves: BotActions::default(),
         vote: None,
     };
     let place = match wants_person(&talk) {
@@ -124,7 +124,7 @@ pub async fn try_flow(
                 &state,
                 &trial.flow,
                 (!trial.closed, !trial.closed),
-                (trial.flow_state, TRIAL_MAX),
+                (trial.flow_state, FLOW_TEST_TIMEOUT),
                 &mut talk,
             )
             .await?
@@ -138,31 +138,31 @@ pub async fn try_flow(
         })
     });
     let (say, mut choices): (Vec<_>, Vec<_>) = said.unzip();
-    Ok(axum::Json(FlowTried {
+    Ok(axum::Json(FlowTestResponse {
         say,
         choices: choices.pop().unwrap_or_default(),
         then: match talk.moves.then {
-            Then::Wait => "wait",
-            Then::HandOver { .. } => "hand_over",
-            Then::Close { .. } => "end",
+            BotOutcome::Wait => "wait",
+            BotOutcome::Handoff { .. } => "handoff",
+            BotOutcome::Close { .. } => "end",
         },
         note: talk.moves.note.map(|note| note.text),
-        flow_state: place.filter(|_| talk.moves.then == Then::Wait),
+        flow_state: place.filter(|_| talk.moves.then == BotOutcome::Wait),
         attributes: attributes_out(&talk.attributes),
     }))
 }
 
 /// What staff would find, in the articles as they are at this moment.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "help", request_body = ArticleQuestion,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FoundArticles))
+    post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "automation", request_body = ArticleSearchRequest,
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleSearchResponse))
 )]
 pub async fn find(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(question): Given<ArticleQuestion>,
-) -> Reply<FoundArticles> {
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(question): JsonBody<ArticleSearchRequest>,
+) -> Reply<ArticleSearchResponse> {
     knowledge_base::refresh(&state, tenant).await?;
     question.ask(&state, tenant, true).await
 }
@@ -171,21 +171,21 @@ pub async fn find(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct VotesAsked {
+pub struct ArticleVotesParams {
     /// Its name.
     pub article: String,
 }
 
 /// How often an article has helped, and how often not.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "help",
-    params(("tenant" = String, Path, description = "`ten_…`"), VotesAsked), responses((status = 200, body = ArticleVotes))
+    get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "automation",
+    params(("tenant" = String, Path, description = "`ten_…`"), ArticleVotesParams), responses((status = 200, body = ArticleVotes))
 )]
 pub async fn votes(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(VotesAsked { article }): Asked<VotesAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(ArticleVotesParams { article }): QueryParams<ArticleVotesParams>,
 ) -> Reply<ArticleVotes> {
     Ok(axum::Json(
         counters::read(&*state.backend, tenant, &id_of::<Article>(&article))
@@ -214,13 +214,13 @@ pub struct UnansweredQuestions {
 
 /// Questions that no article has answered.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "help",
+    get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = UnansweredQuestions))
 )]
 pub async fn unanswered(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<UnansweredQuestions> {
     let (mut all, mut conversations, mut before, began) = (BTreeMap::new(), 0, None, Instant::now());
     loop {
@@ -230,7 +230,7 @@ pub async fn unanswered(
             limit: protocol::limits::PAGE_MAX,
             reach: None,
         };
-        let page = state.ask(tenant, question).await?;
+        let page = state.query(tenant, question).await?;
         for found in &page.found {
             if let Some(Value::Text(text)) = found.view.attributes.get(UNANSWERED) {
                 let same = folded(text).replace(|c: char| !c.is_alphanumeric(), "");
@@ -243,7 +243,7 @@ pub async fn unanswered(
             }
         }
         (conversations, before) = (conversations + page.found.len(), page.before);
-        if before.is_none() || conversations >= LOOKED_AT_MAX || began.elapsed() > SEARCH_ANSWER_WITHIN {
+        if before.is_none() || conversations >= SCANNED_CONVERSATIONS_MAX || began.elapsed() > SEARCH_RESPONSE_BUDGET {
             break;
         }
     }
@@ -258,14 +258,14 @@ pub async fn unanswered(
 
 /// Has the tenant's model translate a text, of an article say.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "help", request_body = TranslationAsked,
+    post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation))
 )]
 pub async fn translate(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(asked): Given<TranslationAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(asked): JsonBody<TranslationRequest>,
 ) -> Reply<Translation> {
     asked.ask(&state, tenant).await
 }

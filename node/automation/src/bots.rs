@@ -20,7 +20,7 @@ use engine::actors::sink::{Changes, PerTenant, Sink, Subscription};
 use engine::actors::supervisor::LeaderContext;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use policy::documents::{Bot, Document};
+use policy::resources::{Bot, Resource};
 use routing::command::{Command, PresenceChange};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::state::Tenant;
@@ -35,12 +35,12 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const CONCURRENT_TURNS_MAX: usize = 256;
 
 /// The sink for bots.
-pub struct Bots {
+pub struct BotSink {
     state: AppState,
     permits: PerTenant<Semaphore>,
 }
 
-impl Bots {
+impl BotSink {
     pub(crate) fn new(state: AppState) -> Self {
         let permits = PerTenant::default();
         Self { state, permits }
@@ -48,7 +48,7 @@ impl Bots {
 }
 
 #[async_trait]
-impl Sink for Bots {
+impl Sink for BotSink {
     fn kind(&self) -> &'static str {
         Bot::KIND
     }
@@ -93,7 +93,7 @@ impl BotHost {
                 // Turns in flight finish in their actors, and the next run's turns queue behind them.
                 return;
             }
-            let enabled = hosted.filter(|bot| !self.state.backend.directory().is_disabled(self.tenant, *bot));
+            let enabled = hosted.filter(|bot| !self.state.backend.metadata().is_disabled(self.tenant, *bot));
             if active != enabled {
                 active = enabled;
                 wakers.clear();

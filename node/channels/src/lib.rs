@@ -27,16 +27,16 @@ use engine::AppState;
 use engine::http::caller::RequestKey;
 use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::{self, Continues, Start, documents_of};
+use engine::service::commands::{self, ContinueTarget, Start, list_resources};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
-use policy::documents::{Campaign, ChannelAccount, Document, Secret};
-use policy::rules::Wishes;
-use protocol::access::{Identity, Who};
+use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
+use policy::rules::RoutingOverrides;
+use protocol::access::{Identity, IdentityKind};
 use protocol::attribute::Attribute;
 use protocol::frames::Text;
-use routing::channels::{Fate, Reach, SUBJECT, Sent, provider_id};
+use routing::channels::{ChannelAddress, DeliveryStatus, SUBJECT, SentMessage, provider_id};
 use routing::command::Command;
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
@@ -71,13 +71,13 @@ pub async fn receive(
         channel: channel.clone(),
         address: address.clone(),
     };
-    let known = state.ask(tenant, question).await?.into_iter().next();
+    let known = state.query(tenant, question).await?.into_iter().next();
     let is_known = known.is_some();
     // Of whom nothing is known: it follows from the address, so that two messages at once are one customer's.
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
     let identity = Identity {
         tenant,
-        who: Who::Customer(customer.clone()),
+        who: IdentityKind::Customer(customer.clone()),
         signed: Arc::default(),
     };
     let mut attributes = message.attributes;
@@ -90,21 +90,21 @@ pub async fn receive(
     start.message = Some(Text::plain(fit(&message.text, BODY_MAX_BYTES)));
     start.unless = message
         .thread
-        .map(Continues::Thread)
-        .or(message.continues_latest.then_some(Continues::Last));
+        .map(ContinueTarget::Thread)
+        .or(message.continues_latest.then_some(ContinueTarget::Last));
     let classification = classify(state, &identity, &mut start).await?;
     let text = match message.text.trim() {
         "" => "–",
         text => fit(text, BODY_MAX_BYTES),
     };
-    let from = Reach {
+    let from = ChannelAddress {
         account: account.into(),
         address: address.as_str().into(),
     };
     // Before the message is taken: it comes again when this fails.
     let stops = says_stop(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
     let says_more = message.text.trim().lines().count() > 1;
-    let command = Command::Receive {
+    let command = Command::ReceiveMessage {
         from: from.clone(),
         provider: provider_id(account, &message.id),
         thread: message.thread,
@@ -143,7 +143,7 @@ pub async fn receive(
         }
     }
     if !is_known && !receipt.repeated {
-        let known = Known::Address {
+        let known = ContactUpdate::Address {
             channel,
             address,
             theirs: true,
@@ -151,7 +151,7 @@ pub async fn receive(
         let by = identity.principal();
         let news = vec![(customer, known)];
         let learnt = state
-            .act(&identity, RequestKey::own(), Command::LearnOfCustomers { news, by })
+            .submit(&identity, RequestKey::own(), Command::UpdateContacts { news, by })
             .await;
         if let Err(problem) = learnt {
             tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
@@ -163,19 +163,19 @@ pub async fn receive(
 /// Applies the tenant's rules. A message that matches none, without a fallback, goes to the first queue in which an agent takes
 /// its channel, or else to the first queue. Fails with `no_queue` only if the tenant has no queue.
 async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> Result<Classification, Problem> {
-    let unmatched = match state.classify(identity, start, &Wishes::default()).await {
+    let unmatched = match state.classify(identity, start, &RoutingOverrides::default()).await {
         Err(problem) if problem.code == "no_queue" => problem,
         classified => return classified,
     };
     let tenant = identity.tenant;
-    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     let serving = agents.iter().filter(|(_, agent)| agent.capacity.serves(&start.channel));
     let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
     let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
     tracing::warn!(%tenant, %queue, "no rule matches an inbound message and there is no fallback, so it goes to this queue");
-    let wishes = Wishes {
+    let wishes = RoutingOverrides {
         queues: vec![queue],
-        ..Wishes::default()
+        ..RoutingOverrides::default()
     };
     state.classify(identity, start, &wishes).await
 }
@@ -184,16 +184,16 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
 pub(crate) async fn note_fate(
     state: &AppState,
     (tenant, by): (TenantId, &str),
-    sent: Sent,
-    fate: Fate,
+    sent: SentMessage,
+    fate: DeliveryStatus,
 ) -> Result<(), Problem> {
     let identity = Identity {
         tenant,
-        who: Who::Admin(by.to_owned()),
+        who: IdentityKind::Admin(by.to_owned()),
         signed: Arc::default(),
     };
-    let command = Command::Fate { sent, fate: fate.fit() };
-    match state.act(&identity, RequestKey::own(), command).await {
+    let command = Command::UpdateDelivery { sent, fate: fate.fit() };
+    match state.submit(&identity, RequestKey::own(), command).await {
         Err(problem) if problem.retry_after_ms.is_none() => Ok(()),
         done => done.map(drop),
     }
@@ -207,10 +207,10 @@ pub(crate) fn is_hopeless(problem: &Problem) -> bool {
 /// Whether somebody asks for no more messages, in the words that networks tell their customers. Of a mail, its subject or first line says so: below stands
 /// what it answers.
 fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
-    const WORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
+    const OPT_OUT_KEYWORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
     let is_stop = |text: &str| {
         let said = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();
-        WORDS.contains(&said.as_str())
+        OPT_OUT_KEYWORDS.contains(&said.as_str())
     };
     match attributes.get(SUBJECT) {
         Some(routing::command::Value::Text(subject)) => {
@@ -225,11 +225,11 @@ fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str)
 /// must read the request.
 async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result<bool, Problem> {
     let tenant = customer.tenant;
-    let Who::Customer(known) = &customer.who else {
+    let IdentityKind::Customer(known) = &customer.who else {
         return Ok(false);
     };
-    let all = documents_of(&*state.backend, tenant, Campaign::KIND).await?;
-    let all = all.iter().filter_map(|document| document.body.as_deref());
+    let all = list_resources(&*state.backend, tenant, Campaign::KIND).await?;
+    let all = all.iter().filter_map(|resource| resource.body.as_deref());
     let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
     let (fields, others): (Vec<_>, Vec<_>) = all
         .filter(|campaign| campaign.account == account)
@@ -242,11 +242,11 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
         .into_iter()
         .flatten()
         .map(|field| (field, Some(routing::command::Value::Bool(false))));
-    let command = Command::LearnOfCustomers {
-        news: vec![(known.clone(), Known::Fields(fields.collect()))],
+    let command = Command::UpdateContacts {
+        news: vec![(known.clone(), ContactUpdate::Fields(fields.collect()))],
         by: customer.principal(),
     };
-    state.act(customer, RequestKey::own(), command).await.map(drop)?;
+    state.submit(customer, RequestKey::own(), command).await.map(drop)?;
     Ok(others.is_empty())
 }
 
@@ -255,9 +255,9 @@ async fn takes_part(
     state: &AppState,
     tenant: TenantId,
     conversation: ConversationId,
-    from: &Reach,
+    from: &ChannelAddress,
 ) -> Result<bool, Problem> {
-    match state.ask(tenant, query::Conversation(conversation)).await? {
+    match state.query(tenant, query::Conversation(conversation)).await? {
         Some(view) => Ok(view.features.external_participants.iter().any(|one| one.reach == *from)),
         _ => Ok(false),
     }
@@ -273,7 +273,7 @@ async fn files_in(state: &AppState, tenant: TenantId, conversation: Conversation
             after,
             limit,
         };
-        let page = state.ask(tenant, question).await?;
+        let page = state.query(tenant, question).await?;
         found.extend(page.iter().filter_map(|entry| match entry.kind {
             EntryKind::File { bytes, .. } => Some(bytes),
             _ => None,
@@ -288,14 +288,14 @@ async fn files_in(state: &AppState, tenant: TenantId, conversation: Conversation
 /// Rich content that only some channels can show.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Extras {
+pub struct RichContent {
     /// Latitude and longitude, with a comma between them.
     pub place: Option<String>,
     /// The providers' IDs of a sticker, by channel name.
     pub sticker: BTreeMap<String, String>,
 }
 
-impl Extras {
+impl RichContent {
     fn of(body: &Text) -> Self {
         let said = (body.media_type == RICH).then(|| serde_json::from_str(&body.text).ok());
         said.flatten().unwrap_or_default()
@@ -357,7 +357,7 @@ impl Account {
 }
 
 /// A cache of the channels that have received webhook requests, by tenant and account name.
-pub type Channels = ResourceCache<ActiveChannel>;
+pub type ChannelCache = ResourceCache<ActiveChannel>;
 
 #[cfg(test)]
 mod tests {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol::attribute::Attributes;
-use routing::channels::{Reach, provider_id};
+use routing::channels::{ChannelAddress, provider_id};
 use routing::features::PushSubscription;
 use routing::ids::{ConversationId, FileId, Seq};
 use text::sms;
 
-use crate::Extras;
+use crate::RichContent;
 use crate::channel::{ContentSupport, FileDelivery};
 
 /// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
@@ -46,13 +46,13 @@ pub struct OutboundMessage {
     /// The sequence number of the message in the conversation.
     pub seq: Seq,
     /// The account and the recipient's address.
-    pub to: Reach,
+    pub to: ChannelAddress,
     /// The plain text. It may be empty if there is other content.
     pub text: String,
     /// Quick replies.
     pub choices: Vec<String>,
     /// A location or a sticker.
-    pub extras: Extras,
+    pub extras: RichContent,
     /// An attachment.
     pub file: Option<OutboundFile>,
     /// Whether a bot or the system wrote the message.
@@ -127,7 +127,7 @@ impl OutboundMessage {
         let shows_sticker = support.stickers && is_brief && self.extras.place.is_none();
         self.extras.sticker.retain(|name, _| shows_sticker && name == channel);
         let has_text = !self.text.trim().is_empty() || !self.choices.is_empty();
-        if !has_text && self.file.is_none() && self.extras == Extras::default() {
+        if !has_text && self.file.is_none() && self.extras == RichContent::default() {
             return Err(NO_CONTENT.to_owned());
         }
         let shows_location = support.locations && is_brief && self.extras.coordinates().is_some();
@@ -201,13 +201,13 @@ impl OutboundMessage {
         Self {
             conversation: ConversationId(42),
             seq: 3,
-            to: Reach {
+            to: ChannelAddress {
                 account: "account".into(),
                 address: to.into(),
             },
             text: text.to_owned(),
             choices: Vec::new(),
-            extras: Extras::default(),
+            extras: RichContent::default(),
             file: None,
             is_automatic: false,
             is_unsolicited: false,

@@ -10,67 +10,67 @@ use cluster::shards::Lane;
 use engine::actors::supervisor::LeaderContext;
 use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
 use parking_lot::Mutex;
-use policy::documents::{ChannelAccount, Document, Secret, id_of};
+use policy::resources::{ChannelAccount, Resource, Secret, id_of};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::channels::{AUTOMATIC, EMAIL, Fate, Reach, Route, Sent, provider_id};
+use routing::channels::{AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SentMessage, provider_id};
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
 use routing::ids::{Seq, TenantId};
 use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
-use runtime::http_client::{at_most, client, short};
+use runtime::http_client::{client, read_limited, short};
 use runtime::metrics;
 use serde::Deserialize;
-use webhooks::pages::Pages;
-use webhooks::{Event, Outcome};
+use webhooks::pages::FeedCache;
+use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use crate::channel::{Capabilities, FileDelivery, SendResult};
 use crate::message::{MessagePart, OutboundFile, OutboundMessage};
 use crate::registry::{self, ActiveChannel};
-use crate::{Account, Extras};
+use crate::{Account, RichContent};
 
 /// The timeout of one attempt to record a delivery result in the log.
-const NOTED_WITHIN: Duration = Duration::from_secs(10);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two such attempts.
-const NOTE_RETRY: Duration = Duration::from_millis(100);
+const RECORD_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How long customers can open a file that was sent to them, in seconds.
-const SENT_LINK_FOR_S: u64 = 7 * 24 * 3_600;
+const FILE_LINK_TTL_S: u64 = 7 * 24 * 3_600;
 
 /// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
-const EXTERNAL_TRIED_FOR: Duration = Duration::from_secs(600);
+const EXTERNAL_RETRY_WINDOW: Duration = Duration::from_secs(600);
 /// Who speaks to somebody by a channel when nobody knows the name.
-const NAMELESS: &str = "Customer";
+const FALLBACK_SENDER_NAME: &str = "Customer";
 
 /// The sending side of one channel account.
-pub struct Sender {
+pub struct ChannelSender {
     leader: Arc<LeaderContext>,
-    pages: Arc<Pages>,
+    pages: Arc<FeedCache>,
     tenant: TenantId,
     name: String,
     capabilities: Capabilities,
     /// An error if the account's settings or secrets are invalid. Every message then fails with this reason.
     active: Result<ActiveChannel, String>,
     /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
-    tried: Mutex<HashMap<(u64, Reach), Tried>>,
+    tried: Mutex<HashMap<(u64, ChannelAddress), SendAttempt>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tried {
+enum SendAttempt {
     Done,
     Since(Instant),
 }
 
-impl Sender {
+impl ChannelSender {
     /// # Errors
-    /// The documents cannot be read.
+    /// The resources cannot be read.
     pub(crate) fn new(
         leader: Arc<LeaderContext>,
-        pages: Arc<Pages>,
+        pages: Arc<FeedCache>,
         tenant: TenantId,
         name: &str,
         said: ChannelAccount,
     ) -> anyhow::Result<Self> {
-        let account = Account::read(name, said, |secret| pages.document::<Secret>(secret))?;
+        let account = Account::read(name, said, |secret| pages.resource::<Secret>(secret))?;
         let active = ActiveChannel::build(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
             format!("the channel account `{name}` is misconfigured: {why}")
@@ -81,13 +81,13 @@ impl Sender {
             let before: Vec<String> = {
                 let state = leader.state.read();
                 let all = state.tenant(tenant).into_iter();
-                let all = all.flat_map(|tenant| tenant.documents(ChannelAccount::KIND, ""));
-                all.map(|(document, _)| document.name.clone())
+                let all = all.flat_map(|tenant| tenant.resources(ChannelAccount::KIND, ""));
+                all.map(|(resource, _)| resource.name.clone())
                     .take_while(|other| other != name)
                     .collect()
             };
             for other in before {
-                let other: Option<ChannelAccount> = pages.document(&other)?;
+                let other: Option<ChannelAccount> = pages.resource(&other)?;
                 let other = other.filter(|other| !other.paused);
                 capabilities.email_continuity &=
                     !other.is_some_and(|other| registry::capabilities(&other).email_continuity);
@@ -110,31 +110,31 @@ impl Sender {
     }
 
     /// The message of an event, for each of this account's people who are to have it: the customer first.
-    pub fn going(&self, event: &Event) -> Vec<OutboundMessage> {
+    pub fn going(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
         self.going_when(event, false)
     }
 
     /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
-    pub fn may_yet_want(&self, event: &Event) -> bool {
+    pub fn may_yet_want(&self, event: &OutboundEvent) -> bool {
         let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
         follows_chats && !self.going_when(event, true).is_empty()
     }
 
-    fn going_when(&self, event: &Event, leaves: bool) -> Vec<OutboundMessage> {
+    fn going_when(&self, event: &OutboundEvent, leaves: bool) -> Vec<OutboundMessage> {
         #[derive(Deserialize)]
-        struct Told {
+        struct EventPayload {
             data: TranscriptEntry,
         }
         if !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
             return Vec::new();
         }
-        let Ok(Told { data: entry }) = serde_json::from_slice(&event.body) else {
+        let Ok(EventPayload { data: entry }) = serde_json::from_slice(&event.body) else {
             return Vec::new();
         };
         let (author, text, choices, extras, file) = match entry.content {
             EntryContent::Message { author, body } => {
                 let (text, choices) = text_and_choices(&body);
-                let mut extras = Extras::of(&body);
+                let mut extras = RichContent::of(&body);
                 if author == Party::Customer {
                     // It would go without their name, as if the house had sent it.
                     extras.sticker.clear();
@@ -155,7 +155,7 @@ impl Sender {
                     url: String::new(),
                     content: Bytes::new(),
                 };
-                (author, String::new(), Vec::new(), Extras::default(), Some(file))
+                (author, String::new(), Vec::new(), RichContent::default(), Some(file))
             }
             _ => return Vec::new(),
         };
@@ -178,9 +178,11 @@ impl Sender {
         // Two programs would go on for ever.
         let is_for_customer = author != Party::Customer && is_said && !(is_automatic && began_so);
         let customer = match tenant.route(entry.conversation, entry.seq) {
-            Route::Unsent(to) => Some(to.clone()),
-            Route::Untracked if is_for_customer => self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves)),
-            Route::Untracked | Route::Settled => None,
+            DeliveryState::Unsent(to) => Some(to.clone()),
+            DeliveryState::Untracked if is_for_customer => {
+                self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves))
+            }
+            DeliveryState::Untracked | DeliveryState::Settled => None,
         };
         let beside = (view.features.external_participants.iter())
             .filter(|external| is_said && !is_automatic && external.since < entry.seq)
@@ -224,7 +226,7 @@ impl Sender {
             is_number || name.contains('@') || reach.is_some_and(|reach| *reach.address == **name)
         };
         let name = word(view, "name").filter(|name| !is_address(name));
-        name.unwrap_or_else(|| NAMELESS.to_owned())
+        name.unwrap_or_else(|| FALLBACK_SENDER_NAME.to_owned())
     }
 
     /// Where the customer has what is said: where they last wrote, or, when they have left the page of their chat, where they wanted to be told.
@@ -233,7 +235,7 @@ impl Sender {
         tenant: &Tenant,
         view: &ConversationView,
         (seq, is_automatic, leaves): (Seq, bool, bool),
-    ) -> Option<Reach> {
+    ) -> Option<ChannelAddress> {
         if let Some(reach) = tenant.reach(view.conversation) {
             return Some(reach.clone());
         }
@@ -245,7 +247,7 @@ impl Sender {
         let notified = view.features.push_subscription.as_ref().and_then(|subscription| {
             let account = id_of::<ChannelAccount>(&subscription.account);
             tenant
-                .document(&account)
+                .resource(&account)
                 .map(|_| (subscription.account.clone(), subscription.endpoint.clone()))
         });
         let (account, address) = match notified {
@@ -256,14 +258,14 @@ impl Sender {
             }
             _ => return None,
         };
-        Some(Reach {
+        Some(ChannelAddress {
             account: account.into(),
             address: address.into(),
         })
     }
 
     /// Sends it to all who are to have it, and has the log note what became of it.
-    pub async fn send(&self, event: Arc<Event>) -> (u64, Outcome) {
+    pub async fn send(&self, event: Arc<OutboundEvent>) -> (u64, DeliveryOutcome) {
         let number = event.number;
         let all = self.going(&event);
         let mut held = None;
@@ -272,33 +274,33 @@ impl Sender {
             let tried = self.tried.lock().get(&this).copied();
             // Another node may have sent it, and died before it told the others.
             let has_it = all.len() > 1 && going.external.is_none() && self.is_taken(going);
-            if tried == Some(Tried::Done) || has_it {
+            if tried == Some(SendAttempt::Done) || has_it {
                 continue;
             }
             let since = match tried {
-                Some(Tried::Since(since)) => since,
+                Some(SendAttempt::Since(since)) => since,
                 _ => Instant::now(),
             };
             let now = match self.send_to(going).await {
-                Ok(()) => Tried::Done,
-                Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_TRIED_FOR => {
-                    self.note(going, Fate::Failed(why)).await;
-                    Tried::Done
+                Ok(()) => SendAttempt::Done,
+                Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_RETRY_WINDOW => {
+                    self.note(going, DeliveryStatus::Failed(why)).await;
+                    SendAttempt::Done
                 }
                 // It says nothing of the account: others have another browser, another number.
                 Err((why, _)) if going.external.is_some() || self.capabilities.is_notification_only() => {
                     held = Some(why);
-                    Tried::Since(since)
+                    SendAttempt::Since(since)
                 }
-                Err((why, retry_after_ms)) => return (number, Outcome::Silent(why, retry_after_ms)),
+                Err((why, retry_after_ms)) => return (number, DeliveryOutcome::Silent(why, retry_after_ms)),
             };
             self.tried.lock().insert(this, now);
         }
         if let Some(why) = held {
-            return (number, Outcome::Refused(why));
+            return (number, DeliveryOutcome::Refused(why));
         }
         self.tried.lock().retain(|(done, _), _| *done != number);
-        (number, Outcome::Delivered)
+        (number, DeliveryOutcome::Delivered)
     }
 
     /// Sends a message to one recipient and records the result. An error asks for a retry, with the reason and the minimum delay in
@@ -314,11 +316,11 @@ impl Sender {
         };
         metrics::channel_sent(result.label());
         let fate = match result {
-            SendResult::Accepted(id) => Fate::Taken(id.map(|id| provider_id(&self.name, &id))),
-            SendResult::Rejected(why) => Fate::Failed(why),
-            SendResult::Unknown(why) => Fate::Failed(format!("it may have been sent: {why}")),
+            SendResult::Accepted(id) => DeliveryStatus::Accepted(id.map(|id| provider_id(&self.name, &id))),
+            SendResult::Rejected(why) => DeliveryStatus::Failed(why),
+            SendResult::Unknown(why) => DeliveryStatus::Failed(format!("it may have been sent: {why}")),
             SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
-            SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => Fate::Failed(why),
+            SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => DeliveryStatus::Failed(why),
             SendResult::AddressGone(why) => {
                 // The next answer finds another way to them.
                 let command = Command::SetPushSubscription {
@@ -326,13 +328,14 @@ impl Sender {
                     subscription: None,
                 };
                 self.leader.propose(self.tenant, command);
-                Fate::Failed(why)
+                DeliveryStatus::Failed(why)
             }
         };
         // Any `Taken` removes the message from the outbox, so earlier parts are recorded only when the last one was accepted too.
-        if matches!(fate, Fate::Taken(_)) {
+        if matches!(fate, DeliveryStatus::Accepted(_)) {
             for id in parts {
-                self.note(going, Fate::Taken(Some(provider_id(&self.name, &id)))).await;
+                self.note(going, DeliveryStatus::Accepted(Some(provider_id(&self.name, &id))))
+                    .await;
             }
         }
         self.note(going, fate).await;
@@ -407,23 +410,23 @@ impl Sender {
         if !response.status().is_success() {
             return Err(response.status().to_string());
         }
-        at_most(response, FILE_MAX_BYTES as usize).await
+        read_limited(response, FILE_MAX_BYTES as usize).await
     }
 
     /// Returns a signed URL from which a provider or a customer can download a file.
     fn file_url(&self, file: &OutboundFile) -> Result<String, String> {
         let directory = self.leader.directory.read().clone();
         let near = (&*directory, self.leader.shards.node().0);
-        let url = files::routes::address(near, self.tenant, file.file, SENT_LINK_FOR_S);
+        let url = files::routes::address(near, self.tenant, file.file, FILE_LINK_TTL_S);
         url.ok_or_else(|| format!("{} has no address yet", file.name))
     }
 
     /// It was on its way when a server died.
-    pub async fn unknown(&self, event: &Event) {
+    pub async fn unknown(&self, event: &OutboundEvent) {
         for going in self.going(event) {
             if going.external.is_some() || !self.is_taken(&going) {
                 let why = "it may have been sent: a server died in that moment".to_owned();
-                self.note(&going, Fate::Failed(why)).await;
+                self.note(&going, DeliveryStatus::Failed(why)).await;
             }
         }
     }
@@ -434,30 +437,30 @@ impl Sender {
         tenant.is_some_and(|tenant| tenant.is_taken(going.conversation, going.seq))
     }
 
-    async fn note(&self, going: &OutboundMessage, fate: Fate) {
+    async fn note(&self, going: &OutboundMessage, fate: DeliveryStatus) {
         // How far a message came is told of the customer; of others only that it did not.
         let fate = match (&going.external, fate) {
             (None, fate) => fate,
-            (Some(name), Fate::Failed(why)) => Fate::Missed(format!("{name}: {why}")),
+            (Some(name), DeliveryStatus::Failed(why)) => DeliveryStatus::Missed(format!("{name}: {why}")),
             (Some(_), _) => return,
         };
         let (conversation, seq) = (going.conversation, going.seq);
-        let command = Command::Fate {
-            sent: Sent::Entry { conversation, seq },
+        let command = Command::UpdateDelivery {
+            sent: SentMessage::Entry { conversation, seq },
             fate: fate.fit(),
         };
         // If leadership ends first, the checkpoint still lists the message and the next leader settles it.
         while !self.leader.ended.is_cancelled() {
             let noted = self
                 .leader
-                .try_propose(self.tenant, Lane::Decision, &command, NOTED_WITHIN);
+                .try_propose(self.tenant, Lane::Decision, &command, RECORD_TIMEOUT);
             match noted.await {
                 Ok(Ok(_)) => return,
                 Ok(Err(why)) => {
                     tracing::warn!(%conversation, seq, code = why.code(), "a delivery result was rejected");
                     return;
                 }
-                Err(_) => tokio::time::sleep(NOTE_RETRY).await,
+                Err(_) => tokio::time::sleep(RECORD_RETRY_INTERVAL).await,
             }
         }
     }

@@ -7,15 +7,15 @@ use axum::http::StatusCode;
 use engine::customers::Profile;
 use engine::http::caller::RequestKey;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
-use engine::service::commands::{Start, documents_of};
+use engine::service::commands::{Start, list_resources};
 use engine::{AppState, query};
-use policy::documents::{ChannelAccount, Document};
+use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::web_chat;
-use routing::channels::{EMAIL, Reach, SUBJECT};
+use routing::channels::{ChannelAddress, EMAIL, SUBJECT};
 use routing::command::{Command, Value};
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::ids::TenantId;
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
@@ -61,7 +61,7 @@ impl ChannelDrivers for RegisteredDrivers {
         let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
         let config = registry::config(&account)?;
         let capabilities = config.capabilities();
-        let profile = state.ask(tenant, query::Contact(start.customer.clone())).await?;
+        let profile = state.query(tenant, query::Contact(start.customer.clone())).await?;
         let address = match to.address {
             Some(address) => address,
             None => known_address(start, capabilities.address_kind, profile.as_ref())?,
@@ -79,7 +79,7 @@ impl ChannelDrivers for RegisteredDrivers {
             channel,
             address: address.clone(),
         };
-        let owners = state.ask(tenant, question).await?;
+        let owners = state.query(tenant, question).await?;
         // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
         let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
         if is_foreign && !capabilities.threaded {
@@ -91,7 +91,7 @@ impl ChannelDrivers for RegisteredDrivers {
         if let Some(subject) = subject.filter(|_| capabilities.threaded) {
             start.attributes.insert(SUBJECT.to_owned(), subject);
         }
-        let reach = Reach {
+        let reach = ChannelAddress {
             account: name.into(),
             address: address.into(),
         };
@@ -106,19 +106,19 @@ impl ChannelDrivers for RegisteredDrivers {
         by: &Identity,
         start: &Start,
         recipient: Recipient,
-    ) -> Result<Reach, Problem> {
+    ) -> Result<ChannelAddress, Problem> {
         files::routes::can_be_told(state, by.tenant).await?;
         if recipient.is_new {
-            let known = Known::Address {
+            let known = ContactUpdate::Address {
                 channel: start.channel.clone(),
                 address: recipient.reach.address.to_string(),
                 theirs: true,
             };
-            let command = Command::LearnOfCustomers {
+            let command = Command::UpdateContacts {
                 news: vec![(start.customer.clone(), known)],
                 by: by.principal(),
             };
-            state.act(by, RequestKey::own(), command).await.map(drop)?;
+            state.submit(by, RequestKey::own(), command).await.map(drop)?;
         }
         Ok(recipient.reach)
     }
@@ -132,10 +132,10 @@ async fn choose_account(
     wanted: Option<&str>,
 ) -> Result<(String, ChannelAccount), Problem> {
     let channel = &start.channel.0;
-    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
-    let accounts = documents.into_iter().filter_map(|document| {
-        let account: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
-        let name = document.document.name;
+    let resources = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = resources.into_iter().filter_map(|resource| {
+        let account: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
+        let name = resource.resource.name;
         let fits = account.channel == *channel && wanted.is_none_or(|wanted| wanted == name);
         (fits && !registry::capabilities(&account).is_notification_only()).then_some((name, account))
     });

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use parking_lot::RwLock;
-use policy::documents::{ChannelAccount, EmailService, HttpService, PushService};
+use policy::resources::{ChannelAccount, EmailService, HttpService, PushService};
 use runtime::problem::Problem;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -19,13 +19,13 @@ static DRIVERS: LazyLock<RwLock<Vec<Driver>>> = LazyLock::new(|| {
     ])
 });
 
-type Parsed = Result<Box<dyn ChannelConfig>, String>;
+type ParseResult = Result<Box<dyn ChannelConfig>, String>;
 
 /// A named channel implementation.
 #[derive(Clone, Copy)]
 pub struct Driver {
     name: &'static str,
-    parse: fn(Value) -> Parsed,
+    parse: fn(Value) -> ParseResult,
 }
 
 impl Driver {
@@ -38,7 +38,7 @@ impl Driver {
     }
 }
 
-fn parse<C: ChannelConfig + DeserializeOwned + 'static>(options: Value) -> Parsed {
+fn parse<C: ChannelConfig + DeserializeOwned + 'static>(options: Value) -> ParseResult {
     let config: C = serde_path_to_error::deserialize(options).map_err(|error| error.to_string())?;
     Ok(Box::new(config))
 }
@@ -86,9 +86,9 @@ pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelCo
 /// Returns the configuration of a stored account.
 ///
 /// # Errors
-/// Returns `channel_unusable` (422) if the account was saved by a build with other drivers.
+/// Returns `channel_misconfigured` (422) if the account was saved by a build with other drivers.
 pub fn config(account: &ChannelAccount) -> Result<Box<dyn ChannelConfig>, Problem> {
-    config_at(account, "").map_err(|problem| Problem::unprocessable("channel_unusable", problem.detail))
+    config_at(account, "").map_err(|problem| Problem::unprocessable("channel_misconfigured", problem.detail))
 }
 
 /// Returns the capabilities of a stored account, or the defaults if [`config`] fails.

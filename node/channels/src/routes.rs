@@ -7,14 +7,14 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
-use engine::http::input::At;
+use engine::http::input::PathParams;
 use engine::service::addresses::generated_customer_id;
-use engine::service::reads::secrets_of;
+use engine::service::reads::load_secrets;
 use engine::{AppState, query};
 use percent_encoding::percent_decode_str;
-use policy::documents::ChannelAccount;
+use policy::resources::ChannelAccount;
 use protocol::attribute::Attribute;
-use routing::channels::{Fate, Sent, provider_id};
+use routing::channels::{DeliveryStatus, SentMessage, provider_id};
 use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::metrics;
@@ -22,12 +22,12 @@ use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::channel::{DeliveryReceipt, DeliveryStatus, RemoteFile, WebhookError, WebhookRequest};
+use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFile, WebhookError, WebhookRequest};
 use crate::registry::ActiveChannel;
-use crate::{Account, Channels, is_hopeless, note_fate, receive};
+use crate::{Account, ChannelCache, is_hopeless, note_fate, receive};
 
 /// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
-const ANSWER_UNTIL: &str = "answer_until_ms";
+const REPLY_DEADLINE: &str = "answer_until_ms";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -38,13 +38,13 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// majority of servers; otherwise it has to come again.
 #[utoipa::path(
     post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
     request_body(content = Vec<u8>, content_type = "application/json"),
     responses((status = 200, description = "Taken", body = String))
 )]
 pub async fn call(
     State(state): State<AppState>,
-    at: At<(TenantId, String)>,
+    at: PathParams<(TenantId, String)>,
     query: RawQuery,
     headers: HeaderMap,
     body: Bytes,
@@ -55,12 +55,12 @@ pub async fn call(
 /// The same for services that call with parameters alone, or only ask whether the address is right.
 #[utoipa::path(
     get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its document")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
     responses((status = 200, description = "Taken", body = String))
 )]
 pub async fn try_out(
     State(state): State<AppState>,
-    at: At<(TenantId, String)>,
+    at: PathParams<(TenantId, String)>,
     query: RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -73,12 +73,12 @@ fn unknown_channel(name: &str) -> Problem {
 }
 
 async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<ActiveChannel>, Problem> {
-    if !state.backend.directory().tenants.contains_key(&tenant) {
+    if !state.backend.metadata().tenants.contains_key(&tenant) {
         return Err(unknown_channel(name));
     }
-    let settings: Option<ChannelAccount> = state.document(tenant, name).await?;
+    let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
-    let mut secrets = secrets_of(state, tenant, settings.secrets()).await?;
+    let mut secrets = load_secrets(state, tenant, settings.secrets()).await?;
     let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
     // The caller is not authenticated yet, so only the log has the reason.
     ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
@@ -89,14 +89,14 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
 
 async fn take(
     state: &AppState,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     RawQuery(query): RawQuery,
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<Response, Problem> {
     let key = (tenant, name.clone());
     let active = state
-        .extension::<Channels>()
+        .extension::<ChannelCache>()
         .get_or_load(key, load(state, tenant, &name))
         .await?;
     let query = parameters(&query.unwrap_or_default());
@@ -131,7 +131,7 @@ async fn take(
             let until_ms = i64::try_from(now_ms()).unwrap_or_default() + window_ms;
             message
                 .attributes
-                .insert(ANSWER_UNTIL.to_owned(), Attribute::Number(until_ms));
+                .insert(REPLY_DEADLINE.to_owned(), Attribute::Number(until_ms));
         }
         for RemoteFile { url, name: given } in files {
             match active.channel.download(&url).await {
@@ -207,28 +207,34 @@ async fn note(
     receipt: DeliveryReceipt,
 ) -> Result<(), Problem> {
     let fate = match receipt.status {
-        DeliveryStatus::Delivered => Fate::Delivered,
-        DeliveryStatus::Read => Fate::Read,
-        DeliveryStatus::Failed(why) => Fate::Failed(why),
+        ReceiptStatus::Delivered => DeliveryStatus::Delivered,
+        ReceiptStatus::Read => DeliveryStatus::Read,
+        ReceiptStatus::Failed(why) => DeliveryStatus::Failed(why),
     };
     let address = active.config.normalize_address(receipt.to);
     let question = query::ContactsByAddress {
         channel: routing::ids::Channel(active.channel_name.clone()),
         address: address.clone(),
     };
-    let owners = state.ask(tenant, question).await?;
+    let owners = state.query(tenant, question).await?;
     // A conversation keeps the customer ID that it started with, also after a merge.
     let mut customers: Vec<_> = (owners.into_iter())
         .flat_map(|owner| [vec![owner.customer], owner.others].concat())
         .collect();
     // A campaign may have used this ID before the address was added to a profile.
     let generated = generated_customer_id(&active.channel_name, &address);
-    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, Fate::Failed(_))) {
+    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, DeliveryStatus::Failed(_))) {
         customers.push(generated);
     }
     let id = provider_id(name, &receipt.id);
     for customer in customers {
-        note_fate(state, (tenant, name), Sent::Known { customer, id }, fate.clone()).await?;
+        note_fate(
+            state,
+            (tenant, name),
+            SentMessage::ByProviderId { customer, id },
+            fate.clone(),
+        )
+        .await?;
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use gateway::listener;
-use gateway::listener::DoorLimits;
+use gateway::listener::ListenerLimits;
 use local_cluster::{LocalCluster, LocalOptions};
 use policy::tenant_file::TenantFile;
 use protocol::token::Role;
@@ -201,7 +201,7 @@ impl RunningDemo {
             listener::serve(
                 listener,
                 page::router(page),
-                DoorLimits::default(),
+                ListenerLimits::default(),
                 CancellationToken::new(),
             )
             .await;
@@ -263,7 +263,7 @@ impl RunningDemo {
         let cluster = self.nodes.lock().await;
         let urls = &self.fixture.urls;
         let chat = page::link(urls, urls.first().map(String::as_str), "chat", customer);
-        let desk = page::link(urls, urls.last().map(String::as_str), "desk", agent);
+        let desk = page::link(urls, urls.last().map(String::as_str), "workspace", agent);
         let mut text = format!(
             "\nkaiwa demo is up: {} nodes, everything on disk in {}\n\n  Open  http://127.0.0.1:{}/\n\n",
             options.nodes,

@@ -9,17 +9,17 @@ use axum::http::StatusCode;
 use channels::registry;
 use engine::customers::Profile;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, SpareCapacity};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
 use engine::{AppState, Reply};
-use policy::documents::{Campaign, ChannelAccount};
+use policy::resources::{Campaign, ChannelAccount};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
-use routing::channels::{CAMPAIGN, Reach, SUBJECT};
+use routing::channels::{CAMPAIGN, ChannelAddress, SUBJECT};
 use routing::command::{Command, Value};
 use routing::ids::{Channel, TenantId};
 use runtime::clock::now_ms;
@@ -30,9 +30,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 /// How long an agent has a conversation, as long as nothing has been observed.
-const HANDLE_MS: u64 = 300_000;
+const DEFAULT_HANDLE_TIME_MS: u64 = 300_000;
 /// When agents who are all busy are asked for again.
-const BUSY_MS: u64 = 5_000;
+const BUSY_RETRY_MS: u64 = 5_000;
 const MINUTE_MS: u64 = 60_000;
 
 /// The routes of this file, for API keys.
@@ -43,7 +43,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Who gets the message of a campaign.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Recipient {
+pub struct CampaignRecipient {
     /// Where they are reached by the campaign's account.
     #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
     pub address: String,
@@ -76,18 +76,18 @@ fn unknown(name: &str) -> Problem {
 /// (`outside_hours`), the queue that has the answers is closed (`queue_closed`) or has no room for them (`agents_busy`), or the last message left a moment
 /// ago (`too_fast`).
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = Recipient,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its document")),
+    post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = CampaignRecipient,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn send(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    Given(to): Given<Recipient>,
+    JsonBody(to): JsonBody<CampaignRecipient>,
 ) -> Reply<ReceiptBody> {
-    let campaign: Campaign = state.document(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
+    let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
     write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
 }
 
@@ -97,13 +97,13 @@ pub(crate) async fn write_to(
     identity: &Identity,
     (name, campaign): (String, Campaign),
     key: RequestKey,
-    to: Recipient,
+    to: CampaignRecipient,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let message = campaign
         .render(&to.values)
         .map_err(|error| Problem::invalid("invalid_value", "/values", error.to_string()))?;
-    let account: Option<ChannelAccount> = state.document(tenant, &campaign.account).await?;
+    let account: Option<ChannelAccount> = state.resource(tenant, &campaign.account).await?;
     let account = account.ok_or_else(Problem::internal)?;
     let address = registry::config(&account)?.normalize_address(to.address);
     let channel = Channel(account.channel);
@@ -111,7 +111,7 @@ pub(crate) async fn write_to(
         channel: channel.clone(),
         address: address.clone(),
     };
-    let known = state.ask(tenant, question).await?.into_iter().next();
+    let known = state.query(tenant, question).await?.into_iter().next();
     if !wants(&campaign, known.as_ref()) {
         let detail = "they have not agreed to these messages, or want no more of them";
         return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
@@ -128,7 +128,7 @@ pub(crate) async fn write_to(
             return Err(later("outside_hours", detail, wait_ms));
         }
     }
-    let room = state.ask(tenant, query::QueueCapacity(campaign.queue)).await?;
+    let room = state.query(tenant, query::QueueCapacity(campaign.queue)).await?;
     let room = room.ok_or_else(Problem::internal)?;
     let pace_ms = pace_ms(&campaign, &room)?;
     files::routes::can_be_told(state, tenant).await?;
@@ -144,7 +144,7 @@ pub(crate) async fn write_to(
         start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
     }
     let command = Command::BeginOutbound {
-        to: Reach {
+        to: ChannelAddress {
             account: campaign.account.into(),
             address: address.into(),
         },
@@ -157,7 +157,7 @@ pub(crate) async fn write_to(
         answers_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
         pace_ms,
     };
-    let sent = state.act(identity, key, command).await;
+    let sent = state.submit(identity, key, command).await;
     sent.map_err(|problem| match problem.code {
         "not_due" => later("too_fast", "the agents who have the answers could not keep up", pace_ms),
         _ => problem,
@@ -182,9 +182,13 @@ fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     }
     if room.waiting > 0 || room.free == 0 {
         let detail = "customers wait for the agents who would have the answers";
-        return Err(later("agents_busy", detail, BUSY_MS));
+        return Err(later("agents_busy", detail, BUSY_RETRY_MS));
     }
-    let handle_ms = if room.handle_ms == 0 { HANDLE_MS } else { room.handle_ms };
+    let handle_ms = if room.handle_ms == 0 {
+        DEFAULT_HANDLE_TIME_MS
+    } else {
+        room.handle_ms
+    };
     let answers = u64::from(campaign.expected_reply_percent);
     let by_agents = handle_ms * answers / (100 * u64::from(room.free));
     Ok(by_agents.max(MINUTE_MS / u64::from(campaign.per_minute_max)))

@@ -2,10 +2,10 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, Caller};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply, feedback, query};
 use protocol::access::Identity;
-use routing::customers::Verdict;
+use routing::customers::FeedbackKind;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Millis, TenantId};
 use runtime::clock;
@@ -31,7 +31,7 @@ pub fn admin_routes() -> OpenApiRouter<AppState> {
 /// Something that a customer has just bought.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OrderPlaced {
+pub struct ConversionRequest {
     /// Its number in the shop. The same again counts once, with the last total.
     #[schema(min_length = 1, max_length = 64, example = "A-1007")]
     pub id: String,
@@ -45,21 +45,21 @@ pub struct OrderPlaced {
 
 /// What an order counts for.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct OrderCounted {
+pub struct ConversionResponse {
     /// `null`: they have met nobody in the last seven days.
     pub conversation: Option<ConversationId>,
 }
 
 /// The caller has ordered something, as their browser says: the widget's `order` calls this.
 #[utoipa::path(
-    post, path = "/v1/me/orders", tag = "feedback", request_body = OrderPlaced,
-    responses((status = 200, body = OrderCounted))
+    post, path = "/v1/me/orders", tag = "feedback", request_body = ConversionRequest,
+    responses((status = 200, body = ConversionResponse))
 )]
 pub async fn own_order(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    Given(order): Given<OrderPlaced>,
-) -> Reply<OrderCounted> {
+    JsonBody(order): JsonBody<ConversionRequest>,
+) -> Reply<ConversionResponse> {
     let customer = identity.customer().cloned();
     let customer = customer.ok_or_else(|| Problem::forbidden("this is for customers"))?;
     count(&state, &identity, customer, order).await
@@ -67,21 +67,26 @@ pub async fn own_order(
 
 /// A customer has ordered something, as the shop's server says.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/customers/{customer}/orders", tag = "feedback", request_body = OrderPlaced,
+    post, path = "/v1/admin/tenants/{tenant}/customers/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = OrderCounted))
+    responses((status = 200, body = ConversionResponse))
 )]
 pub async fn order(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, customer)): At<(TenantId, String)>,
-    Given(order): Given<OrderPlaced>,
-) -> Reply<OrderCounted> {
+    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
+    JsonBody(order): JsonBody<ConversionRequest>,
+) -> Reply<ConversionResponse> {
     count(&state, &admin.within(tenant), CustomerId(customer), order).await
 }
 
-async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: OrderPlaced) -> Reply<OrderCounted> {
-    let OrderPlaced { id, total, currency } = order;
+async fn count(
+    state: &AppState,
+    by: &Identity,
+    customer: CustomerId,
+    order: ConversionRequest,
+) -> Reply<ConversionResponse> {
+    let ConversionRequest { id, total, currency } = order;
     if !(0.0..=ORDER_TOTAL_MAX).contains(&total) {
         return Err(Problem::invalid(
             "invalid_value",
@@ -92,7 +97,7 @@ async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: Ord
     let mut chosen = None;
     for view in lately_served(state, by.tenant, customer, clock::now_ms()).await? {
         let verdicts = feedback::of(state, by.tenant, view.conversation).await?;
-        let orders: Vec<&str> = verdicts.iter().filter_map(Verdict::order).collect();
+        let orders: Vec<&str> = verdicts.iter().filter_map(FeedbackKind::order).collect();
         // A page that is loaded again tells it again, perhaps after another chat.
         if orders.contains(&id.as_str()) {
             chosen = Some((view, 0));
@@ -101,21 +106,21 @@ async fn count(state: &AppState, by: &Identity, customer: CustomerId, order: Ord
         chosen.get_or_insert((view, orders.len()));
     }
     let Some((view, others)) = chosen else {
-        return Ok(axum::Json(OrderCounted { conversation: None }));
+        return Ok(axum::Json(ConversionResponse { conversation: None }));
     };
     if others >= ORDERS_MAX {
         let why = format!("at most {ORDERS_MAX} orders count for one conversation");
         return Err(Problem::unprocessable("too_large", why));
     }
     let thousandths = (total * 1_000.0).round() as u64;
-    let verdict = Verdict::Order {
+    let verdict = FeedbackKind::Order {
         id,
         thousandths,
         currency,
     };
     surveys::record(state, by, &view, verdict).await.map(drop)?;
     let conversation = Some(view.conversation);
-    Ok(axum::Json(OrderCounted { conversation }))
+    Ok(axum::Json(ConversionResponse { conversation }))
 }
 
 /// Under all of their ids, the newest first.
@@ -125,7 +130,7 @@ async fn lately_served(
     customer: CustomerId,
     now_ms: Millis,
 ) -> Result<Vec<ConversationView>, Problem> {
-    let known = state.ask(tenant, query::Contact(customer)).await?;
+    let known = state.query(tenant, query::Contact(customer)).await?;
     let ids = known
         .into_iter()
         .flat_map(|known| [vec![known.customer], known.others].concat());
@@ -134,7 +139,7 @@ async fn lately_served(
         before: None,
         limit: ORDER_CONVERSATIONS_MAX,
     };
-    let mut views = state.ask(tenant, question).await?;
+    let mut views = state.query(tenant, question).await?;
     let is_late = |at_ms: Millis| at_ms + ORDER_WINDOW_MS >= now_ms;
     views.retain(|view| view.answered_at_ms.is_some() && view.ended_at_ms.is_none_or(is_late));
     Ok(views)

@@ -6,17 +6,17 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Caller, RequestKey, Staff};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::{Start, documents_of};
+use engine::service::commands::{Start, list_resources};
 use engine::service::reads::visible_entries;
 use engine::{AppState, Reply};
-use policy::documents::{ChannelAccount, Document};
-use protocol::access::{Action, Identity, Who};
+use policy::resources::{ChannelAccount, Resource};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
-use routing::channels::{Reach, SUBJECT};
-use routing::command::{Command, Value as Known};
+use routing::channels::{ChannelAddress, SUBJECT};
+use routing::command::{Command, Value as AttributeValue};
 use routing::ids::{AgentId, Channel, ConversationId};
 use routing::limits::BODY_MAX_BYTES;
 use runtime::clock::written;
@@ -52,7 +52,7 @@ pub enum ExportFormat {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Wanted {
+pub struct ExportParams {
     /// `json` unless given.
     #[param(inline)]
     pub format: ExportFormat,
@@ -60,7 +60,7 @@ pub struct Wanted {
 
 /// A conversation with all its entries.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Export {
+pub struct ConversationExport {
     /// As it is.
     pub conversation: Conversation,
     /// From the first on.
@@ -71,19 +71,19 @@ pub struct Export {
 /// pages. Customers get what they have seen; staff gets notes and whispers, too.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/export", tag = "messages",
-    params(("conversation" = String, Path, description = "`conv_…`"), Wanted),
+    params(("conversation" = String, Path, description = "`conv_…`"), ExportParams),
     responses((status = 200, description = "In the format that was asked for",
-        content((Export = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
+        content((ConversationExport = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
 )]
 pub async fn export(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(Wanted { format }): Asked<Wanted>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(ExportParams { format }): QueryParams<ExportParams>,
 ) -> Result<Response, Problem> {
-    let view = state.to_read(&identity, conversation).await?;
-    let export = Export {
-        conversation: state.shown(&identity, &view),
+    let view = state.authorize_read(&identity, conversation).await?;
+    let export = ConversationExport {
+        conversation: state.render_conversation(&identity, &view),
         entries: all_entries(&state, &identity, conversation).await?,
     };
     let name_of = |agent| state.backend.agent_name(identity.tenant, agent);
@@ -100,19 +100,19 @@ pub async fn export(
 /// To whom a conversation is mailed.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct MailedTo {
+pub struct EmailTranscriptRequest {
     /// Their address; without it, the one that is known of them.
     #[schema(max_length = 254, example = "hana@example.org")]
     pub address: Option<String>,
 }
 
 /// How long an answer to a mailed conversation goes on with that mail, and waits in the same queue.
-const ANSWERS_MS: u64 = 7 * 24 * 3_600_000;
+const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Mails the customer what they have seen of a conversation, from the tenant's first mailbox; of more than 32 KiB the end. For staff: customers can save it
 /// themselves, and nobody can have others' mailboxes filled.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = MailedTo,
+    post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = EmailTranscriptRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -120,19 +120,19 @@ pub async fn mail(
     State(state): State<AppState>,
     Staff(identity): Staff,
     key: RequestKey,
-    At(conversation): At<ConversationId>,
-    Given(MailedTo { address }): Given<MailedTo>,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(EmailTranscriptRequest { address }): JsonBody<EmailTranscriptRequest>,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
-    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
-    let accounts = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let view = state.authorize(&identity, Action::PostNote, conversation).await?;
+    let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let mailbox = accounts.iter().find_map(|account| {
         let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
         let mail = said.email.filter(|_| !said.paused)?;
-        Some((account.document.name.as_str(), said.channel, mail.name))
+        Some((account.resource.name.as_str(), said.channel, mail.name))
     });
     let (account, channel, name) = mailbox.ok_or_else(|| {
-        let detail = "this tenant has no mailbox: a document of the kind `channel` with `email`";
+        let detail = "this tenant has no mailbox: a resource of the kind `channel` with `email`";
         Problem::unprocessable("no_mailbox", detail)
     })?;
     let address = match address {
@@ -152,11 +152,11 @@ pub async fn mail(
     })?;
     let customer = Identity {
         tenant,
-        who: Who::Customer(view.customer.clone()),
+        who: IdentityKind::Customer(view.customer.clone()),
         signed: Default::default(),
     };
-    let export = Export {
-        conversation: state.shown(&customer, &view),
+    let export = ConversationExport {
+        conversation: state.render_conversation(&customer, &view),
         entries: all_entries(&state, &customer, conversation).await?,
     };
     let text = export.text(|agent| state.backend.agent_name(tenant, agent));
@@ -170,20 +170,20 @@ pub async fn mail(
         None,
     )?;
     let command = Command::BeginOutbound {
-        to: Reach {
+        to: ChannelAddress {
             account: account.into(),
             address: engine::service::addresses::normalize_email(address).into(),
         },
         conversation: start.conversation,
         channel: start.channel,
         customer: start.customer,
-        attributes: [(SUBJECT.to_owned(), Known::Text(name))].into(),
+        attributes: [(SUBJECT.to_owned(), AttributeValue::Text(name))].into(),
         queue,
         body: Text::plain(text).into(),
-        answers_ms: ANSWERS_MS,
+        answers_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }
 
 async fn all_entries(
@@ -220,7 +220,7 @@ fn said(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
     }
 }
 
-impl Export {
+impl ConversationExport {
     fn name(&self, party: &Party, name_of: impl Fn(AgentId) -> Option<String>) -> String {
         match party {
             Party::Customer => self.conversation.customer.clone(),

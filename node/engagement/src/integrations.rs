@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::reads::secrets_of;
+use engine::service::reads::load_secrets;
 use engine::{AppState, query};
-use policy::documents::{Document, over};
 use policy::mapping::Mapping;
+use policy::resources::{Resource, over};
 use protocol::attribute::origin::for_rules;
-use routing::command::Value as Known;
+use routing::command::Value as AttributeValue;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, TenantId};
 use runtime::cache::ResourceCache;
@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 /// Questions that one system has from this node at a time. Who comes when it is slow is told so, and does not wait in a line behind others.
-const AT_ONCE: usize = 16;
+const CONCURRENT_REQUESTS_MAX: usize = 16;
 /// Cards that are shown.
 const CARDS_MAX: usize = 50;
 /// How long an unused integration keeps its concurrency limit. Must be longer than any request.
@@ -30,13 +30,13 @@ const PERMITS_TTL: Duration = Duration::from_secs(600);
 
 /// A cache of integrations. Clones share their entries.
 #[derive(Clone)]
-pub struct Systems {
-    loaded: ResourceCache<System>,
+pub struct Integrations {
+    loaded: ResourceCache<IntegrationClient>,
     /// Outlives `loaded`, so that requests in flight still count after a reload.
     permits: ResourceCache<Semaphore>,
 }
 
-impl Default for Systems {
+impl Default for Integrations {
     fn default() -> Self {
         Self {
             loaded: ResourceCache::default(),
@@ -46,7 +46,7 @@ impl Default for Systems {
 }
 
 /// A system, ready to be asked.
-pub struct System {
+pub struct IntegrationClient {
     name: String,
     secrets: Value,
     shows: Request,
@@ -57,7 +57,7 @@ pub struct System {
 
 /// Something that a system knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Card {
+pub struct IntegrationCard {
     /// What it is: the number of an order.
     pub title: String,
     /// More of it.
@@ -72,37 +72,37 @@ pub struct Card {
 ///
 /// # Errors
 /// There is none of this name, or it cannot be used as it is set.
-pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
+pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<IntegrationClient>, Problem> {
     let key = (tenant, name.to_owned());
     state
-        .extension::<Systems>()
+        .extension::<Integrations>()
         .loaded
         .get_or_load(key, load(state, tenant, name))
         .await
 }
 
-async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<System>, Problem> {
-    let said: Option<policy::documents::Integration> = state.document(tenant, name).await?;
+async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<IntegrationClient>, Problem> {
+    let said: Option<policy::resources::Integration> = state.resource(tenant, name).await?;
     let said = said.ok_or_else(|| {
-        let kind = policy::documents::Integration::KIND;
+        let kind = policy::resources::Integration::KIND;
         Problem::not_found(
-            "unknown_system",
-            format!("there is no document `{name}` of the kind `{kind}`"),
+            "unknown_integration",
+            format!("there is no resource `{name}` of the kind `{kind}`"),
         )
     })?;
-    let secrets = secrets_of(state, tenant, said.secrets.values().map(String::as_str)).await?;
+    let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;
     let secrets = said
         .secrets
         .iter()
-        .map(|(name, document)| (name.clone(), json!(secrets.get(document).map(|secret| &secret.value))));
-    let system = System::new(name, &said, Value::Object(secrets.collect()));
-    let mut system = system.map_err(|why| Problem::unprocessable("system_unusable", why))?;
+        .map(|(name, resource)| (name.clone(), json!(secrets.get(resource).map(|secret| &secret.value))));
+    let system = IntegrationClient::new(name, &said, Value::Object(secrets.collect()));
+    let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
-    if let Some(permits) = state.extension::<Systems>().permits.get(&key).await {
+    if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
         system.turns = permits;
     }
     state
-        .extension::<Systems>()
+        .extension::<Integrations>()
         .permits
         .insert(key, Arc::clone(&system.turns))
         .await;
@@ -116,12 +116,12 @@ pub(crate) async fn customer(
     tenant: TenantId,
     view: &ConversationView,
 ) -> Result<(Value, bool), Problem> {
-    let found = state.ask(tenant, query::Contact(view.customer.clone())).await?;
-    let plain = |value: &Known| match value {
-        Known::Text(text) => json!(text),
-        Known::Number(number) => json!(number),
-        Known::Bool(truth) => json!(truth),
-        Known::Decimal(decimal) => json!(decimal.to_string()),
+    let found = state.query(tenant, query::Contact(view.customer.clone())).await?;
+    let plain = |value: &AttributeValue| match value {
+        AttributeValue::Text(text) => json!(text),
+        AttributeValue::Number(number) => json!(number),
+        AttributeValue::Bool(truth) => json!(truth),
+        AttributeValue::Decimal(decimal) => json!(decimal.to_string()),
     };
     let (said, trusted) = for_rules(&view.attributes);
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();
@@ -156,8 +156,8 @@ pub(crate) async fn customer(
     Ok((customer, is_their_word))
 }
 
-impl System {
-    fn new(name: &str, said: &policy::documents::Integration, secrets: Value) -> Result<Self, String> {
+impl IntegrationClient {
+    fn new(name: &str, said: &policy::resources::Integration, secrets: Value) -> Result<Self, String> {
         let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
             let request = Request::new(
@@ -180,7 +180,7 @@ impl System {
             )?,
             cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,
-            turns: Arc::new(Semaphore::new(AT_ONCE)),
+            turns: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
         })
     }
 
@@ -191,7 +191,7 @@ impl System {
 
     fn away(&self, why: &str) -> Problem {
         let detail = format!("`{}` does not answer as it should: {why}", self.name);
-        Problem::new(StatusCode::BAD_GATEWAY, "system_away", detail)
+        Problem::new(StatusCode::BAD_GATEWAY, "integration_unavailable", detail)
     }
 
     async fn call(&self, request: &Request, over: &[(&str, &Value)]) -> Result<HttpResponse, Problem> {
@@ -218,8 +218,8 @@ impl System {
     /// What it shows of a customer.
     ///
     /// # Errors
-    /// It does not answer, or something else than its document says.
-    pub async fn cards(&self, customer: &Value) -> Result<Vec<Card>, Problem> {
+    /// It does not answer, or something else than its resource says.
+    pub async fn cards(&self, customer: &Value) -> Result<Vec<IntegrationCard>, Problem> {
         let Some(answer) = self.ask(customer).await? else {
             return Ok(Vec::new());
         };
@@ -246,8 +246,8 @@ impl System {
         conversation: ConversationId,
     ) -> Result<(), Problem> {
         let Some((notes, taken)) = &self.notes else {
-            let detail = format!("`{}` takes no notes: its document has no `notes`", self.name);
-            return Err(Problem::unprocessable("no_notes", detail));
+            let detail = format!("`{}` takes no notes: its resource has no `notes`", self.name);
+            return Err(Problem::unprocessable("notes_not_supported", detail));
         };
         // Systems have ids of their own, which only they know.
         let answer = self.ask(customer).await?.unwrap_or_default();

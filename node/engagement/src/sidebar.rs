@@ -3,16 +3,16 @@
 use axum::extract::State;
 use channels::channel::AddressKind;
 use channels::registry;
-use engine::http::action::Act;
+use engine::http::action::ActionRequest;
 use engine::http::caller::{Caller, Staff};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::{Empty, ReceiptBody};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::documents_of;
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply, query};
-use policy::documents::{ChannelAccount, Document};
+use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Action;
-use routing::channels::Reach;
+use routing::channels::ChannelAddress;
 use routing::command::Command;
 use routing::ids::{Channel, ConversationId};
 use runtime::problem::Problem;
@@ -23,29 +23,29 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use webhooks::routes::{WebhookState, statuses};
 
-use crate::integrations::{self, Card};
+use crate::integrations::{self, IntegrationCard};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(accounts))
         .routes(routes!(set_external_participant))
-        .routes(routes!(system))
+        .routes(routes!(integration_lookup))
         .routes(routes!(note))
         .routes(routes!(parts))
 }
 
 /// An account by which people can be written to.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ChannelName {
+pub struct ChannelAccountSummary {
     /// Its name.
     pub name: String,
     /// What rules, capacities and reports call its channel.
     pub channel: String,
     /// It is a mailbox.
-    pub mail: bool,
+    pub email: bool,
     /// It carries text messages.
-    pub text_messages: bool,
+    pub sms: bool,
     /// How what is answered goes out.
     pub state: WebhookState,
     /// What its service or mail server said last, where something is wrong.
@@ -54,31 +54,31 @@ pub struct ChannelName {
 
 /// Accounts of channels.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ChannelNames {
+pub struct ChannelAccountList {
     /// By name.
-    pub channels: Vec<ChannelName>,
+    pub channels: Vec<ChannelAccountSummary>,
 }
 
 /// The accounts by which staff can write to people who are not connected, and whether answers go out.
-#[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelNames)))]
-pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelNames> {
-    let all = documents_of(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
+#[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)))]
+pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelAccountList> {
+    let all = list_resources(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
     let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
-    let channels = all.into_iter().filter_map(|document| {
-        let goes = go.iter().find(|one| one.name == document.document.name)?;
-        let said: ChannelAccount = serde_json::from_str(document.body.as_deref()?).ok()?;
+    let channels = all.into_iter().filter_map(|resource| {
+        let goes = go.iter().find(|one| one.name == resource.resource.name)?;
+        let said: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
         let capabilities = registry::capabilities(&said);
-        (!capabilities.is_notification_only()).then(|| ChannelName {
-            name: document.document.name,
-            mail: capabilities.address_kind == AddressKind::Email,
-            text_messages: capabilities.sms,
+        (!capabilities.is_notification_only()).then(|| ChannelAccountSummary {
+            name: resource.resource.name,
+            email: capabilities.address_kind == AddressKind::Email,
+            sms: capabilities.sms,
             channel: said.channel,
             state: goes.state,
             answer: goes.answer.clone(),
         })
     });
     let channels = channels.collect();
-    Ok(axum::Json(ChannelNames { channels }))
+    Ok(axum::Json(ChannelAccountList { channels }))
 }
 
 /// An external participant to add or remove.
@@ -96,7 +96,7 @@ pub struct ExternalParticipantBody {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalAddress {
-    /// A document of the kind `channel`.
+    /// A resource of the kind `channel`.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
     /// Theirs there.
@@ -113,15 +113,15 @@ pub struct ExternalAddress {
 )]
 pub async fn set_external_participant(
     State(state): State<AppState>,
-    Act(on, ExternalParticipantBody { name, at }): Act<ExternalParticipantBody>,
+    ActionRequest(on, ExternalParticipantBody { name, at }): ActionRequest<ExternalParticipantBody>,
 ) -> Reply<ReceiptBody> {
-    on.permitted(Action::BringIn).await?;
+    on.authorize(Action::BringIn).await?;
     let tenant = on.identity.tenant;
     let contact = match at {
         None => None,
         Some(ExternalAddress { account, address }) => {
             files::routes::can_be_told(&state, tenant).await?;
-            let said: Option<ChannelAccount> = state.document(tenant, &account).await?;
+            let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
             let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
             let said = said.ok_or_else(|| {
                 let detail = format!("there is no account `{account}` that writes to people");
@@ -133,9 +133,9 @@ pub async fn set_external_participant(
                 channel: channel.clone(),
                 address: address.clone(),
             };
-            let known = state.ask(tenant, question).await?.into_iter().next();
+            let known = state.query(tenant, question).await?.into_iter().next();
             let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
-            let reach = Reach {
+            let reach = ChannelAddress {
                 account: account.into(),
                 address: address.into(),
             };
@@ -154,16 +154,16 @@ pub async fn set_external_participant(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct SystemAsked {
-    /// A document of the kind `integration`.
+pub struct IntegrationParams {
+    /// A resource of the kind `integration`.
     pub name: String,
 }
 
 /// What another system shows of a customer.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SystemShown {
+pub struct IntegrationResponse {
     /// As it has them; none: it does not know the customer.
-    pub cards: Vec<Card>,
+    pub cards: Vec<IntegrationCard>,
     /// Notes can be written into it.
     pub takes_notes: bool,
     /// Who the customer is rests on what they typed themselves: anybody can give anybody's address.
@@ -173,31 +173,31 @@ pub struct SystemShown {
 /// A note for another system.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SystemNote {
-    /// A document of the kind `integration`.
+pub struct IntegrationNoteRequest {
+    /// A resource of the kind `integration`.
     #[schema(min_length = 1, max_length = 64, example = "shop")]
-    pub system: String,
+    pub integration: String,
     /// What it says.
     #[schema(min_length = 1, max_length = 4000)]
     pub text: String,
 }
 
-/// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `system_away` when it does not answer: nothing else waits for it.
+/// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `integration_unavailable` when it does not answer: nothing else waits for it.
 #[utoipa::path(
-    get, path = "/v1/conversations/{conversation}/system", tag = "customers",
-    params(("conversation" = String, Path, description = "`conv_…`"), SystemAsked),
-    responses((status = 200, body = SystemShown))
+    get, path = "/v1/conversations/{conversation}/integration", tag = "customers",
+    params(("conversation" = String, Path, description = "`conv_…`"), IntegrationParams),
+    responses((status = 200, body = IntegrationResponse))
 )]
-pub async fn system(
+pub async fn integration_lookup(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Asked(SystemAsked { name }): Asked<SystemAsked>,
-) -> Reply<SystemShown> {
-    let view = state.to_read(&identity, conversation).await?;
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(IntegrationParams { name }): QueryParams<IntegrationParams>,
+) -> Reply<IntegrationResponse> {
+    let view = state.authorize_read(&identity, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &name).await?;
     let (customer, unconfirmed) = integrations::customer(&state, identity.tenant, &view).await?;
-    Ok(axum::Json(SystemShown {
+    Ok(axum::Json(IntegrationResponse {
         cards: system.cards(&customer).await?,
         takes_notes: system.takes_notes(),
         unconfirmed,
@@ -206,18 +206,18 @@ pub async fn system(
 
 /// Writes a note on a conversation's customer into another system.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/system/notes", tag = "customers", request_body = SystemNote,
+    post, path = "/v1/conversations/{conversation}/integration/notes", tag = "customers", request_body = IntegrationNoteRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = Empty))
 )]
 pub async fn note(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Given(SystemNote { system, text }): Given<SystemNote>,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(IntegrationNoteRequest { integration, text }): JsonBody<IntegrationNoteRequest>,
 ) -> Reply<Empty> {
-    let view = state.permitted(&identity, Action::PostNote, conversation).await?;
-    let system = integrations::find(&state, identity.tenant, &system).await?;
+    let view = state.authorize(&identity, Action::PostNote, conversation).await?;
+    let system = integrations::find(&state, identity.tenant, &integration).await?;
     let (customer, _) = integrations::customer(&state, identity.tenant, &view).await?;
     let agent = identity.agent();
     let agent = agent.and_then(|agent| state.backend.agent_name(identity.tenant, agent));
@@ -230,7 +230,7 @@ pub async fn note(
 /// A text that somebody writes.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct TextBody {
+pub struct SmsSegmentsRequest {
     /// It.
     #[schema(max_length = 8000)]
     pub text: String,
@@ -238,18 +238,21 @@ pub struct TextBody {
 
 /// How it goes.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Parts {
+pub struct SmsSegmentsResponse {
     /// Text messages that the network counts.
-    pub parts: usize,
+    pub segments: usize,
     /// Characters that the last one still has room for.
-    pub room: usize,
+    pub remaining: usize,
 }
 
 /// In how many text messages a text goes, before it is sent.
 #[utoipa::path(
-    post, path = "/v1/text-messages/parts", tag = "channels", request_body = TextBody, responses((status = 200, body = Parts))
+    post, path = "/v1/sms/segments", tag = "channels", request_body = SmsSegmentsRequest, responses((status = 200, body = SmsSegmentsResponse))
 )]
-pub async fn parts(_: Caller, Given(TextBody { text }): Given<TextBody>) -> Reply<Parts> {
-    let (parts, room) = sms::measure(&text);
-    Ok(axum::Json(Parts { parts, room }))
+pub async fn parts(
+    _: Caller,
+    JsonBody(SmsSegmentsRequest { text }): JsonBody<SmsSegmentsRequest>,
+) -> Reply<SmsSegmentsResponse> {
+    let (segments, remaining) = sms::measure(&text);
+    Ok(axum::Json(SmsSegmentsResponse { segments, remaining }))
 }

@@ -6,17 +6,17 @@ pub mod token;
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::http::caller::{Caller, RequestKey, within_rate};
-use engine::http::input::{At, Given};
+use engine::http::caller::{Caller, RequestKey, check_rate_limit};
+use engine::http::input::{JsonBody, PathParams};
 use engine::http::receipt::ReceiptBody;
-use engine::service::commands::documents_of;
+use engine::service::commands::list_resources;
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply, feedback};
-use policy::documents::{Document, Survey, SurveyQuestion, SurveyQuestionType};
-use protocol::access::{Action, Identity, Who};
+use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
-use routing::customers::{Feedback, Known, Verdict};
+use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::ConversationView;
 use routing::ids::ConversationId;
 use runtime::clock;
@@ -27,7 +27,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::token::{Ticket, unknown};
+use self::token::{SurveyToken, unknown};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -36,9 +36,9 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// A survey about one conversation.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SurveyAsked {
-    /// Whoever has it may answer, at `/v1/surveys/{ticket}`, or on the page `/survey#TICKET`.
-    pub ticket: String,
+pub struct SurveyPrompt {
+    /// Whoever has it may answer, at `/v1/surveys/{token}`, or on the page `/survey#TOKEN`.
+    pub token: String,
     /// In order.
     pub questions: Vec<SurveyQuestion>,
     /// There are answers already; new ones replace them.
@@ -47,9 +47,9 @@ pub struct SurveyAsked {
 
 /// What is asked in a chat that has ended.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SurveyAfter {
+pub struct PostChatSurvey {
     /// `null`: nothing.
-    pub survey: Option<SurveyAsked>,
+    pub survey: Option<SurveyPrompt>,
 }
 
 /// What a customer answers.
@@ -66,26 +66,26 @@ pub struct SurveyAnswers {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/survey", tag = "feedback",
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = SurveyAfter))
+    responses((status = 200, body = PostChatSurvey))
 )]
 pub async fn after(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-) -> Reply<SurveyAfter> {
+    PathParams(conversation): PathParams<ConversationId>,
+) -> Reply<PostChatSurvey> {
     let tenant = identity.tenant;
-    let view = state.permitted(&identity, Action::Rate, conversation).await?;
-    let all = documents_of(&*state.backend, tenant, Survey::KIND).await?;
+    let view = state.authorize(&identity, Action::Rate, conversation).await?;
+    let all = list_resources(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
         let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
         let fits = view.answered_at_ms.is_some() && said.delayed.is_none() && said.is_for(view.queue);
-        fits.then_some((version.document.name, said))
+        fits.then_some((version.resource.name, said))
     });
     let survey = match found {
         Some((survey, said)) => Some(
             asked(
                 &state,
-                &Ticket {
+                &SurveyToken {
                     tenant,
                     conversation,
                     survey,
@@ -96,45 +96,45 @@ pub async fn after(
         ),
         None => None,
     };
-    Ok(axum::Json(SurveyAfter { survey }))
+    Ok(axum::Json(PostChatSurvey { survey }))
 }
 
 /// The questions that a ticket is for. It holds for 30 days from the end of its conversation.
 #[utoipa::path(
-    get, path = "/v1/surveys/{ticket}", tag = "feedback", security(()),
-    params(("ticket" = String, Path, description = "What the link has behind `#`")),
-    responses((status = 200, body = SurveyAsked))
+    get, path = "/v1/surveys/{token}", tag = "feedback", security(()),
+    params(("token" = String, Path, description = "What the link has behind `#`")),
+    responses((status = 200, body = SurveyPrompt))
 )]
-pub async fn get(State(state): State<AppState>, At(ticket): At<String>) -> Reply<SurveyAsked> {
+pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
     let (ticket, survey, _) = opened(&state, &ticket).await?;
     asked(&state, &ticket, survey).await.map(axum::Json)
 }
 
 /// Answers a survey. Who answers again replaces what they said.
 #[utoipa::path(
-    post, path = "/v1/surveys/{ticket}", tag = "feedback", security(()), request_body = SurveyAnswers,
-    params(("ticket" = String, Path, description = "What the link has behind `#`")),
+    post, path = "/v1/surveys/{token}", tag = "feedback", security(()), request_body = SurveyAnswers,
+    params(("token" = String, Path, description = "What the link has behind `#`")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn answer(
     State(state): State<AppState>,
-    At(ticket): At<String>,
-    Given(SurveyAnswers { answers }): Given<SurveyAnswers>,
+    PathParams(ticket): PathParams<String>,
+    JsonBody(SurveyAnswers { answers }): JsonBody<SurveyAnswers>,
 ) -> Reply<ReceiptBody> {
     let (ticket, survey, view) = opened(&state, &ticket).await?;
     let customer = Identity {
         tenant: ticket.tenant,
-        who: Who::Customer(view.customer.clone()),
+        who: IdentityKind::Customer(view.customer.clone()),
         signed: Default::default(),
     };
-    within_rate(&state, &customer)?;
+    check_rate_limit(&state, &customer)?;
     record(&state, &customer, &view, opinion(ticket.survey, &survey, answers)?).await
 }
 
-async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, ConversationView), Problem> {
-    let ticket = Ticket::verified(state, ticket).await?;
+async fn opened(state: &AppState, ticket: &str) -> Result<(SurveyToken, Survey, ConversationView), Problem> {
+    let ticket = SurveyToken::verified(state, ticket).await?;
     let survey = state
-        .document(ticket.tenant, &ticket.survey)
+        .resource(ticket.tenant, &ticket.survey)
         .await?
         .ok_or_else(unknown)?;
     let view = state.view(ticket.tenant, ticket.conversation).await?;
@@ -147,16 +147,16 @@ async fn opened(state: &AppState, ticket: &str) -> Result<(Ticket, Survey, Conve
     }
 }
 
-async fn asked(state: &AppState, ticket: &Ticket, survey: Survey) -> Result<SurveyAsked, Problem> {
+async fn asked(state: &AppState, ticket: &SurveyToken, survey: Survey) -> Result<SurveyPrompt, Problem> {
     let verdicts = feedback::of(state, ticket.tenant, ticket.conversation).await?;
-    Ok(SurveyAsked {
-        ticket: ticket.signed(state).await?,
+    Ok(SurveyPrompt {
+        token: ticket.signed(state).await?,
         questions: survey.questions,
         answered: verdicts.iter().any(|verdict| verdict.answers(&ticket.survey)),
     })
 }
 
-fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Verdict, Problem> {
+fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<FeedbackKind, Problem> {
     if answers.is_empty() {
         return Err(Problem::invalid(
             "invalid_value",
@@ -182,7 +182,7 @@ fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Verdict
         }
     }
     let survey = Some(name);
-    Ok(Verdict::Opinion {
+    Ok(FeedbackKind::Survey {
         survey,
         rating,
         nps,
@@ -195,7 +195,7 @@ pub(super) async fn record(
     state: &AppState,
     identity: &Identity,
     view: &ConversationView,
-    verdict: Verdict,
+    verdict: FeedbackKind,
 ) -> Reply<ReceiptBody> {
     let conversation = view.conversation;
     let entries = lifecycle_entries(state, identity.tenant, conversation).await?;
@@ -205,9 +205,9 @@ pub(super) async fn record(
         agent,
         verdict,
     });
-    let command = Command::LearnOfCustomers {
-        news: vec![(view.customer.clone(), Known::Feedback(feedback))],
+    let command = Command::UpdateContacts {
+        news: vec![(view.customer.clone(), ContactUpdate::Feedback(feedback))],
         by: identity.principal(),
     };
-    state.act(identity, RequestKey::own(), command).await
+    state.submit(identity, RequestKey::own(), command).await
 }

@@ -29,36 +29,36 @@ use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::state::Tenant;
 use runtime::error::EngineError;
-use runtime::limits::{COMMAND_DEADLINE, DOCUMENT_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
+use runtime::limits::{COMMAND_DEADLINE, JSON_COMMAND_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
 use runtime::workers::Workers;
 use runtime::{metrics, traces};
 use tokio::sync::{Semaphore, oneshot};
 
-use self::redaction::KnownMasks;
+use self::redaction::RedactionCache;
 use crate::actors::supervisor::SupervisorMessage;
-use crate::agent_cache::{Agents, Rosters};
-use crate::metadata::{DirectoryCommand, DirectoryReply, DirectoryState};
+use crate::agent_cache::{AgentCache, Agents};
+use crate::metadata::{ClusterMetadata, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, Leader, Query, QueryClass, Replica, is_full};
-use crate::replicas::{DIRECTORY, Replicas};
+use crate::replicas::{METADATA_SHARD, Replicas};
 use crate::rpc::{
-    LISTEN, ListenCall, ListenReply, MASKS, PUSHES, QUERY, QUERY_SETTINGS, QueryCall, QueryReply, RIGHTS, RightsMark,
-    SIGNAL, SignalFrame, TYPING, TypingFrame,
+    LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
+    REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame,
 };
-use crate::service::access_log::Looks;
+use crate::service::access_log::AccessLogDedup;
 use crate::store::codec;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
-use crate::subscriptions::Hub;
+use crate::subscriptions::Subscriptions;
 
 pub(crate) use crate::engine::search::has_words;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Between two reads of the directory for the sake of what is not in it.
-const DIRECTORY_READ_PAUSE: Duration = Duration::from_millis(500);
+const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
 /// The delay between an applied entry and the wakeup of a feed reader.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// How long one try may take; a command with a key is then tried again, elsewhere if leadership moved.
-const TRY_DEADLINE: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A command as the log has it while `version` is on, if that version has it and it is not too large.
 pub fn encoded(
@@ -75,7 +75,7 @@ pub fn encoded(
         Command::ActivatePolicy { .. } => "the policy, in bytes as one command of the log,",
         _ => "the command, in bytes,",
     };
-    let bytes = codec::encode(tenant, key, command).map_err(|is| too_large(what, is, DOCUMENT_MAX_BYTES))?;
+    let bytes = codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?;
     if bytes.len() > COMMAND_MAX_BYTES {
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
@@ -107,29 +107,29 @@ pub struct Engine {
 struct Inner {
     shards: Shards,
     replicas: Replicas,
-    hub: Hub,
-    rosters: Rosters,
-    masks: KnownMasks,
+    subscriptions: Subscriptions,
+    agent_cache: AgentCache,
+    redaction_rules: RedactionCache,
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
-    looks: Looks,
+    access_log_dedup: AccessLogDedup,
     /// One search or report at a time.
     searches: Semaphore,
 }
 
 impl Engine {
     /// The engine over a started cluster.
-    pub fn new(shards: Shards, replicas: Replicas, hub: Hub) -> Self {
+    pub fn new(shards: Shards, replicas: Replicas, subscriptions: Subscriptions) -> Self {
         Self {
             inner: Arc::new(Inner {
                 shards,
                 replicas,
-                hub,
-                rosters: Rosters::default(),
-                masks: KnownMasks::default(),
+                subscriptions,
+                agent_cache: AgentCache::default(),
+                redaction_rules: RedactionCache::default(),
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
-                looks: Looks::default(),
+                access_log_dedup: AccessLogDedup::default(),
                 searches: Semaphore::new(1),
             }),
         }
@@ -143,11 +143,11 @@ impl Engine {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> impl Future<Output = Result<Receipt, EngineError>> {
-        self.have_applied(tenant, key, Box::new(command))
+        self.propose_and_wait(tenant, key, Box::new(command))
             .inspect_err(metrics::request_failed)
     }
 
-    async fn have_applied(
+    async fn propose_and_wait(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
@@ -155,8 +155,8 @@ impl Engine {
     ) -> Result<Receipt, EngineError> {
         let traced = traces::name_of(&command).zip(traces::begin());
         let shard = self.shard_of(tenant).await?;
-        self.mask(tenant, shard, &mut command).await?;
-        let sets_masks = redaction::are_set(&command);
+        self.redact(tenant, shard, &mut command).await?;
+        let sets_masks = redaction::changes_rules(&command);
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
         let bytes = encoded(tenant, key, *command, version)?;
@@ -167,7 +167,7 @@ impl Engine {
             traces::command(tenant, name, began, receipt);
         }
         if sets_masks && result.is_ok() {
-            Box::pin(self.tell_of_masks(tenant)).await;
+            Box::pin(self.broadcast_redaction_rules(tenant)).await;
         }
         result.map_err(EngineError::Rejected)
     }
@@ -179,7 +179,11 @@ impl Engine {
         let until = Instant::now() + COMMAND_DEADLINE;
         let left = || until.saturating_duration_since(Instant::now());
         let attempt = || async {
-            let timeout = if repeatable { left().min(TRY_DEADLINE) } else { left() };
+            let timeout = if repeatable {
+                left().min(ATTEMPT_TIMEOUT)
+            } else {
+                left()
+            };
             let proposed = self
                 .inner
                 .shards
@@ -199,16 +203,16 @@ impl Engine {
             })
         };
         let may_retry = |error: &EngineError| match error {
-            EngineError::OutcomeUnknown => repeatable && left() > RETRY_PAUSE,
+            EngineError::OutcomeUnknown => repeatable && left() > RETRY_DELAY,
             // This node has seen the version switched on, so the leader is about to apply the switch too.
-            EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_PAUSE,
+            EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_DELAY,
             _ => false,
         };
-        attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await
+        attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await
     }
 
     /// Whether the log would take the command now; nothing is proposed.
-    pub async fn fits(
+    pub async fn check_command_size(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
@@ -230,7 +234,7 @@ impl Engine {
     }
 
     /// Forgets what is too old of the feeds and audit logs of this node's replicas. Blocks.
-    pub fn forget_old_feeds(&self) -> std::io::Result<()> {
+    pub fn purge_old_feeds(&self) -> std::io::Result<()> {
         for (shard, state) in self.inner.replicas.states() {
             let kept = |(id, tenant): (TenantId, &Tenant)| [(id, FEED, tenant.feed().0), (id, AUDIT, tenant.audit().0)];
             let kept: Vec<_> = state.read().tenants().flat_map(kept).collect();
@@ -242,12 +246,12 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a tenant has any document of this kind, as far as this node knows.
-    pub fn has_documents(&self, kind: &str) -> bool {
+    /// Whether a tenant has any resource of this kind, as far as this node knows.
+    pub fn has_resources(&self, kind: &str) -> bool {
         self.inner.replicas.states().iter().any(|(_, state)| {
             let state = state.read();
             let mut tenants = state.tenants();
-            tenants.any(|(_, rows)| rows.documents(kind, "").next().is_some())
+            tenants.any(|(_, rows)| rows.resources(kind, "").next().is_some())
         })
     }
 
@@ -256,7 +260,7 @@ impl Engine {
     /// Returns `false` if this node cannot tell, because it has no replica of the tenant's shard.
     pub async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
         let shards = &self.inner.shards;
-        let shard = self.directory().shard_of(tenant).filter(|shard| shards.is_here(*shard));
+        let shard = self.metadata().shard_of(tenant).filter(|shard| shards.is_here(*shard));
         let Some((shard, state)) = shard.and_then(|shard| Some((shard, self.inner.replicas.state(shard)?))) else {
             return false;
         };
@@ -305,13 +309,13 @@ impl Engine {
         let attempt = || async {
             // Who leads is known without a replica, too.
             if for_leader || !self.inner.shards.is_here(shard) {
-                self.ask_leader(tenant, shard, &query).await
+                self.query_leader(tenant, shard, &query).await
             } else {
-                self.answer_here(tenant, shard, query.clone()).await
+                self.query_locally(tenant, shard, query.clone()).await
             }
         };
         let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
-        let result = attempt.retry(std::iter::repeat(RETRY_PAUSE)).when(may_retry).await;
+        let result = attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await;
         result.inspect_err(metrics::request_failed)
     }
 
@@ -335,7 +339,7 @@ impl Engine {
     }
 
     /// Answers from the local replica, after a read barrier.
-    async fn answer_here(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+    async fn query_locally(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         // Parts of files never change, and whoever asks for one has just asked, behind a barrier, whether the file is there: a part that is
         // here is right. Only one that is not may be on its way.
         if let Some(part) = query::FilePart::from_any(&query)
@@ -383,7 +387,7 @@ impl Engine {
         }
     }
 
-    async fn ask_leader(&self, tenant: TenantId, shard: ShardId, query: &AnyQuery) -> Result<AnyOutput, EngineError> {
+    async fn query_leader(&self, tenant: TenantId, shard: ShardId, query: &AnyQuery) -> Result<AnyOutput, EngineError> {
         let leader = self
             .inner
             .shards
@@ -391,7 +395,7 @@ impl Engine {
             .and_then(|l| l.borrow().leader)
             .ok_or(EngineError::NoLeader)?;
         if leader == self.inner.shards.node() {
-            return self.answer_here(tenant, shard, query.clone()).await;
+            return self.query_locally(tenant, shard, query.clone()).await;
         }
         let call = codec::encode(&QueryCall {
             tenant,
@@ -416,13 +420,13 @@ impl Engine {
     async fn shard_of(&self, tenant: TenantId) -> Result<ShardId, EngineError> {
         for fresh in [false, true] {
             if fresh {
-                self.barrier(DIRECTORY).await?;
+                self.barrier(METADATA_SHARD).await?;
             }
-            let place = self.inner.replicas.directory().read().shard_of(tenant);
+            let place = self.inner.replicas.metadata().read().shard_of(tenant);
             if let Some(shard) = place {
-                if !self.inner.shards.is_here(shard) && !self.inner.rosters.has(tenant) {
+                if !self.inner.shards.is_here(shard) && !self.inner.agent_cache.has(tenant) {
                     // It is tried again soon, and needed for names alone as long as nobody's rights change.
-                    let _ = Box::pin(self.read_roster(tenant, None)).await;
+                    let _ = Box::pin(self.load_agents(tenant, None)).await;
                 }
                 return Ok(shard);
             }
@@ -431,22 +435,22 @@ impl Engine {
     }
 
     /// Agents of tenants that other nodes hold.
-    pub(crate) fn rosters(&self) -> &Rosters {
-        &self.inner.rosters
+    pub fn agent_cache(&self) -> &AgentCache {
+        &self.inner.agent_cache
     }
 
     /// Reads a tenant's agents from who leads its shard; `mark`: what that node said of them before.
-    pub(crate) async fn read_roster(
+    pub(crate) async fn load_agents(
         &self,
         tenant: TenantId,
-        mark: Option<(NodeId, RightsMark)>,
+        mark: Option<(NodeId, PermissionsVersion)>,
     ) -> Result<(), EngineError> {
-        let shard = self.directory().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
+        let shard = self.metadata().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
         let (mut agents, mut after) = (Agents::new(), None);
         loop {
             let limit = PAGE_MAX;
             let next = AnyQuery::from(query::Agents { after, limit });
-            let page = query::Agents::unwrap_output(self.ask_leader(tenant, shard, &next).await?)?;
+            let page = query::Agents::unwrap_output(self.query_leader(tenant, shard, &next).await?)?;
             let is_last = !is_full(&page, limit);
             after = page.last().map(|record| record.agent);
             agents.extend(page.into_iter().map(|record| (record.agent, record.settings)));
@@ -454,44 +458,44 @@ impl Engine {
                 break;
             }
         }
-        if self.inner.rosters.put(tenant, agents, mark) {
+        if self.inner.agent_cache.put(tenant, agents, mark) {
             self.inner.replicas.rights().grow();
         }
         Ok(())
     }
 
     /// The local copy of the directory, as far as it has been applied here.
-    pub fn directory(&self) -> Arc<DirectoryState> {
-        self.inner.replicas.directory().read().clone()
+    pub fn metadata(&self) -> Arc<ClusterMetadata> {
+        self.inner.replicas.metadata().read().clone()
     }
 
-    /// Returns a receiver that is signaled when [`Self::directory`] may have changed.
-    pub fn directory_changes(&self) -> tokio::sync::watch::Receiver<()> {
-        self.inner.replicas.directory_changes()
+    /// Returns a receiver that is signaled when [`Self::metadata`] may have changed.
+    pub fn metadata_changes(&self) -> tokio::sync::watch::Receiver<()> {
+        self.inner.replicas.metadata_changes()
     }
 
     /// Waits until the local copy of the directory is as new as it was anywhere a moment ago. For what is not found in it: a
     /// node that has just started does not know yet what the cluster has known for long.
-    pub async fn refresh_directory(&self) -> Result<(), EngineError> {
+    pub async fn refresh_metadata(&self) -> Result<(), EngineError> {
         // Anybody may name what does not exist: that asks the leader now and then, not each time.
         let mut last = self.inner.directory_read.lock().await;
-        if last.is_none_or(|at| at.elapsed() >= DIRECTORY_READ_PAUSE) {
-            self.barrier(DIRECTORY).await?;
+        if last.is_none_or(|at| at.elapsed() >= METADATA_READ_DELAY) {
+            self.barrier(METADATA_SHARD).await?;
             *last = Some(Instant::now());
         }
         Ok(())
     }
 
     /// Grows when agents or keys have changed, as far as this node knows.
-    pub fn rights_version(&self) -> u64 {
+    pub fn permissions_version(&self) -> u64 {
         self.inner.replicas.rights().now()
     }
 
     /// An agent's settings as this node has them, without asking anybody; `None`: there is no such agent here (yet, or any more).
-    pub fn settings_here(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        let shard = self.directory().shard_of(tenant)?;
+    pub fn local_agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        let shard = self.metadata().shard_of(tenant)?;
         if !self.inner.shards.is_here(shard) {
-            return self.inner.rosters.agent(tenant, agent);
+            return self.inner.agent_cache.agent(tenant, agent);
         }
         let state = self.inner.replicas.state(shard)?;
         let view = state.read().tenant(tenant)?.agent(agent)?;
@@ -499,8 +503,8 @@ impl Engine {
     }
 
     /// A conversation as this node's replica has it, without asking anybody: it may be behind.
-    pub fn view_here(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
-        let shard = self.directory().shard_of(tenant);
+    pub fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
+        let shard = self.metadata().shard_of(tenant);
         let shard = shard.filter(|shard| self.inner.shards.is_here(*shard))?;
         let state = self.inner.replicas.state(shard)?;
         state.read().tenant(tenant)?.conversation(conversation)
@@ -508,7 +512,7 @@ impl Engine {
 
     /// The key with this id, and whose it is (from the local copy of the directory).
     pub fn tenant_key(&self, kid: &str) -> Option<(TenantId, TenantKey)> {
-        self.directory().keys.get(kid).cloned()
+        self.metadata().keys.get(kid).cloned()
     }
 
     /// Makes a tenant (in the shard with the fewest), or renames it.
@@ -522,7 +526,7 @@ impl Engine {
         if shards == 0 {
             return Err(EngineError::NoLeader);
         }
-        self.direct(DirectoryCommand::PutTenant {
+        self.propose_metadata(MetadataCommand::PutTenant {
             tenant,
             name: name.clone(),
             shards,
@@ -530,8 +534,8 @@ impl Engine {
         .await?;
         self.command(tenant, key, Command::PutTenant { name }).await?;
         // Before anybody can write anything: what is written without keys is never sealed. If this fails, the leader does it.
-        let begin = Command::BeginKeys { seed: rand::random() };
-        match self.have_applied(tenant, None, Box::new(begin)).await {
+        let begin = Command::InitializeKeys { seed: rand::random() };
+        match self.propose_and_wait(tenant, None, Box::new(begin)).await {
             Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => Ok(()),
             begun => begun.map(|_| ()),
         }
@@ -539,30 +543,30 @@ impl Engine {
 
     /// Makes or replaces a key of a tenant.
     pub async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
-        self.direct(DirectoryCommand::PutKey { tenant, key }).await
+        self.propose_metadata(MetadataCommand::PutKey { tenant, key }).await
     }
 
     /// Removes a key of a tenant.
     pub async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
-        self.direct(DirectoryCommand::RemoveKey { tenant, kid }).await
+        self.propose_metadata(MetadataCommand::RemoveKey { tenant, kid }).await
     }
 
     /// Changes the directory; this node knows it then.
-    pub async fn direct_and_see(&self, command: DirectoryCommand) -> Result<(), EngineError> {
-        self.direct(command).await?;
-        self.barrier(DIRECTORY).await
+    pub async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
+        self.propose_metadata(command).await?;
+        self.barrier(METADATA_SHARD).await
     }
 
     /// Proposes to the directory. All of its commands may be repeated.
-    pub async fn direct(&self, command: DirectoryCommand) -> Result<(), EngineError> {
+    pub async fn propose_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
         let needs = command.since();
-        let on = self.version_for(DIRECTORY, needs).await?;
+        let on = self.version_for(METADATA_SHARD, needs).await?;
         if needs > on {
             return Err(EngineError::NotSwitchedOn { needs, on });
         }
-        let reply = self.propose(DIRECTORY, 0, codec::encode(&command), true).await?;
+        let reply = self.propose(METADATA_SHARD, 0, codec::encode(&command), true).await?;
         match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
-            Ok(DirectoryReply::Refused(why)) => Err(EngineError::Rejected(why)),
+            Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),
             Ok(_) => Ok(()),
             Err(error) => Err(EngineError::Internal(error.to_string())),
         }
@@ -579,13 +583,13 @@ impl Engine {
     }
 
     /// Where sockets learn what happens.
-    pub fn hub(&self) -> &Hub {
-        &self.inner.hub
+    pub fn subscriptions(&self) -> &Subscriptions {
+        &self.inner.subscriptions
     }
 
     /// What staff has looked at lately, by way of this node.
-    pub fn looks(&self) -> &Looks {
-        &self.inner.looks
+    pub fn access_log_dedup(&self) -> &AccessLogDedup {
+        &self.inner.access_log_dedup
     }
 
     /// This node drains: it takes no new connections and tells the old ones to go elsewhere.
@@ -600,7 +604,7 @@ impl Engine {
         }
         let node = self.inner.shards.node().0;
         if let Err(error) = self
-            .direct(DirectoryCommand::SetDraining { node, draining: true })
+            .propose_metadata(MetadataCommand::SetDraining { node, draining: true })
             .await
         {
             tracing::warn!(%error, "the other nodes were not told of the drain");
@@ -609,12 +613,12 @@ impl Engine {
         if !is_alone && let Err(error) = self.inner.shards.transfer_all_leaderships().await {
             tracing::warn!(%error, "not every shard was handed over");
         }
-        let directory = self.directory();
+        let directory = self.metadata();
         let elsewhere = directory
             .nodes
             .iter()
             .find(|(id, _)| **id != node && !directory.draining.contains(id));
-        self.inner.hub.drain(elsewhere.map(|(_, url)| url.clone()));
+        self.inner.subscriptions.drain(elsewhere.map(|(_, url)| url.clone()));
     }
 }
 
@@ -623,7 +627,7 @@ pub struct NodeService {
     /// This node's replicas.
     pub replicas: Replicas,
     /// This node's hub.
-    pub hub: Hub,
+    pub subscriptions: Subscriptions,
     /// The engine, once it is there.
     pub engine: Arc<std::sync::OnceLock<Engine>>,
 }
@@ -647,7 +651,7 @@ impl NodeService {
         let call: QueryCall = codec::decode(body, cluster::limits::FRAME_MAX_BYTES)
             .map_err(|error| EngineError::Internal(error.to_string()))?;
         let engine = self.engine.get().ok_or(EngineError::NoLeader)?;
-        engine.answer_here(call.tenant, ShardId(call.shard), call.query).await
+        engine.query_locally(call.tenant, ShardId(call.shard), call.query).await
     }
 }
 
@@ -657,10 +661,12 @@ impl Service for NodeService {
         match kind {
             LISTEN => codec::encode(&self.listen(from, &body).await),
             QUERY => codec::encode(&self.query(&body).await),
-            RIGHTS => codec::encode::<RightsMark>(&(self.hub.incarnation(), self.replicas.rights().now())),
-            MASKS => {
+            RIGHTS => {
+                codec::encode::<PermissionsVersion>(&(self.subscriptions.incarnation(), self.replicas.rights().now()))
+            }
+            REDACTION_RULES => {
                 if let (Some(engine), Ok(tenant)) = (self.engine.get(), codec::decode(&body, 64)) {
-                    engine.learn_masks(tenant).await;
+                    engine.refresh_redaction_rules(tenant).await;
                 }
                 Bytes::new()
             }
@@ -674,7 +680,7 @@ impl Service for NodeService {
 
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes) {
         match kind {
-            PUSHES => self.hub.deliver(&body),
+            PUSHES => self.subscriptions.deliver(&body),
             SIGNAL => {
                 if let Ok(frame) = codec::decode::<SignalFrame>(&body, 2 * SIGNAL_MAX_BYTES)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))

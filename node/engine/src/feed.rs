@@ -1,6 +1,6 @@
 //! What the feed of a tenant tells those outside: items as CloudEvents, and places in it.
 
-use protocol::access::Eyes;
+use protocol::access::Viewer;
 use protocol::conversation::TranscriptEntry;
 use routing::feed::FeedItem;
 use routing::ids::{CustomerId, TenantId};
@@ -20,12 +20,12 @@ pub struct FeedEvent {
     pub id: String,
     /// The tenant.
     pub source: String,
-    /// `conversation.started`, `conversation.` and the kind of an entry, `agent.presence`, `customer.changed`, `document.changed` or
+    /// `conversation.started`, `conversation.` and the kind of an entry, `agent.presence`, `customer.changed`, `resource.changed` or
     /// `policy.changed`.
     #[serde(rename = "type")]
     #[schema(rename = "type")]
     pub kind: String,
-    /// The conversation, agent, customer or document.
+    /// The conversation, agent, customer or resource.
     pub subject: String,
     /// When, by RFC 3339.
     pub time: String,
@@ -79,10 +79,10 @@ impl Feed {
             } => (
                 "conversation.started".to_owned(),
                 conversation.to_string(),
-                json!({ "conversation": conversation, "customer": unless_forgotten(&customer), "channel": channel }),
+                json!({ "conversation": conversation, "customer": unless_erased(&customer), "channel": channel }),
             ),
-            FeedItem::Forgotten { conversation } => (
-                "conversation.forgotten".to_owned(),
+            FeedItem::Erased { conversation } => (
+                "conversation.erased".to_owned(),
                 conversation.to_string(),
                 json!({ "conversation": conversation }),
             ),
@@ -90,7 +90,7 @@ impl Feed {
                 let shown = record
                     .entry
                     .as_ref()
-                    .and_then(|entry| TranscriptEntry::of(entry, Eyes::Staff));
+                    .and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff));
                 let data = json!(shown);
                 let kind = data["content"]["kind"].as_str().unwrap_or("entry");
                 (format!("conversation.{kind}"), conversation.to_string(), data)
@@ -100,10 +100,10 @@ impl Feed {
                 agent.to_string(),
                 json!({ "agent": agent, "presence": presence }),
             ),
-            FeedItem::Document { document, version } => (
-                "document.changed".to_owned(),
-                format!("{}/{}", document.kind, document.name),
-                json!({ "kind": document.kind, "name": document.name, "version": version }),
+            FeedItem::Resource { resource, version } => (
+                "resource.changed".to_owned(),
+                format!("{}/{}", resource.kind, resource.name),
+                json!({ "kind": resource.kind, "name": resource.name, "version": version }),
             ),
             FeedItem::Policy { version } => (
                 "policy.changed".to_owned(),
@@ -113,7 +113,7 @@ impl Feed {
             FeedItem::Customer { customer } => (
                 "customer.changed".to_owned(),
                 customer.0.clone(),
-                json!({ "customer": unless_forgotten(&customer) }),
+                json!({ "customer": unless_erased(&customer) }),
             ),
         };
         FeedEvent {
@@ -129,7 +129,7 @@ impl Feed {
     }
 }
 
-fn unless_forgotten(customer: &CustomerId) -> Option<&str> {
+fn unless_erased(customer: &CustomerId) -> Option<&str> {
     Some(customer.0.as_str()).filter(|customer| !customer.is_empty())
 }
 

@@ -9,7 +9,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use routing::ids::{AgentId, Channel, Millis, QueueId, TenantId};
 use routing::rejection::Rejection;
-use routing::report::{Figures, QUARTER_HOUR_MS, Ratio, RowKey, Subject, jain_index, quarter_hour_of};
+use routing::report::{Metrics, QUARTER_HOUR_MS, Ratio, RowKey, Subject, jain_index, quarter_hour_of};
 use routing::state::Tenant;
 use routing::view::{Presence, QueueRates};
 use runtime::error::EngineError;
@@ -17,7 +17,7 @@ use runtime::limits::{REPORT_LINES_MAX, REPORT_PAGE, REPORT_ROWS_READ_MAX};
 use serde::{Deserialize, Serialize};
 
 use crate::store::state_machine::SharedState;
-use crate::store::tables::{REPORTS, open_plain, report_index, report_key};
+use crate::store::tables::{REPORTS, read_plain, report_index, report_key};
 
 /// By what lines are told apart. None: one line for all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct Grouping {
 
 /// A question for KPIs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportQuestion {
+pub struct ReportQuery {
     /// First quarter hour: the one that this moment is in.
     pub from_ms: Millis,
     /// Quarter hours that begin before it.
@@ -70,10 +70,10 @@ pub struct ReportLine {
     /// Name of the queue or agent, while it is there.
     pub name: Option<String>,
     /// What.
-    pub figures: Figures,
+    pub figures: Metrics,
 }
 
-impl ReportQuestion {
+impl ReportQuery {
     /// Agents' rows, not queues'.
     pub fn is_of_agents(&self) -> bool {
         self.by.agent || self.agent.is_some()
@@ -127,14 +127,14 @@ impl ReportQuestion {
 }
 
 /// Lines being added up.
-struct Sheet<'a> {
-    question: &'a ReportQuestion,
-    lines: BTreeMap<LineKey, Figures>,
+struct ReportBuilder<'a> {
+    question: &'a ReportQuery,
+    lines: BTreeMap<LineKey, Metrics>,
 }
 
-impl<'a> Sheet<'a> {
+impl<'a> ReportBuilder<'a> {
     /// With all that the state has.
-    fn of(tenant: &Tenant, question: &'a ReportQuestion) -> Result<Self, EngineError> {
+    fn of(tenant: &Tenant, question: &'a ReportQuery) -> Result<Self, EngineError> {
         let mut sheet = Self {
             question,
             lines: BTreeMap::new(),
@@ -146,7 +146,7 @@ impl<'a> Sheet<'a> {
     }
 
     fn lines(self, names: &Names) -> Vec<ReportLine> {
-        let line = |(key, figures): (LineKey, Figures)| ReportLine {
+        let line = |(key, figures): (LineKey, Metrics)| ReportLine {
             name: names.get(&key),
             key,
             figures,
@@ -154,7 +154,7 @@ impl<'a> Sheet<'a> {
         self.lines.into_iter().map(line).collect()
     }
 
-    fn add(&mut self, key: &RowKey, figures: &Figures) -> Result<(), EngineError> {
+    fn add(&mut self, key: &RowKey, figures: &Metrics) -> Result<(), EngineError> {
         let Some(line) = self.question.line_of(key) else {
             return Ok(());
         };
@@ -185,12 +185,12 @@ pub fn read(
     rows: &dyn RowStore,
     shard: ShardId,
     tenant_id: TenantId,
-    question: &ReportQuestion,
+    question: &ReportQuery,
 ) -> Result<Vec<ReportLine>, EngineError> {
     let (index, names, mut sheet) = {
         let state = state.read();
         let tenant = state.tenant(tenant_id).ok_or(EngineError::UnknownTenant)?;
-        (state.index(), Names::of(tenant), Sheet::of(tenant, question)?)
+        (state.index(), Names::of(tenant), ReportBuilder::of(tenant, question)?)
     };
     let until = report_key(tenant_id, question.until_ms, 0, 0);
     let mut from = report_key(tenant_id, quarter_hour_of(question.from_ms), 0, 0);
@@ -203,7 +203,7 @@ pub fn read(
             if report_index(key).is_none_or(|left_at| left_at > index) {
                 continue;
             }
-            let (key, figures) = open_plain(row).map_err(|error| EngineError::Internal(error.to_string()))?;
+            let (key, figures) = read_plain(row).map_err(|error| EngineError::Internal(error.to_string()))?;
             sheet.add(&key, &figures)?;
         }
         looked_at += found.len();
@@ -224,8 +224,8 @@ pub fn read(
 }
 
 /// Of what the state alone has.
-pub fn kept(tenant: &Tenant, question: &ReportQuestion) -> Result<Vec<ReportLine>, EngineError> {
-    Ok(Sheet::of(tenant, question)?.lines(&Names::of(tenant)))
+pub fn kept(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
+    Ok(ReportBuilder::of(tenant, question)?.lines(&Names::of(tenant)))
 }
 
 /// What things are called now.
@@ -261,10 +261,10 @@ pub struct LiveReport {
     /// From the first quarter hour that is told of.
     pub from_ms: Millis,
     /// All queues together, with everybody's time.
-    pub all: Figures,
+    pub all: Metrics,
     /// Jain's index of the agents' occupancy, in thousandths.
     pub occupancy_jain_per_mille: Option<u64>,
-    /// Agents by presence: available, away, draining, suspect, offline.
+    /// Agents by presence: available, away, draining, disconnected, offline.
     pub agents: [u32; 5],
     /// By id.
     pub queues: Vec<LiveQueue>,
@@ -278,7 +278,7 @@ pub struct LiveQueue {
     /// What it is called.
     pub name: String,
     /// Of the quarter hours that are told of, with the time of its agents.
-    pub figures: Figures,
+    pub figures: Metrics,
     /// Jain's index of its agents' occupancy, in thousandths.
     pub occupancy_jain_per_mille: Option<u64>,
     /// Observed of its service.
@@ -290,8 +290,8 @@ pub struct LiveQueue {
 /// Of a tenant's state.
 pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
     let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::REPORT_QUARTERS_KEPT * QUARTER_HOUR_MS);
-    let mut all = Figures::default();
-    let mut by_queue: BTreeMap<QueueId, Figures> = BTreeMap::new();
+    let mut all = Metrics::default();
+    let mut by_queue: BTreeMap<QueueId, Metrics> = BTreeMap::new();
     for (key, row) in tenant.report().filter(|(key, _)| key.quarter_ms >= from_ms) {
         if let Subject::Queue { .. } | Subject::Customers { .. } = key.subject {
             all.add(row);
@@ -300,13 +300,13 @@ pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
             by_queue.entry(queue).or_default().add(row);
         }
     }
-    let times: BTreeMap<AgentId, Figures> = tenant
+    let times: BTreeMap<AgentId, Metrics> = tenant
         .agents_time(from_ms, at_ms)
         .into_iter()
         .map(|(agent, time)| {
-            let figures = Figures {
+            let figures = Metrics {
                 time,
-                ..Figures::default()
+                ..Metrics::default()
             };
             (agent, figures)
         })
@@ -344,7 +344,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
     LiveReport {
         at_ms,
         from_ms,
-        occupancy_jain_per_mille: fairness(times.values().map(Figures::occupancy).collect()),
+        occupancy_jain_per_mille: fairness(times.values().map(Metrics::occupancy).collect()),
         agents,
         queues: queues.collect(),
         all,
@@ -356,7 +356,7 @@ fn place(presence: &Presence) -> usize {
         Presence::Available => 0,
         Presence::Away(_) => 1,
         Presence::Draining => 2,
-        Presence::Suspect { .. } => 3,
+        Presence::Disconnected { .. } => 3,
         Presence::Offline => 4,
     }
 }
@@ -373,11 +373,11 @@ mod tests {
         }
     }
 
-    fn asking(change: impl FnOnce(&mut ReportQuestion)) -> ReportQuestion {
-        let mut question = ReportQuestion {
+    fn asking(change: impl FnOnce(&mut ReportQuery)) -> ReportQuery {
+        let mut question = ReportQuery {
             from_ms: QUARTER_HOUR_MS + 5,
             until_ms: 2 * QUARTER_HOUR_MS,
-            ..ReportQuestion::default()
+            ..ReportQuery::default()
         };
         change(&mut question);
         question
@@ -402,14 +402,14 @@ mod tests {
         let customers = row(Subject::Customers {
             channel: Arc::new(Channel("chat".to_owned())),
         });
-        let waited = |question: &ReportQuestion| [&waits, &customers].map(|key| question.line_of(key).is_some());
+        let waited = |question: &ReportQuery| [&waits, &customers].map(|key| question.line_of(key).is_some());
         assert_eq!(waited(&asking(|_| {})), [false, true]);
         assert_eq!(waited(&asking(|q| q.by.channel = true)), [false, true]);
         assert_eq!(waited(&asking(|q| q.by.queue = true)), [true, false]);
         assert_eq!(waited(&asking(|q| q.queue = Some(QueueId(1)))), [true, false]);
         assert_eq!(waited(&asking(|q| q.queue = Some(QueueId(2)))), [false, false]);
         assert_eq!(waited(&asking(|q| q.by.agent = true)), [false, false]);
-        let taken = |question: &ReportQuestion| [&queue, &agent, &time].map(|key| question.line_of(key).is_some());
+        let taken = |question: &ReportQuery| [&queue, &agent, &time].map(|key| question.line_of(key).is_some());
         assert_eq!(taken(&asking(|_| {})), [true, false, true]);
         assert_eq!(taken(&asking(|q| q.by.queue = true)), [true, false, false]);
         assert_eq!(taken(&asking(|q| q.by.channel = true)), [true, false, false]);

@@ -10,11 +10,11 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::{Caller, RequestKey};
-use engine::http::input::{Asked, At};
+use engine::http::input::{PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
-use engine::metadata::DirectoryState;
+use engine::metadata::ClusterMetadata;
 use engine::query::{self, FileState};
-use engine::service::signed::{Signed, tenant_of};
+use engine::service::signed::{SignedToken, tenant_of};
 use engine::store::tables::{Cipher, FileRef};
 use engine::{AppState, Reply};
 use futures::{StreamExt, stream};
@@ -34,22 +34,22 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::Files;
-use crate::scanner::Verdict;
-use crate::store::Stored;
+use crate::FileService;
+use crate::scanner::ScanResult;
+use crate::store::StoredFileReader;
 
 /// The version of tus that is spoken here.
-const TUS: &str = "1.0.0";
+const TUS_VERSION: &str = "1.0.0";
 const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
 const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const UPLOAD_METADATA: HeaderName = HeaderName::from_static("upload-metadata");
 /// The next bytes of an upload have to come in this time; what has come by then is kept.
-const NEXT_BYTES: Duration = Duration::from_secs(30);
+const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a link can be used.
-const LINK_FOR_S: u64 = 3_600;
+const LINK_TTL_S: u64 = 3_600;
 /// Code of the refusal of a file that could not be scanned.
-const SCANNER_AWAY: &str = "scanner_away";
+const SCANNER_UNAVAILABLE: &str = "scanner_unavailable";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -63,14 +63,14 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct FileNamed {
+pub struct UploadParams {
     /// Its name, at most 64 bytes; `file` unless given.
     pub name: Option<String>,
 }
 
 /// A file that is there.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct SentFile {
+pub struct UploadResponse {
     /// Which.
     pub file: FileId,
     /// The acknowledgement of its entry in the conversation.
@@ -92,19 +92,19 @@ pub struct FileLink {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct FileAsked {
+pub struct DownloadParams {
     /// Of a link; otherwise a token is needed.
     pub link: Option<String>,
 }
 
 /// What a link says.
 #[derive(Debug, Serialize, Deserialize)]
-struct Link {
+struct LinkClaims {
     file: FileId,
     exp: u64,
 }
 
-impl Signed for Link {}
+impl SignedToken for LinkClaims {}
 
 fn key_of(tenant: TenantId) -> String {
     format!("files.{tenant}")
@@ -115,12 +115,12 @@ fn unknown() -> Problem {
 }
 
 async fn find(state: &AppState, tenant: TenantId, file: FileId) -> Result<FileState, Problem> {
-    let found = state.ask(tenant, query::File(file)).await?;
+    let found = state.query(tenant, query::File(file)).await?;
     found.ok_or_else(unknown)
 }
 
 async fn part(state: &AppState, tenant: TenantId, file: FileId, offset: u64) -> Result<Blob, Problem> {
-    let part = state.ask(tenant, query::FilePart { file, offset }).await?;
+    let part = state.query(tenant, query::FilePart { file, offset }).await?;
     part.ok_or_else(unknown)
 }
 
@@ -156,7 +156,7 @@ fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, Str
     let mut response = status.into_response();
     response
         .headers_mut()
-        .insert(TUS_RESUMABLE, HeaderValue::from_static(TUS));
+        .insert(TUS_RESUMABLE, HeaderValue::from_static(TUS_VERSION));
     for (name, value) in headers {
         response
             .headers_mut()
@@ -169,18 +169,18 @@ fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, Str
 /// begins: the answer's `Location` takes the bytes.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/files", tag = "files",
-    params(("conversation" = String, Path, description = "`conv_…`"), FileNamed),
+    params(("conversation" = String, Path, description = "`conv_…`"), UploadParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 201, description = "All of it is there, or the upload has begun", body = SentFile, headers(("Location" = String))))
+    responses((status = 201, description = "All of it is there, or the upload has begun", body = UploadResponse, headers(("Location" = String))))
 )]
 pub async fn begin(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
-    Asked(FileNamed { name }): Asked<FileNamed>,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(UploadParams { name }): QueryParams<UploadParams>,
     request: Request,
 ) -> Result<Response, Problem> {
-    state.permitted(&identity, Action::PostMessage, conversation).await?;
+    state.authorize(&identity, Action::PostMessage, conversation).await?;
     let headers = request.headers();
     let is_tus = headers.contains_key(TUS_RESUMABLE);
     let length = if is_tus { UPLOAD_LENGTH } else { header::CONTENT_LENGTH };
@@ -200,7 +200,7 @@ pub async fn begin(
         name: short(&name.or_else(|| name_in(headers)).unwrap_or_default()),
         bytes,
     };
-    let _ = state.act(&identity, RequestKey::own(), command).await?;
+    let _ = state.submit(&identity, RequestKey::own(), command).await?;
     let location = (header::LOCATION, format!("/v1/files/{file}"));
     if is_tus {
         return Ok(of_tus(StatusCode::CREATED, [location]));
@@ -211,7 +211,7 @@ pub async fn begin(
         return Err(Problem::bad_request("body_unreadable", "the body ended early"));
     }
     let sent = finish(&state, &identity, file).await;
-    let is_undone = |problem: &Problem| [SCANNER_AWAY, "overloaded"].contains(&problem.code);
+    let is_undone = |problem: &Problem| [SCANNER_UNAVAILABLE, "overloaded"].contains(&problem.code);
     if sent.as_ref().is_err_and(is_undone) {
         give_up(&state, &identity, file).await;
     }
@@ -240,7 +240,7 @@ pub async fn keep(
         name: short(name),
         bytes,
     };
-    let _ = state.act(identity, RequestKey::own(), command).await?;
+    let _ = state.submit(identity, RequestKey::own(), command).await?;
     take(state, identity, (file, bytes, 0), Body::from(content)).await?;
     let sent = finish(state, identity, file).await;
     if sent.is_err() {
@@ -252,7 +252,7 @@ pub async fn keep(
 /// Removes an upload that nobody is to finish: it is refused, or its sender was not told which file it is and will send it anew.
 async fn give_up(state: &AppState, identity: &Identity, file: FileId) {
     let command = Command::RemoveFile { file, bytes: 0 };
-    if let Err(problem) = state.act(identity, RequestKey::own(), command).await {
+    if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
         tracing::debug!(%file, why = problem.detail, "an upload that nobody is to finish stays for a day");
     }
 }
@@ -275,11 +275,11 @@ async fn take(
             let rest = part.split_off(wanted);
             let (offset, content) = (received, Blob(std::mem::replace(&mut part, rest).into()));
             let command = Command::AppendFile { file, offset, content };
-            let _ = state.act(identity, RequestKey::own(), command).await?;
+            let _ = state.submit(identity, RequestKey::own(), command).await?;
             received += wanted as u64;
             continue;
         }
-        match timeout(NEXT_BYTES, body.next()).await {
+        match timeout(UPLOAD_IDLE_TIMEOUT, body.next()).await {
             Ok(Some(Ok(some))) => part.extend_from_slice(&some),
             // What is whole is kept: the rest may come with another request.
             Ok(Some(Err(_)) | None) | Err(_) => return Ok(received),
@@ -288,11 +288,11 @@ async fn take(
 }
 
 /// Looks at a file that has come, brings it to where it is to be, and has it said in its conversation. May be done again.
-async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<SentFile, Problem> {
+async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<UploadResponse, Problem> {
     let FileState::Uploading(upload) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
-    let turn = state.extension::<Arc<Files>>().turn().await?;
+    let turn = state.extension::<Arc<FileService>>().turn().await?;
     let (mut sum, mut kept) = (Sha256::new(), Vec::new());
     for offset in parts(upload.bytes) {
         let part = part(state, identity.tenant, file, offset).await?;
@@ -307,7 +307,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
         file,
     };
     scan(state, identity, &whose, &kept).await?;
-    let elsewhere = match &state.extension::<Arc<Files>>().store {
+    let elsewhere = match &state.extension::<Arc<FileService>>().store {
         Some(store) => store.keep(&whose, &key(state, &whose).await?, &kept).await,
         None => false,
     };
@@ -319,8 +319,8 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
         sha256: sum.finalize().into(),
         elsewhere,
     };
-    let axum::Json(receipt) = state.act(identity, RequestKey::own(), command).await?;
-    Ok(SentFile {
+    let axum::Json(receipt) = state.submit(identity, RequestKey::own(), command).await?;
+    Ok(UploadResponse {
         file,
         receipt,
         media_type: media_type.to_owned(),
@@ -329,23 +329,23 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<S
 
 /// Refuses what must not come to anybody. It is gone then.
 async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[Blob]) -> Result<(), Problem> {
-    let Some(scanner) = &state.extension::<Arc<Files>>().scanner else {
+    let Some(scanner) = &state.extension::<Arc<FileService>>().scanner else {
         return Ok(());
     };
     let FileRef { tenant, file, .. } = whose;
     match scanner.scan(parts).await {
-        Verdict::Clean => Ok(()),
-        Verdict::Infected(found) => {
+        ScanResult::Clean => Ok(()),
+        ScanResult::Infected(found) => {
             tracing::warn!(%tenant, conversation = %whose.conversation, %file, found, "a file was refused: the scanner has found something");
             give_up(state, identity, *file).await;
             let detail = format!("the file is not safe: the scanner has found {found}");
             Err(Problem::unprocessable("file_infected", detail))
         }
-        Verdict::Away(why) => {
+        ScanResult::Away(why) => {
             let taken = scanner.clamd_fail_open;
             tracing::warn!(%tenant, %file, why, taken, "a file was not scanned");
             let detail = "files cannot be scanned at the moment: try again";
-            let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_AWAY, detail);
+            let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_UNAVAILABLE, detail);
             if taken { Ok(()) } else { Err(refusal) }
         }
     }
@@ -377,7 +377,7 @@ async fn theirs(state: &AppState, identity: &Identity, file: FileId) -> Result<U
 pub async fn upload_state(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(file): At<FileId>,
+    PathParams(file): PathParams<FileId>,
 ) -> Result<Response, Problem> {
     let found = find(&state, identity.tenant, file).await?;
     if let FileState::Uploading(upload) = &found
@@ -411,7 +411,7 @@ pub async fn upload_state(
 pub async fn go_on(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(file): At<FileId>,
+    PathParams(file): PathParams<FileId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let offset = number(request.headers(), &UPLOAD_OFFSET);
@@ -437,11 +437,15 @@ pub async fn go_on(
     params(("file" = String, Path, description = "`file_…`")),
     responses((status = 200, body = FileLink))
 )]
-pub async fn link(State(state): State<AppState>, Caller(identity): Caller, At(file): At<FileId>) -> Reply<FileLink> {
+pub async fn link(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(file): PathParams<FileId>,
+) -> Reply<FileLink> {
     seen(&state, &identity, file).await?;
-    let key = state.own_key(identity.tenant, key_of(identity.tenant)).await?;
-    let exp = unix_now_s() + LINK_FOR_S;
-    let signed = Link { file, exp }.sign(identity.tenant, &key);
+    let key = state.signing_key(identity.tenant, key_of(identity.tenant)).await?;
+    let exp = unix_now_s() + LINK_TTL_S;
+    let signed = LinkClaims { file, exp }.sign(identity.tenant, &key);
     let signed = signed.map_err(|_| Problem::internal())?;
     Ok(axum::Json(FileLink {
         url: format!("/v1/files/{file}?link={signed}"),
@@ -451,12 +455,12 @@ pub async fn link(State(state): State<AppState>, Caller(identity): Caller, At(fi
 
 /// Before somebody is written to by a channel: it tells them where files are ([`address`]), and makes no keys.
 pub async fn can_be_told(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
-    state.own_key(tenant, key_of(tenant)).await.map(drop)
+    state.signing_key(tenant, key_of(tenant)).await.map(drop)
 }
 
 /// Where anybody can have a file for so many seconds, from this node if it has a public address; `None`: the tenant has no key for it yet, or no node has one.
 pub fn address(
-    (directory, near): (&DirectoryState, u64),
+    (directory, near): (&ClusterMetadata, u64),
     tenant: TenantId,
     file: FileId,
     for_s: u64,
@@ -467,7 +471,7 @@ pub fn address(
     let first = staying.clone().next();
     let (_, node) = staying.find(|(node, _)| **node == near).or(first)?;
     let exp = unix_now_s() + for_s;
-    let signed = Link { file, exp }.sign(tenant, key).ok()?;
+    let signed = LinkClaims { file, exp }.sign(tenant, key).ok()?;
     Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
 }
 
@@ -476,7 +480,7 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
     let FileState::Whole(head) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
-    let permitted = state.to_read(identity, head.conversation).await;
+    let permitted = state.authorize_read(identity, head.conversation).await;
     permitted.map_err(|problem| if problem.status == 404 { unknown() } else { problem })?;
     Ok(head)
 }
@@ -484,7 +488,7 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
 /// A file, or a part of it (`Range`). What browsers can show without harm is shown; everything else is saved.
 #[utoipa::path(
     get, path = "/v1/files/{file}", tag = "files",
-    params(("file" = String, Path, description = "`file_…`"), FileAsked),
+    params(("file" = String, Path, description = "`file_…`"), DownloadParams),
     responses(
         (status = 200, description = "All of it", content_type = "application/octet-stream", body = Vec<u8>),
         (status = 206, description = "What `Range` asks for", content_type = "application/octet-stream", body = Vec<u8>)
@@ -492,8 +496,8 @@ async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<Fil
 )]
 pub async fn download(
     State(state): State<AppState>,
-    At(file): At<FileId>,
-    Asked(FileAsked { link }): Asked<FileAsked>,
+    PathParams(file): PathParams<FileId>,
+    QueryParams(DownloadParams { link }): QueryParams<DownloadParams>,
     request: Request,
 ) -> Result<Response, Problem> {
     let (mut parts, _) = request.into_parts();
@@ -506,8 +510,8 @@ pub async fn download(
                 )
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
-            let key = state.backend.directory().keys.get(&key_of(tenant)).cloned();
-            let said = key.and_then(|(_, key)| Link::read(signed, &key));
+            let key = state.backend.metadata().keys.get(&key_of(tenant)).cloned();
+            let said = key.and_then(|(_, key)| LinkClaims::read(signed, &key));
             said.filter(|said| said.file == file).ok_or_else(wrong)?;
             match find(&state, tenant, file).await? {
                 FileState::Whole(head) => (tenant, head),
@@ -582,9 +586,9 @@ fn range(wanted: &str, bytes: u64) -> Option<Option<(u64, u64)>> {
 
 /// Whatever may hold a program is saved, and not shown in our name.
 fn disposition(head: &FileHead) -> String {
-    const SHOWN: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
+    const INLINE_MEDIA_TYPES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
     let kind = head.media_type.as_str();
-    let shown = SHOWN.contains(&kind) || kind.starts_with("audio/") || kind.starts_with("video/");
+    let shown = INLINE_MEDIA_TYPES.contains(&kind) || kind.starts_with("audio/") || kind.starts_with("video/");
     let how = if shown { "inline" } else { "attachment" };
     let name: String = head
         .name
@@ -602,7 +606,7 @@ fn stream(
     state: AppState,
     tenant: TenantId,
     file: FileId,
-    stored: Option<Stored>,
+    stored: Option<StoredFileReader>,
     (from, until): (u64, u64),
 ) -> impl futures::Stream<Item = Result<Bytes, std::io::Error>> {
     let part_of = FILE_PART_MAX_BYTES as u64;
@@ -627,7 +631,7 @@ fn stream(
 fn store_away(why: &str) -> Problem {
     tracing::warn!(why, "the store of files does not serve");
     let detail = "the store that has this file does not answer at the moment: try again";
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_away", detail)
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_unavailable", detail)
 }
 
 fn no_store() -> Problem {
@@ -635,8 +639,17 @@ fn no_store() -> Problem {
 }
 
 /// The bytes of a file that are not in the cluster.
-async fn open(state: &AppState, tenant: TenantId, head: &FileHead, range: (u64, u64)) -> Result<Stored, Problem> {
-    let store = state.extension::<Arc<Files>>().store.as_ref().ok_or_else(no_store)?;
+async fn open(
+    state: &AppState,
+    tenant: TenantId,
+    head: &FileHead,
+    range: (u64, u64),
+) -> Result<StoredFileReader, Problem> {
+    let store = state
+        .extension::<Arc<FileService>>()
+        .store
+        .as_ref()
+        .ok_or_else(no_store)?;
     let whose = whose(tenant, head);
     let key = key(state, &whose).await?;
     let opened = store.open((whose, key), range, head.bytes).await;
@@ -650,7 +663,7 @@ async fn open(state: &AppState, tenant: TenantId, head: &FileHead, range: (u64, 
 /// With which its bytes in the store are sealed.
 async fn key(state: &AppState, whose: &FileRef) -> Result<Cipher, Problem> {
     let key = query::ConversationKey(whose.conversation);
-    let key = state.ask(whose.tenant, key).await?.ok_or_else(unknown)?;
+    let key = state.query(whose.tenant, key).await?.ok_or_else(unknown)?;
     Ok(Cipher::new(&key))
 }
 
@@ -672,7 +685,7 @@ fn whose(tenant: TenantId, head: &FileHead) -> FileRef {
 pub async fn remove(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(file): At<FileId>,
+    PathParams(file): PathParams<FileId>,
 ) -> Result<Response, Problem> {
     let (whose, bytes) = match find(&state, identity.tenant, file).await? {
         FileState::Uploading(upload) if upload.by == identity.principal() => {
@@ -690,7 +703,7 @@ pub async fn remove(
             if !identity.oversees() {
                 return Err(Problem::forbidden("only supervisors remove files"));
             }
-            if head.elsewhere && state.extension::<Arc<Files>>().store.is_none() {
+            if head.elsewhere && state.extension::<Arc<FileService>>().store.is_none() {
                 return Err(no_store());
             }
             // What is elsewhere takes no room here.
@@ -700,12 +713,12 @@ pub async fn remove(
     };
     // The store comes first: should it fail, the file is still known, and this can be done again. It may also have a copy of what the cluster
     // keeps, if it was slow to answer when that was sent.
-    if let (Some(store), Some(whose)) = (&state.extension::<Arc<Files>>().store, whose) {
+    if let (Some(store), Some(whose)) = (&state.extension::<Arc<FileService>>().store, whose) {
         let removed = store.remove(&whose).await;
         removed.map_err(|error| store_away(&format!("{error:#}")))?;
     }
     let command = Command::RemoveFile { file, bytes };
-    let _ = state.act(&identity, RequestKey::own(), command).await?;
+    let _ = state.submit(&identity, RequestKey::own(), command).await?;
     Ok(of_tus(StatusCode::NO_CONTENT, []))
 }
 

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::service::TokenClaims;
 use engine::{AppState, Reply, query};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
@@ -21,7 +21,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// How long a token holds.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PassWanted {
+pub struct StaffTokenRequest {
     /// Hours.
     #[schema(minimum = 1, maximum = 720, example = 12)]
     pub hours: u16,
@@ -29,8 +29,8 @@ pub struct PassWanted {
 
 /// A token for an agent.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Pass {
-    /// A supervisor's, if they are one. `/desk#token=…` signs in with it.
+pub struct StaffTokenResponse {
+    /// A supervisor's, if they are one. `/workspace#token=…` signs in with it.
     pub token: String,
     /// When it ends.
     pub expires_at_ms: u64,
@@ -38,24 +38,24 @@ pub struct Pass {
 
 /// Signs a token for an agent, and notes that in the audit log. All such tokens end when the key `staff.ten_…` is removed.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = PassWanted,
+    post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = StaffTokenRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
-    responses((status = 200, body = Pass))
+    responses((status = 200, body = StaffTokenResponse))
 )]
 pub async fn issue(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Given(PassWanted { hours }): Given<PassWanted>,
-) -> Reply<Pass> {
-    let Some(record) = state.ask(tenant, query::Agent(agent)).await? else {
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    JsonBody(StaffTokenRequest { hours }): JsonBody<StaffTokenRequest>,
+) -> Reply<StaffTokenResponse> {
+    let Some(record) = state.query(tenant, query::Agent(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
             format!("there is no agent {agent}"),
         ));
     };
-    state.note_change(&admin.within(tenant), "issue_token", agent).await?;
-    let key = state.own_key(tenant, format!("staff.{tenant}")).await?;
+    state.audit_change(&admin.within(tenant), "issue_token", agent).await?;
+    let key = state.signing_key(tenant, format!("staff.{tenant}")).await?;
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {
@@ -74,7 +74,7 @@ pub async fn issue(
         expires_at_s: now_s + u64::from(hours) * 3_600,
     };
     let token = issue_token(&key.kid, &SigningKey::Hs256(key.material), &grant);
-    Ok(axum::Json(Pass {
+    Ok(axum::Json(StaffTokenResponse {
         token: token.map_err(|_| Problem::internal())?,
         expires_at_ms: grant.expires_at_s * 1_000,
     }))

@@ -1,15 +1,15 @@
 //! Search in a tenant's articles: BM25 over words, and over pairs of characters where a script has no spaces. So Japanese needs no dictionary. A
 //! word of a question also finds those with another ending or a typing error, which count less.
 //!
-//! It is in memory and made of the documents, which are the truth. It knows no synonyms: those are an article's `keywords`.
+//! It is in memory and made of the resources, which are the truth. It knows no synonyms: those are an article's `keywords`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::documents::Article;
-use crate::language::{bare, detect, folded, is_han, is_stop_word, is_unspaced};
+use crate::language::{detect, folded, is_han, is_stop_word, is_unspaced, strip_diacritics};
+use crate::resources::Article;
 
 /// Of a question, so much is read.
 const QUESTION_MAX_BYTES: usize = 1_000;
@@ -28,7 +28,7 @@ const WORDS_MAX: f64 = 6.0;
 /// An article that answers a question, in one language.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FoundArticle {
-    /// The name of its document.
+    /// The name of its resource.
     pub name: String,
     /// Of this title and text.
     pub language: String,
@@ -62,7 +62,7 @@ fn as_hiragana(c: &char) -> char {
 
 /// With how much each says of what the text is about, where a word says 1.
 fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
-    let text = bare(&folded(text));
+    let text = strip_diacritics(&folded(text));
     let words = text.split(|c: char| !c.is_alphanumeric() || is_unspaced(c));
     let words = words.filter(|word| !word.is_empty() && !is_stop_word(language, word));
     let mut terms: Vec<_> = words.map(|word| (word.to_owned(), 1.0)).collect();
@@ -79,7 +79,7 @@ fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
 }
 
 /// How much a word of an article counts for another word of a question.
-fn likeness(asked: &str, known: &str) -> Option<f64> {
+fn similarity(asked: &str, known: &str) -> Option<f64> {
     let (one, other) = (asked.chars().count(), known.chars().count());
     let (short, long) = (one.min(other), one.max(other));
     let same = asked.chars().zip(known.chars()).take_while(|(a, b)| a == b).count();
@@ -147,7 +147,7 @@ impl Index {
                 .range(first.to_string()..)
                 .take_while(|(known, _)| known.starts_with(first));
             let others = near.filter(|(known, _)| *known != term);
-            alike.extend(others.filter_map(|(known, texts)| Some((likeness(term, known)?, texts))));
+            alike.extend(others.filter_map(|(known, texts)| Some((similarity(term, known)?, texts))));
         }
         let mut having: BTreeMap<usize, (f64, f64)> = BTreeMap::new();
         for (likeness, texts) in alike {

@@ -8,14 +8,14 @@ use routing::command::{Command, PresenceChange, Principal};
 use routing::event::CloseOutcome;
 use routing::ids::{AgentId, CustomerId, Millis, QueueId};
 use routing::settings::{AgentSettings, Classification, Policy};
-use routing::simulation::{Arrival, Input, Patience, Reply, Service, SimulationError, What, World};
+use routing::simulation::{Arrival, Input, InputKind, Patience, Reply, Service, SimulationError, World};
 use routing::view::Presence;
 
 use super::metrics::{Collector, Queues, RunMetrics};
 use super::people::People;
 use super::trace::{Trace, TracedConversation};
 use policy::calendars::{CalendarError, prepare};
-use policy::rules::{Classifier, Situation, Wishes, fallback_of, split_draw};
+use policy::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of, split_draw};
 
 /// More offers of one conversation that came to nothing are not played again.
 const OFFERS_FAILED_MAX: u32 = 16;
@@ -101,13 +101,13 @@ pub fn simulate_until(
         };
         inputs.push(Input {
             at_ms: conversation.started_at_ms.max(trace.from_ms),
-            what: What::Arrival(Box::new(arrival(people, conversation, classification, accept_ms))),
+            what: InputKind::Arrival(Box::new(arrival(people, conversation, classification, accept_ms))),
         });
     }
     // Agents who were there to the end are there to the end.
     inputs.push(Input {
         at_ms: trace.until_ms,
-        what: What::Nothing,
+        what: InputKind::Nothing,
     });
     inputs.sort_by_key(|input| input.at_ms);
     let mut gatherer = Collector::new(Queues::of(&plan.policy), trace.from_ms, trace.until_ms);
@@ -132,7 +132,7 @@ fn arrival(people: &People, of: &TracedConversation, classification: Classificat
         service: Service::Takes(person.service_ms),
         patience: match (person.patience_ms, of.outcome) {
             // Closed by a supervisor, or turned away: nothing is known of their patience.
-            (None, Some(CloseOutcome::Cancelled | CloseOutcome::Offline)) => Patience::Endless,
+            (None, Some(CloseOutcome::Canceled | CloseOutcome::Offline)) => Patience::Endless,
             (None, _) => Patience::AtLeast(super::people::wait_ms(of).unwrap_or(0)),
             (Some(patience_ms), _) => Patience::Closes(patience_ms),
         },
@@ -180,7 +180,7 @@ fn classification(
         return Some(given);
     }
     let customer = CustomerId(of.conversation.to_string());
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &of.attributes,
         tags: &of.tags,
         channel: &of.channel,
@@ -192,7 +192,7 @@ fn classification(
         &policy.rules,
         fallback.as_ref(),
         situation,
-        &Wishes::default(),
+        &RoutingOverrides::default(),
         split_draw(of.conversation),
     );
     let found = found.ok().map(|found| found.classification);
@@ -243,7 +243,7 @@ fn opening(from_ms: Millis, now: &BTreeMap<AgentId, Presence>) -> Vec<Input> {
 fn input(at_ms: Millis, command: Command) -> Input {
     Input {
         at_ms,
-        what: What::Command(Box::new(command)),
+        what: InputKind::Command(Box::new(command)),
     }
 }
 
@@ -251,8 +251,8 @@ fn input(at_ms: Millis, command: Command) -> Input {
 fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
     let wanted = match presence {
         Presence::Offline => return vec![Command::SignOut { agent }],
-        Presence::Suspect { .. } if *was == Presence::Offline => return Vec::new(),
-        Presence::Suspect { .. } => return vec![Command::ConnectionsLost { agent }],
+        Presence::Disconnected { .. } if *was == Presence::Offline => return Vec::new(),
+        Presence::Disconnected { .. } => return vec![Command::ConnectionsLost { agent }],
         Presence::Available => PresenceChange::Available,
         Presence::Away(reason) => PresenceChange::Away(reason.clone()),
         Presence::Draining => PresenceChange::Draining,
@@ -262,7 +262,7 @@ fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
             agent,
             presence: wanted,
         }],
-        Presence::Suspect { .. } => vec![
+        Presence::Disconnected { .. } => vec![
             Command::ConnectionsBack { agent },
             Command::SetPresence {
                 agent,

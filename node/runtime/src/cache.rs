@@ -35,7 +35,7 @@ where
     V: Clone + Send + Sync + 'static,
 {
     /// Creates a cache whose entries expire `ttl` after they were inserted.
-    pub(crate) fn new(ttl: Duration) -> Self {
+    pub fn new(ttl: Duration) -> Self {
         let cache = Cache::builder()
             .max_capacity(CACHE_ENTRIES_MAX)
             // The default policy may refuse new keys when the cache is full.
@@ -45,11 +45,11 @@ where
         Self(cache)
     }
 
-    pub(crate) async fn get(&self, key: &K) -> Option<V> {
+    pub async fn get(&self, key: &K) -> Option<V> {
         self.0.get(key).await
     }
 
-    pub(crate) async fn insert(&self, key: K, value: V) {
+    pub async fn insert(&self, key: K, value: V) {
         self.0.insert(key, value).await;
     }
 
@@ -57,7 +57,7 @@ where
     ///
     /// # Errors
     /// Returns the error of the shared load to all of its callers. Errors are not cached.
-    pub(crate) async fn get_or_load<E>(&self, key: K, load: impl Future<Output = Result<V, E>>) -> Result<V, E>
+    pub async fn get_or_load<E>(&self, key: K, load: impl Future<Output = Result<V, E>>) -> Result<V, E>
     where
         E: Clone + Send + Sync + 'static,
     {

@@ -9,7 +9,7 @@ use crate::clock::written;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum EngineError {
     /// The state refused it; nothing changed.
-    #[error("{}", in_words(.0))]
+    #[error("{}", describe(.0))]
     Rejected(Rejection),
     /// No such tenant.
     #[error("there is no such tenant")]
@@ -48,7 +48,7 @@ pub enum EngineError {
 }
 
 /// The state knows no dates.
-fn in_words(why: &Rejection) -> String {
+fn describe(why: &Rejection) -> String {
     let date = |at_ms: Millis| written(at_ms / 1000 * 1000);
     match why {
         Rejection::QueueClosed {
@@ -72,7 +72,7 @@ impl EngineError {
             Self::Stopping => "stopping",
             Self::Internal(_) => "internal",
             Self::DiskFull => "disk_full",
-            Self::NotSwitchedOn { .. } => "version_not_on",
+            Self::NotSwitchedOn { .. } => "feature_not_enabled",
         }
     }
 
@@ -86,7 +86,7 @@ impl EngineError {
                 | Rejection::UnknownQueue(_)
                 | Rejection::UnknownCalendar(_)
                 | Rejection::UnknownSkill(_)
-                | Rejection::UnknownDocument(_) => 404,
+                | Rejection::UnknownResource(_) => 404,
                 Rejection::Invalid { .. } | Rejection::UnsupportedVersion(_) => 422,
                 Rejection::NotPermitted { .. } => 403,
                 Rejection::TooLarge { .. } => 413,

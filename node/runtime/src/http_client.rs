@@ -1,32 +1,32 @@
-//! Calls of other people's services, as documents describe them: where to, with which headers, and what they are told.
+//! Calls of other people's services, as resources describe them: where to, with which headers, and what they are told.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use policy::documents::RequestEncoding;
 use policy::mapping::Mapping;
+use policy::resources::RequestEncoding;
 use reqwest::{Client, RequestBuilder, Response, header, redirect};
 use serde_json::{Value, json};
 
 /// Services answer within seconds; what comes later is not waited for.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Until then nothing has left, and it may be tried again.
-const CONNECT_MAX: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Of an answer: more is not what was asked for.
-const ANSWER_MAX_BYTES: usize = 1024 * 1024;
+const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 /// In addresses, all but these is written as `%20` (RFC 3986, 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// What expressions know that people have written: in an address it stands as `for_address` has it.
 const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
 /// No service is left alone for longer, whatever it asks for.
-const LEFT_ALONE_MAX_S: u64 = 3_600;
+const RETRY_AFTER_MAX_S: u64 = 3_600;
 
 static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
     let client = Client::builder()
-        .timeout(ANSWER_MAX)
-        .connect_timeout(CONNECT_MAX)
+        .timeout(RESPONSE_TIMEOUT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
     // Tokens are for one place, and for nobody else.
     client.redirect(redirect::Policy::none()).build()
@@ -39,7 +39,7 @@ pub fn client() -> Result<&'static Client, String> {
 }
 
 /// What it is told.
-pub(crate) type Over<'a> = [(&'a str, &'a Value)];
+pub(crate) type TemplateVars<'a> = [(&'a str, &'a Value)];
 
 /// A call, ready to be made.
 pub struct Request {
@@ -69,7 +69,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    pub(crate) fn why(self) -> String {
+    pub fn why(self) -> String {
         let (Self::Invalid(why) | Self::NotSent(why) | Self::NoResponse(why)) = self;
         why
     }
@@ -83,7 +83,7 @@ pub fn expression(text: &str, over: &[&str]) -> Result<Mapping, String> {
 impl Request {
     /// # Errors
     /// An expression is wrong: in words.
-    pub(crate) fn new(
+    pub fn new(
         (url, body): (&str, Option<&String>),
         headers: &BTreeMap<String, String>,
         how: RequestEncoding,
@@ -101,13 +101,13 @@ impl Request {
     }
 
     /// Whether what it says depends on this.
-    pub(crate) fn uses(&self, name: &str) -> bool {
+    pub fn uses(&self, name: &str) -> bool {
         let texts = self.body.iter().chain([&self.url]);
         texts.into_iter().any(|text| text.uses(name))
     }
 
     /// Where it goes, if anywhere. What people write cannot change that.
-    pub(crate) fn address(&self, over: &Over<'_>) -> Result<Option<String>, String> {
+    pub fn address(&self, over: &TemplateVars<'_>) -> Result<Option<String>, String> {
         let is_written = |name: &str| BY_PEOPLE.contains(&name) && self.url.uses(name);
         let written = over.iter().filter(|(name, _)| is_written(name));
         let written: Vec<_> = written.map(|(name, value)| (*name, for_address(value))).collect();
@@ -123,15 +123,15 @@ impl Request {
     }
 
     /// Where it goes, and what it says; `null`: nothing.
-    pub(crate) fn made(&self, over: &Over<'_>) -> Result<(String, Value), String> {
+    pub fn made(&self, over: &TemplateVars<'_>) -> Result<(String, Value), String> {
         let url = self.address(over)?.ok_or("it gives no address")?;
         let body = self.body.as_ref().map_or(Ok(Value::Null), |body| body.of(over))?;
         Ok((url, body))
     }
 
-    pub(crate) async fn call(&self, over: &Over<'_>) -> Result<HttpResponse, RequestError> {
+    pub async fn call(&self, over: &TemplateVars<'_>) -> Result<HttpResponse, RequestError> {
         let made = self.made(over);
-        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the document: {why}")))?;
+        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the resource: {why}")))?;
         let http = client().map_err(RequestError::NotSent)?;
         let fields = || -> Vec<(&str, String)> {
             let all = body.as_object().into_iter().flatten();
@@ -155,17 +155,17 @@ impl Request {
             .get(header::RETRY_AFTER)
             .and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
         // One that breaks off has been given all the same.
-        let text = at_most(answer, ANSWER_MAX_BYTES).await.unwrap_or_default();
+        let text = read_limited(answer, RESPONSE_MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         Ok(HttpResponse {
             status,
-            retry_after_ms: retry_s.unwrap_or(0).min(LEFT_ALONE_MAX_S) * 1_000,
+            retry_after_ms: retry_s.unwrap_or(0).min(RETRY_AFTER_MAX_S) * 1_000,
             said: serde_json::from_str(&text).unwrap_or_else(|_| json!(text)),
         })
     }
 
     /// With those headers that can be made of what is told.
-    pub(crate) fn with_headers(&self, request: RequestBuilder, over: &Over<'_>) -> RequestBuilder {
+    pub fn with_headers(&self, request: RequestBuilder, over: &TemplateVars<'_>) -> RequestBuilder {
         self.headers
             .iter()
             .fold(request, |request, (name, mapping)| match mapping.text(over) {
@@ -177,7 +177,7 @@ impl Request {
 
 impl HttpResponse {
     /// In words, for people.
-    pub(crate) fn brief(&self) -> String {
+    pub fn brief(&self) -> String {
         let said = match &self.said {
             Value::String(text) => text.clone(),
             other => other.to_string(),
@@ -201,7 +201,7 @@ fn for_address(value: &Value) -> Value {
 
 /// # Errors
 /// It has more bytes, or breaks off: in words.
-pub async fn at_most(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
+pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
     while let Some(more) = answer.chunk().await.map_err(|error| short(&error))? {
         content.extend_from_slice(&more);
@@ -215,7 +215,7 @@ pub async fn at_most(mut answer: Response, most: usize) -> Result<Vec<u8>, Strin
 /// In the words of the last cause: those before it name the URL, which may have a token in it.
 pub fn short(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return format!("no answer within {} s", ANSWER_MAX.as_secs());
+        return format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs());
     }
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {

@@ -10,51 +10,51 @@ use routing::ids::TenantId;
 use tokio::time::Instant;
 
 /// Principals before those who ask for nothing are forgotten for the first time.
-const FORGET_FROM: usize = 1_024;
+const PRUNE_THRESHOLD: usize = 1_024;
 
 /// The allowances of a node's callers. A cheap clone.
 #[derive(Clone, Debug)]
-pub struct Rates {
+pub struct RateLimiter {
     per_second: f64,
     burst: f64,
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<Buckets>>,
 }
 
 #[derive(Debug)]
-struct Known {
-    buckets: HashMap<(TenantId, Principal), Allowance>,
+struct Buckets {
+    buckets: HashMap<(TenantId, Principal), RateLimitBucket>,
     forget_at: usize,
 }
 
 /// What one principal may still ask for now. A cheap clone.
 #[derive(Clone, Debug)]
-pub struct Allowance(Arc<Mutex<Bucket>>);
+pub struct RateLimitBucket(Arc<Mutex<Bucket>>);
 
-impl Rates {
+impl RateLimiter {
     /// So many a second, and so many at once.
     pub fn new(per_second: u64, burst: u64) -> Self {
         Self {
             per_second: per_second.max(1) as f64,
             burst: burst.max(1) as f64,
-            known: Arc::new(Mutex::new(Known {
+            known: Arc::new(Mutex::new(Buckets {
                 buckets: HashMap::new(),
-                forget_at: FORGET_FROM,
+                forget_at: PRUNE_THRESHOLD,
             })),
         }
     }
 
     /// That of a caller.
-    pub fn of(&self, identity: &Identity) -> Allowance {
+    pub fn of(&self, identity: &Identity) -> RateLimitBucket {
         let mut known = self.known.lock();
         if known.buckets.len() >= known.forget_at {
             let now = Instant::now();
             // Who has a socket holds on to theirs; who has all of it back is as good as new.
-            let in_use = |one: &Allowance| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
+            let in_use = |one: &RateLimitBucket| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
             known.buckets.retain(|_, one| in_use(one));
-            known.forget_at = (2 * known.buckets.len()).max(FORGET_FROM);
+            known.forget_at = (2 * known.buckets.len()).max(PRUNE_THRESHOLD);
         }
         let bucket = || {
-            Allowance(Arc::new(Mutex::new(Bucket {
+            RateLimitBucket(Arc::new(Mutex::new(Bucket {
                 per_second: self.per_second,
                 burst: self.burst,
                 level: self.burst,
@@ -66,7 +66,7 @@ impl Rates {
     }
 }
 
-impl Allowance {
+impl RateLimitBucket {
     /// Takes one. `Err`: milliseconds until there is one.
     pub fn take(&self, now: Instant) -> Result<(), u64> {
         let mut bucket = self.0.lock();
@@ -109,19 +109,19 @@ mod tests {
     use routing::ids::CustomerId;
 
     use super::*;
-    use protocol::access::Who;
+    use protocol::access::IdentityKind;
 
     fn customer(name: &str) -> Identity {
         Identity {
             tenant: TenantId(1),
-            who: Who::Customer(CustomerId(name.to_owned())),
+            who: IdentityKind::Customer(CustomerId(name.to_owned())),
             signed: Arc::default(),
         }
     }
 
     #[test]
     fn an_allowance_is_one_whatever_it_is_used_for_and_fills_again() {
-        let rates = Rates::new(10, 2);
+        let rates = RateLimiter::new(10, 2);
         let (socket, rest) = (rates.of(&customer("ann")), rates.of(&customer("ann")));
         let now = Instant::now();
         assert_eq!(
@@ -134,12 +134,12 @@ mod tests {
 
     #[test]
     fn who_asks_for_nothing_is_forgotten() {
-        let rates = Rates::new(1, 10);
+        let rates = RateLimiter::new(1, 10);
         let held = rates.of(&customer("0"));
-        for n in 1..5 * FORGET_FROM {
+        for n in 1..5 * PRUNE_THRESHOLD {
             rates.of(&customer(&n.to_string()));
         }
-        assert!(rates.known.lock().buckets.len() <= FORGET_FROM);
+        assert!(rates.known.lock().buckets.len() <= PRUNE_THRESHOLD);
         assert!(Arc::ptr_eq(&rates.of(&customer("0")).0, &held.0));
     }
 }

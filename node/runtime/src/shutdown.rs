@@ -39,7 +39,7 @@ pub struct Shutdown(watch::Sender<bool>);
 
 impl Shutdown {
     /// Tells all sockets to close and waits for their handshakes, for at most three seconds.
-    pub(crate) async fn close_sockets(&self) {
+    pub async fn close_sockets(&self) {
         self.0.send_replace(true);
         let _ = timeout(3 * CLOSE_TIMEOUT, self.0.closed()).await;
     }
@@ -50,16 +50,16 @@ pub struct ShutdownSignal(Option<watch::Receiver<bool>>);
 
 impl ShutdownSignal {
     /// Subscribes to `shutdown`. Without one, the signal never fires.
-    pub(crate) fn new(shutdown: Option<&Shutdown>) -> Self {
+    pub fn new(shutdown: Option<&Shutdown>) -> Self {
         Self(shutdown.map(|shutdown| shutdown.0.subscribe()))
     }
 
-    pub(crate) fn has_fired(&self) -> bool {
+    pub fn has_fired(&self) -> bool {
         self.0.as_ref().is_some_and(|stopping| *stopping.borrow())
     }
 
     /// Waits until the node stops. Cancel safe.
-    pub(crate) async fn fired(&mut self) {
+    pub async fn fired(&mut self) {
         match &mut self.0 {
             Some(stopping) => _ = stopping.wait_for(|stopping| *stopping).await,
             None => std::future::pending().await,

@@ -29,15 +29,15 @@ use cluster::shards::Shards;
 use engine::Feature;
 use engine::actors::sink::Sinks;
 use engine::engine::NodeService;
-use engine::metadata::SharedDirectory;
-use engine::replicas::{Opened, Replicas};
+use engine::metadata::SharedMetadata;
+use engine::replicas::{OpenedReplicas, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
-use engine::service::backend::Gatekeeper;
-use engine::subscriptions::Hub;
+use engine::service::backend::NodeAuthenticator;
+use engine::subscriptions::Subscriptions;
 use engine::{AppState, Engine};
 use futures::future::select_all;
-use gateway::cors::Origins;
-use gateway::listener::{ClientThreads, DoorLimits, Https, Listener, Proxies};
+use gateway::cors::AllowedOrigins;
+use gateway::listener::{ClientThreads, Listener, ListenerLimits, TlsCertificateStore, TrustedProxies};
 use gateway::websocket::GatewaySettings;
 use gateway::websocket::node::NodeBackend;
 use parking_lot::Mutex;
@@ -54,7 +54,7 @@ use tokio_util::sync::CancellationToken;
 use crate::reload::Reloader;
 
 /// How long an address that is taken is tried again: the process before this one may still be ending.
-const BIND_PATIENCE: Duration = Duration::from_secs(5);
+const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// In the data folder, when storage has failed: why.
 const STORAGE_FAILED: &str = "storage-failed";
@@ -68,7 +68,7 @@ pub struct StorageFailed(String);
 
 /// When a node stops by itself.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Until {
+pub struct StopCondition {
     /// As well as on SIGINT and SIGTERM: when standard input closes (the process that started it has ended).
     pub stdin_closes: bool,
 }
@@ -89,16 +89,21 @@ pub struct Until {
 ///
 /// # Errors
 /// The data directory has another format, a listener's address is taken, storage cannot be opened, or it has failed since.
-pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> {
+pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Result<()> {
     // First, because a directory of another build must stay untouched, including its permissions.
     check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
     metrics::install().context("metrics cannot be recorded")?;
-    keep_private(&config, &file);
+    restrict_permissions(&config, &file);
     let descriptors = Descriptors::raise();
-    let proxies = Proxies::new(&config.node.trusted_proxies);
-    let for_clients = DoorLimits::public(&config.limits, proxies, descriptors);
-    let for_admins = DoorLimits::admin(&config.limits, descriptors);
-    let https = config.node.api_https.as_ref().map(Https::load).transpose();
+    let proxies = TrustedProxies::new(&config.node.trusted_proxies);
+    let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);
+    let for_admins = ListenerLimits::admin(&config.limits, descriptors);
+    let https = config
+        .node
+        .api_https
+        .as_ref()
+        .map(TlsCertificateStore::load)
+        .transpose();
     let https = https.context("node.api_tls_cert_file")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
     let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
@@ -112,7 +117,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     };
     let mut features = features::all(&config, lmtp)?;
     let failed = config.node.data_dir.join(STORAGE_FAILED);
-    tell_of_failure(&failed);
+    report_failure(&failed);
     let (engine, replicas, opened) = start_engine(&config).await?;
     traces::install(&config.tracing, config.node.id, engine.workers())?;
     let stop = CancellationToken::new();
@@ -128,11 +133,11 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
     features.push(Arc::new(ApiFeature { node }));
     let (state, public, admin) = routers(&config, &engine, &reloader, &features);
     let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
-    let (shards, hub) = (engine.shards().clone(), engine.hub().clone());
+    let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
     engine.workers().spawn("replicas", move || {
         replicas
             .clone()
-            .supervise(shards.clone(), hub.clone(), sinks.clone(), opened.clone())
+            .supervise(shards.clone(), subscriptions.clone(), sinks.clone(), opened.clone())
     });
     let shutdown = Shutdown::default();
     let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
@@ -160,7 +165,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
         cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
     );
     tokio::select! {
-        () = wait_for_the_end(until) => {}
+        () = wait_for_shutdown(until) => {}
         // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
         (ended, ..) = select_all(&mut servers) => bail!("a listener has stopped: {ended:?}"),
         // The log has told it as well.
@@ -194,7 +199,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: Until) -> Result<()> 
 }
 
 /// A process whose storage has failed ends before anybody asks for its metrics: the next one tells of it, so that there is an alert.
-fn tell_of_failure(note: &Path) {
+fn report_failure(note: &Path) {
     if let Ok(why) = std::fs::read_to_string(note) {
         tracing::error!(why, "storage had failed when this node stopped: is its disk sound?");
         metrics::storage_had_failed();
@@ -205,7 +210,7 @@ fn tell_of_failure(note: &Path) {
 }
 
 /// Sees to it that no other user of the machine reads what this node keeps, as far as that is ours to say.
-fn keep_private(config: &NodeConfig, file: &Path) {
+fn restrict_permissions(config: &NodeConfig, file: &Path) {
     if let Err(open) = private::close(&config.node.data_dir) {
         tracing::warn!("{open}");
     }
@@ -230,21 +235,21 @@ fn keep_private(config: &NodeConfig, file: &Path) {
 }
 
 /// Opens storage and links, and puts the engine over them.
-async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, Opened)> {
-    let directory = SharedDirectory::default();
+async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedReplicas)> {
+    let directory = SharedMetadata::default();
     let (replicas, opened) = Replicas::new(directory.clone());
-    let hub = Hub::new(rand::random(), directory);
+    let subscriptions = Subscriptions::new(rand::random(), directory);
     let cell = Arc::new(OnceLock::new());
     let service = NodeService {
         replicas: replicas.clone(),
-        hub: hub.clone(),
+        subscriptions: subscriptions.clone(),
         engine: cell.clone(),
     };
     let shards = Shards::start(config.to_cluster_config(), replicas.factory(), Arc::new(service))
         .await
         .context("the node cannot start")?;
-    hub.connect(shards.clone(), replicas.workers().clone());
-    let engine = Engine::new(shards, replicas.clone(), hub);
+    subscriptions.connect(shards.clone(), replicas.workers().clone());
+    let engine = Engine::new(shards, replicas.clone(), subscriptions);
     // Set once: this is the only place that makes an engine.
     let _ = cell.set(engine.clone());
     Ok((engine, replicas, opened))
@@ -281,7 +286,7 @@ fn routers(
     let settings = GatewaySettings::from(config);
     let state = AppState {
         backend: Arc::new(engine.clone()),
-        authority: Arc::new(Gatekeeper {
+        authority: Arc::new(NodeAuthenticator {
             verifier: Verifier::new(&config.auth),
             admin_keys: reloader.admin_keys.clone(),
             engine: engine.clone(),
@@ -297,8 +302,8 @@ fn routers(
         node: config.node.id.0,
     };
     let engine = engine.clone();
-    let node_urls = move || -> Vec<String> { engine.directory().nodes.values().cloned().collect() };
-    let cors = Origins::new(&config.auth.allowed_origins, node_urls.clone());
+    let node_urls = move || -> Vec<String> { engine.metadata().nodes.values().cloned().collect() };
+    let cors = AllowedOrigins::new(&config.auth.allowed_origins, node_urls.clone());
     let Routers { public, admin } = Routers::new(features, &state);
     let public = public
         .layer(cors.layer())
@@ -321,7 +326,7 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 async fn bind(address: SocketAddr) -> Result<TcpListener> {
-    let until = tokio::time::Instant::now() + BIND_PATIENCE;
+    let until = tokio::time::Instant::now() + BIND_TIMEOUT;
     loop {
         match listen(address) {
             Ok(listener) => return Ok(listener),
@@ -334,7 +339,7 @@ async fn bind(address: SocketAddr) -> Result<TcpListener> {
 }
 
 /// SIGINT, SIGTERM, or what `until` adds.
-async fn wait_for_the_end(until: Until) {
+async fn wait_for_shutdown(until: StopCondition) {
     use tokio::signal::unix::{SignalKind, signal};
     let named = |kind: SignalKind| async move {
         match signal(kind) {
@@ -366,5 +371,5 @@ async fn wait_for_the_end(until: Until) {
 async fn drain(engine: &Engine) {
     metrics::draining(true);
     engine.drain().await;
-    engine.hub().all_sockets_closed().await;
+    engine.subscriptions().all_sockets_closed().await;
 }

@@ -8,7 +8,7 @@ use super::admin::{Admin, AdminArgs, read};
 use super::replay::moment;
 use super::status::table;
 use super::tenant::named;
-use super::{CliError, block_on, say, say_json};
+use super::{CliError, block_on, print_json, print_line};
 use api::model::report::LiveBody;
 use api::model::report::Report;
 use api::model::report::ReportRow;
@@ -36,7 +36,7 @@ pub(super) struct ReportArgs {
     /// End: the same; `0s` is now
     #[arg(long, value_name = "WHEN", default_value = "0s")]
     to: String,
-    /// Lines by: any of quarter, queue, agent, channel, with commas between them
+    /// Lines by: any of interval, queue, agent, channel, with commas between them
     #[arg(long, value_name = "WORDS", default_value = "queue")]
     by: String,
     /// What is printed
@@ -60,13 +60,13 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
     if args.live {
         let answer = admin.call(Method::GET, &format!("{base}/live"), None).await?;
         if matches!(args.format, Format::Json) {
-            return say_json(&answer);
+            return print_json(&answer);
         }
         let live: LiveBody = read(answer)?;
         let rows: Vec<ReportRow> = live.queues.iter().map(|queue| queue.row.clone()).collect();
         print(&rows, args.format)?;
         if matches!(args.format, Format::Table) {
-            say(&waiting(&live));
+            print_line(&waiting(&live));
         }
         return Ok(());
     }
@@ -86,7 +86,7 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
     let path = format!("{base}?from_ms={from_ms}&until_ms={until_ms}&by={by}");
     let answer = admin.call(Method::GET, &path, None).await?;
     if matches!(args.format, Format::Json) {
-        return say_json(&answer);
+        return print_json(&answer);
     }
     let report: Report = read(answer)?;
     print(&report.rows, args.format)
@@ -96,14 +96,14 @@ fn print(rows: &[ReportRow], format: Format) -> Result<(), CliError> {
     match format {
         Format::Csv => {
             let text = csv_of(rows).map_err(anyhow::Error::from)?;
-            say(String::from_utf8_lossy(&text).trim_end());
+            print_line(String::from_utf8_lossy(&text).trim_end());
         }
-        Format::Table | Format::Json => say(&render(rows)),
+        Format::Table | Format::Json => print_line(&render(rows)),
     }
     Ok(())
 }
 
-const HEADS: [&str; 16] = [
+const HEADERS: [&str; 16] = [
     "QUARTER HOUR (UTC)",
     "OF",
     "CHANNEL",
@@ -128,7 +128,7 @@ pub(super) fn render(rows: &[ReportRow]) -> String {
         return "nothing happened".to_owned();
     }
     let lines: Vec<Vec<String>> = rows.iter().map(line).collect();
-    table(&HEADS, &lines).trim_end().to_owned()
+    table(&HEADERS, &lines).trim_end().to_owned()
 }
 
 fn line(row: &ReportRow) -> Vec<String> {
@@ -140,7 +140,7 @@ fn line(row: &ReportRow) -> Vec<String> {
         .or_else(|| row.queue.clone())
         .or_else(|| row.agent.clone());
     vec![
-        row.quarter_ms.map_or_else(|| "all".to_owned(), clock),
+        row.interval_ms.map_or_else(|| "all".to_owned(), clock),
         subject.unwrap_or_else(|| "all".to_owned()),
         row.channel.clone().unwrap_or_else(|| "all".to_owned()),
         row.offered.to_string(),
@@ -184,11 +184,11 @@ fn waiting(live: &LiveBody) -> String {
     }
     let agents = &live.agents;
     let mut text = format!(
-        "\nagents: {} available, {} away, {} draining, {} suspect, {} offline; fairness of occupancy {}",
+        "\nagents: {} available, {} away, {} draining, {} disconnected, {} offline; fairness of occupancy {}",
         agents.available,
         agents.away,
         agents.draining,
-        agents.suspect,
+        agents.disconnected,
         agents.offline,
         share(live.occupancy_jain)
     );
@@ -207,7 +207,7 @@ mod tests {
     fn the_table_tells_what_there_is_and_dashes_for_the_rest() {
         let row = ReportRow {
             name: Some("support".to_owned()),
-            quarter_ms: Some(900_000),
+            interval_ms: Some(900_000),
             offered: 100,
             answered: 90,
             service_level: Some(0.7778),

@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 
 use cluster::format::{TypeVisitor, visit_types};
-use engine::metadata::DirectoryReply;
-use engine::metadata::DirectoryState;
+use engine::metadata::ClusterMetadata;
+use engine::metadata::MetadataReply;
 use engine::rpc;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
-use routing::customers::{CustomerFact, Feedback};
-use routing::documents::{DocumentId, DocumentVersion};
+use routing::customers::{ContactUpdateRecord, Feedback};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::feed::FeedItem;
 use routing::files::FileHead;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
-use routing::keys::{CustomerNumber, Place};
+use routing::keys::{CustomerNumber, KeyPath};
 use routing::rejection::Rejection;
-use routing::report::{Figures, RowKey};
+use routing::report::{Metrics, RowKey};
+use routing::resources::{ResourceId, ResourceVersion};
 use routing::state::State;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
@@ -43,8 +43,8 @@ pub(super) fn describe() -> BTreeSet<String> {
     add_frames(&mut all);
     add_row_values(&mut all);
     add_row_keys(&mut all);
-    all.visit::<DirectoryState>();
-    all.visit::<DirectoryReply>();
+    all.visit::<ClusterMetadata>();
+    all.visit::<MetadataReply>();
     all.visit::<Receipt>();
     all.visit::<Rejection>();
     all.0
@@ -66,7 +66,7 @@ fn add_frames(all: &mut Description) {
         rpc::PUSHES,
         rpc::QUERY_SETTINGS,
         rpc::RIGHTS,
-        rpc::MASKS,
+        rpc::REDACTION_RULES,
         rpc::SIGNAL,
     ];
     all.0.insert(format!("frame kinds = {kinds:?}"));
@@ -74,12 +74,12 @@ fn add_frames(all: &mut Description) {
 
 fn add_row_values(all: &mut Description) {
     all.visit::<ConversationView>();
-    all.visit::<CustomerFact>();
-    all.visit::<DocumentVersion>();
+    all.visit::<ContactUpdateRecord>();
+    all.visit::<ResourceVersion>();
     all.visit::<Entry>();
     all.visit::<FeedItem>();
     all.visit::<Feedback>();
-    all.visit::<Figures>();
+    all.visit::<Metrics>();
     all.visit::<FileHead>();
     all.visit::<Presence>();
     all.visit::<RowKey>();
@@ -87,7 +87,7 @@ fn add_row_values(all: &mut Description) {
     // The bytes of an encrypted row also depend on the cipher and on how its key is derived.
     let mut state = State::new();
     let name = "shop".to_owned();
-    for (index, command) in (1..).zip([Command::PutTenant { name }, Command::BeginKeys { seed: [7; 16] }]) {
+    for (index, command) in (1..).zip([Command::PutTenant { name }, Command::InitializeKeys { seed: [7; 16] }]) {
         let envelope = Envelope {
             schema: COMMAND_SCHEMA,
             tenant: TENANT,
@@ -97,8 +97,10 @@ fn add_row_values(all: &mut Description) {
         state.apply(index, index, &envelope, &mut Vec::new()).unwrap();
     }
     let keys = state.tenant(TENANT).unwrap().keys();
-    let place = Place::conversation(ConversationId(2));
-    let encrypted = tables::Sealer::default().seal(TENANT, keys, place, &"text").unwrap();
+    let place = KeyPath::conversation(ConversationId(2));
+    let encrypted = tables::Encryptor::default()
+        .encrypt(TENANT, keys, place, &"text")
+        .unwrap();
     all.0.insert(format!("encrypted row = {encrypted:x}"));
     all.0.insert(format!("plain row = {:x}", tables::plain(&"text")));
 }
@@ -106,7 +108,7 @@ fn add_row_values(all: &mut Description) {
 fn add_row_keys(all: &mut Description) {
     let (conversation, customer, file) = (ConversationId(2), CustomerNumber(3), FileId(4));
     let channel = Channel("sms".to_owned());
-    let document = DocumentId {
+    let resource = ResourceId {
         kind: "macro".to_owned(),
         name: "hello".to_owned(),
     };
@@ -116,7 +118,7 @@ fn add_row_keys(all: &mut Description) {
         (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
         (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),
         (tables::CUSTOMERS, tables::visit_key(TENANT, customer, conversation)),
-        (tables::DOCUMENTS, tables::document_key(TENANT, &document, 5)),
+        (tables::RESOURCES, tables::resource_key(TENANT, &resource, 5)),
         (tables::ENTRIES, tables::entry_key(TENANT, conversation, 5)),
         (tables::FEED, tables::feed_key(TENANT, 5)),
         (tables::FEEDBACK, tables::feedback_key(TENANT, (conversation, 5))),

@@ -10,16 +10,16 @@ use std::sync::Arc;
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
 use engine::{AppState, query};
-use policy::documents::VoiceLine;
-use policy::rules::Wishes;
-use protocol::access::{Identity, Who};
+use policy::resources::VoiceLine;
+use policy::rules::RoutingOverrides;
+use protocol::access::{Identity, IdentityKind};
 use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
 use routing::command::{
     Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value,
 };
-use routing::customers::Known;
+use routing::customers::ContactUpdate;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
 use runtime::clock::now_ms;
@@ -38,9 +38,9 @@ pub(crate) const DIALED: &str = "dialed";
 /// Attribute with the epoch of the assignment that has put the caller on hold: so a hold ends with a transfer.
 const ON_HOLD: &str = "staff.on_hold";
 /// For so long a call that a phone has transferred waits for that colleague alone.
-const COLLEAGUE_WAIT_MS: u64 = 15_000;
+const TRANSFER_WAIT_MS: u64 = 15_000;
 /// After a callback that the network did not put through.
-const CALL_AGAIN_MS: u64 = 5 * 60_000;
+const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
 /// Stands in the transcript where an agent and the caller were connected. A sign, which needs no language.
 const ANSWERED: &str = "☎";
 
@@ -79,7 +79,7 @@ pub(crate) fn seats(view: &ConversationView) -> Vec<(AgentId, u64, SeatRole)> {
 
 /// An agent's phone; `None`: the desk is.
 pub(crate) fn phone_of(state: &AppState, tenant: TenantId, agent: AgentId) -> Option<String> {
-    match state.backend.settings_of(tenant, agent)?.attributes.get(PHONE)? {
+    match state.backend.agent_settings(tenant, agent)?.attributes.get(PHONE)? {
         Value::Text(name) => Some(name.clone()),
         Value::Number(extension) => Some(extension.to_string()),
         _ => None,
@@ -104,14 +104,14 @@ pub(crate) fn mark(view: &ConversationView) -> String {
 }
 
 /// A telephone line whose bridge has shown its secret.
-pub struct Line {
+pub struct AuthenticatedLine {
     pub(crate) state: AppState,
     pub(crate) tenant: TenantId,
     pub(crate) name: String,
     pub(crate) said: VoiceLine,
 }
 
-impl Line {
+impl AuthenticatedLine {
     pub(crate) fn has(&self, view: &ConversationView) -> bool {
         text_of(view, TELEPHONE_LINE) == Some(&self.name)
     }
@@ -170,7 +170,10 @@ impl Line {
         let mut place = None;
         if view.phase == Phase::Waiting
             && report.caller == LegState::Up
-            && let Ok(found) = self.state.ask(self.tenant, query::QueuePosition { conversation }).await
+            && let Ok(found) = self
+                .state
+                .query(self.tenant, query::QueuePosition { conversation })
+                .await
         {
             place = found;
         }
@@ -222,20 +225,20 @@ impl Line {
             let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
             let found = self
                 .state
-                .ask(self.tenant, query::ContactsByAddress { channel, address })
+                .query(self.tenant, query::ContactsByAddress { channel, address })
                 .await?;
             if let Some(known) = found.into_iter().next() {
                 return Ok(known.customer);
             }
         }
         let customer = generated_customer_id(CHANNEL, number);
-        let known = Known::Address {
+        let known = ContactUpdate::Address {
             channel: Channel(CHANNEL.to_owned()),
             address: number.to_owned(),
             theirs: true,
         };
         let (news, by) = (vec![(customer.clone(), known)], Principal::Customer(customer.clone()));
-        self.try_to(None, Command::LearnOfCustomers { news, by }).await?;
+        self.try_to(None, Command::UpdateContacts { news, by }).await?;
         Ok(customer)
     }
 
@@ -257,7 +260,10 @@ impl Line {
         let known = [(TELEPHONE_LINE, self.name.clone()), (DIALED, report.to.clone())];
         let known = known.into_iter().chain(number.map(|number| (PHONE, number)));
         start.attributes = known.map(|(name, text)| (name.to_owned(), Value::Text(text))).collect();
-        let classification = self.state.classify(&identity, &mut start, &Wishes::default()).await?;
+        let classification = self
+            .state
+            .classify(&identity, &mut start, &RoutingOverrides::default())
+            .await?;
         let (key, command) = (Some(identity.key(0, 1)), start.command(classification));
         let receipt = self.state.backend.command(self.tenant, key, command).await?;
         receipt.conversation.ok_or_else(Problem::internal)
@@ -267,7 +273,7 @@ impl Line {
     fn identity(&self, call: &str) -> Identity {
         Identity {
             tenant: self.tenant,
-            who: Who::Admin(format!("call {call}")),
+            who: IdentityKind::Admin(format!("call {call}")),
             signed: Arc::default(),
         }
     }
@@ -294,13 +300,17 @@ impl Line {
     }
 
     async fn target(&self, name: &str) -> Result<Option<TransferTarget>, Problem> {
-        if let Some(found) = self.state.ask(self.tenant, query::AgentByName(name.to_owned())).await? {
+        if let Some(found) = self
+            .state
+            .query(self.tenant, query::AgentByName(name.to_owned()))
+            .await?
+        {
             return Ok(Some(TransferTarget::Agent {
                 agent: found.agent,
-                wait_ms: COLLEAGUE_WAIT_MS,
+                wait_ms: TRANSFER_WAIT_MS,
             }));
         }
-        let queues = self.state.ask(self.tenant, query::Queues).await?;
+        let queues = self.state.query(self.tenant, query::Queues).await?;
         let found = queues.iter().find(|queue| queue.settings.name == name);
         Ok(found.map(|found| TransferTarget::Queue(found.queue)))
     }
@@ -342,7 +352,7 @@ fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str
             by: Author::System,
             schedule: Schedule {
                 until: ScheduleUntil::At {
-                    at_ms: now_ms() + CALL_AGAIN_MS,
+                    at_ms: now_ms() + CALLBACK_RETRY_MS,
                 },
                 keep_age: true,
             },

@@ -7,10 +7,10 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use engine::http::caller::bearer;
-use engine::http::input::{Asked, At, Given, deadline, whole};
+use engine::http::input::{JsonBody, PathParams, QueryParams, deadline, whole};
 use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
-use policy::documents::{Secret, VoiceLine};
+use policy::resources::{Secret, VoiceLine};
 use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 use protocol::limits::PAGE_MAX;
 use routing::event::Phase;
@@ -24,14 +24,14 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::calls::{DIALED, Line, PHONE, mark, text_of};
+use crate::calls::{AuthenticatedLine, DIALED, PHONE, mark, text_of};
 
 /// For so long a change is waited for.
 const WAIT_MAX: Duration = Duration::from_secs(4);
 /// Between two looks at this node's replica.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const LOCAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Between two questions of a node that has none.
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -41,7 +41,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(recording))
 }
 
-impl FromRequestParts<AppState> for Line {
+impl FromRequestParts<AppState> for AuthenticatedLine {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
@@ -50,12 +50,12 @@ impl FromRequestParts<AppState> for Line {
             Problem::unauthenticated("unauthenticated", detail)
         };
         let given = bearer(&parts.headers).ok_or_else(refused)?.to_owned();
-        let At((tenant, name)) = At::<(TenantId, String)>::from_request_parts(parts, state).await?;
-        if !state.backend.directory().tenants.contains_key(&tenant) {
+        let PathParams((tenant, name)) = PathParams::<(TenantId, String)>::from_request_parts(parts, state).await?;
+        if !state.backend.metadata().tenants.contains_key(&tenant) {
             return Err(refused());
         }
-        let said: VoiceLine = state.document(tenant, &name).await?.ok_or_else(refused)?;
-        let secret: Secret = state.document(tenant, &said.secret).await?.ok_or_else(refused)?;
+        let said: VoiceLine = state.resource(tenant, &name).await?.ok_or_else(refused)?;
+        let secret: Secret = state.resource(tenant, &said.secret).await?.ok_or_else(refused)?;
         let state = state.clone();
         is_same_secret(&given, &secret.value)
             .then_some(Self {
@@ -70,26 +70,26 @@ impl FromRequestParts<AppState> for Line {
 
 /// For `kaiwa bridge`: tells how the lines of a call stand, and is told how they should. It may be repeated on any node.
 #[utoipa::path(
-    post, path = "/v1/telephones/{tenant}/{telephone}/calls", tag = "channels", request_body = CallReport,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document")),
+    post, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels", request_body = CallReport,
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = CallPlan))
 )]
-pub async fn report(line: Line, Given(report): Given<CallReport>) -> Reply<CallPlan> {
+pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
 }
 
 /// For `kaiwa bridge`, when it starts: the calls that are open.
 #[utoipa::path(
-    get, path = "/v1/telephones/{tenant}/{telephone}/calls", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document")),
+    get, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
     responses((status = 200, body = OpenCalls))
 )]
-pub async fn open(line: Line) -> Reply<OpenCalls> {
+pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
     let (mut calls, mut after) = (Vec::new(), None);
     loop {
         let (filter, limit) = (ConversationFilter::All, PAGE_MAX);
         let question = query::Conversations { filter, after, limit };
-        let page = line.state.ask(line.tenant, question).await?;
+        let page = line.state.query(line.tenant, question).await?;
         let open = page
             .iter()
             .filter(|view| line.has(view) && !matches!(view.phase, Phase::Closed | Phase::WrapUp));
@@ -111,7 +111,7 @@ pub async fn open(line: Line) -> Reply<OpenCalls> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct PlanKnown {
+pub struct PlanChangesParams {
     /// Of which call.
     #[param(value_type = String)]
     pub conversation: ConversationId,
@@ -121,17 +121,20 @@ pub struct PlanKnown {
 
 /// For `kaiwa bridge`: answers when the plan of a call has changed, and after a few seconds in any case.
 #[utoipa::path(
-    get, path = "/v1/telephones/{tenant}/{telephone}/changes", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document"), PlanKnown),
+    get, path = "/v1/voice-lines/{tenant}/{line}/changes", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), PlanChangesParams),
     responses((status = 204))
 )]
-pub async fn changes(line: Line, Asked(known): Asked<PlanKnown>) -> Result<StatusCode, Problem> {
+pub async fn changes(
+    line: AuthenticatedLine,
+    QueryParams(known): QueryParams<PlanChangesParams>,
+) -> Result<StatusCode, Problem> {
     let until = Instant::now() + WAIT_MAX;
     while Instant::now() < until {
-        let here = line.state.backend.view_here(line.tenant, known.conversation);
+        let here = line.state.backend.local_view(line.tenant, known.conversation);
         let (view, pause) = match here.filter(|view| line.has(view)) {
-            Some(view) => (view, LOOK_EVERY),
-            None => (line.call(known.conversation).await?, ASK_EVERY),
+            Some(view) => (view, LOCAL_POLL_INTERVAL),
+            None => (line.call(known.conversation).await?, REMOTE_POLL_INTERVAL),
         };
         if mark(&view) != known.mark {
             break;
@@ -145,7 +148,7 @@ pub async fn changes(line: Line, Asked(known): Asked<PlanKnown>) -> Result<Statu
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct RecordingPart {
+pub struct RecordingParams {
     /// Of which call.
     #[param(value_type = String)]
     pub conversation: ConversationId,
@@ -153,14 +156,18 @@ pub struct RecordingPart {
     pub at_ms: u64,
 }
 
-/// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `model_away` it is sent again.
+/// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `llm_unavailable` it is sent again.
 #[utoipa::path(
-    post, path = "/v1/telephones/{tenant}/{telephone}/files", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("telephone" = String, Path, description = "The name of its document"), RecordingPart),
+    post, path = "/v1/voice-lines/{tenant}/{line}/files", tag = "channels",
+    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), RecordingParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204))
 )]
-pub async fn recording(line: Line, Asked(part): Asked<RecordingPart>, body: Body) -> Result<StatusCode, Problem> {
+pub async fn recording(
+    line: AuthenticatedLine,
+    QueryParams(part): QueryParams<RecordingParams>,
+    body: Body,
+) -> Result<StatusCode, Problem> {
     let most = FILE_MAX_BYTES as usize;
     let wav = whole(body, most, deadline(most)).await?;
     line.keep(part.conversation, part.at_ms, wav).await?;

@@ -5,18 +5,18 @@ use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::{Caller, Staff};
-use engine::http::input::{At, Given};
-use engine::service::commands::documents_of;
+use engine::http::input::{JsonBody, PathParams};
+use engine::service::commands::list_resources;
 use engine::{AppState, Reply};
 use hmac::{Hmac, Mac};
-use policy::documents::{Document, Secret, VoiceLine, WebRtc};
+use policy::resources::{Resource, Secret, VoiceLine, WebRtc};
 use protocol::access::{Action, Identity, other_end};
 use protocol::bridge::DeskOffer;
 use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId};
 use runtime::clock::now_ms;
-use runtime::http_client::{at_most, client, short};
+use runtime::http_client::{client, read_limited, short};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -27,9 +27,9 @@ use utoipa_axum::routes;
 use crate::calls::{phone_of, seats, text_of};
 
 /// For so long a TURN server takes a credential, in seconds.
-const CREDENTIAL_S: u64 = 4 * 3_600;
+const CREDENTIAL_TTL_S: u64 = 4 * 3_600;
 /// Of a bridge.
-const ANSWER_MAX_BYTES: usize = 32 << 10;
+const RESPONSE_MAX_BYTES: usize = 32 << 10;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -50,7 +50,7 @@ pub struct IceServer {
 /// How a browser takes part in a call.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CallSetup {
-    /// Of all documents of the kind `webrtc`.
+    /// Of all resources of the kind `webrtc`.
     pub ice_servers: Vec<IceServer>,
     /// Nothing goes past them.
     pub relay_only: bool,
@@ -83,9 +83,9 @@ fn at_the_desk<'v>(state: &AppState, identity: &Identity, view: &'v Conversation
 pub async fn setup(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    At(conversation): At<ConversationId>,
+    PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<CallSetup> {
-    let view = state.permitted(&identity, Action::Read, conversation).await?;
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
     let softphone = at_the_desk(&state, &identity, &view).is_some();
     let mut setup = CallSetup {
         ice_servers: Vec::new(),
@@ -95,23 +95,23 @@ pub async fn setup(
     // A bot accepts anybody at once, and calls nobody.
     let owner = view
         .agent
-        .and_then(|agent| state.backend.settings_of(identity.tenant, agent));
+        .and_then(|agent| state.backend.agent_settings(identity.tenant, agent));
     let may_call =
         identity.reader().and_then(|me| other_end(me, &view)).is_some() && !owner.is_some_and(|owner| owner.is_bot());
     if !softphone && !may_call {
         return Ok(axum::Json(setup));
     }
-    let all = documents_of(&*state.backend, identity.tenant, WebRtc::KIND).await?;
+    let all = list_resources(&*state.backend, identity.tenant, WebRtc::KIND).await?;
     let all: Vec<WebRtc> = all
         .iter()
         .filter_map(|one| serde_json::from_str(one.body.as_deref()?).ok())
         .collect();
     for said in all {
-        let username = format!("{}:{conversation}", now_ms() / 1_000 + CREDENTIAL_S);
+        let username = format!("{}:{conversation}", now_ms() / 1_000 + CREDENTIAL_TTL_S);
         let mut credential = String::new();
         if let Some(name) = &said.secret {
             let secret: Secret = state
-                .document(identity.tenant, name)
+                .resource(identity.tenant, name)
                 .await?
                 .ok_or_else(Problem::internal)?;
             let signer = Hmac::<Sha1>::new_from_slice(secret.value.as_bytes()).map_err(|_| Problem::internal())?;
@@ -130,7 +130,7 @@ pub async fn setup(
 }
 
 /// Connects a browser to a telephone call, for an agent who is in it and has no other phone: takes its offer, gives the answer. It takes the place of
-/// their earlier connection. After 502 `bridge_away`, try again.
+/// their earlier connection. After 502 `bridge_unavailable`, try again.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/softphone", tag = "conversations", request_body = SessionDescription,
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -139,21 +139,21 @@ pub async fn setup(
 pub async fn softphone(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    At(conversation): At<ConversationId>,
-    Given(SessionDescription { sdp }): Given<SessionDescription>,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(SessionDescription { sdp }): JsonBody<SessionDescription>,
 ) -> Reply<SessionDescription> {
-    let view = state.permitted(&identity, Action::Read, conversation).await?;
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
     let (agent, line) = at_the_desk(&state, &identity, &view).ok_or_else(|| {
         Problem::forbidden("this is for agents who are in a telephone call and have no attribute `phone`")
     })?;
     let away = |why: String| {
         let detail = format!("the bridge of the telephone `{line}` did not connect the desk: {why}");
-        Problem::new(StatusCode::BAD_GATEWAY, "bridge_away", detail)
+        Problem::new(StatusCode::BAD_GATEWAY, "bridge_unavailable", detail)
     };
-    let said: Option<VoiceLine> = state.document(identity.tenant, line).await?;
-    let said = said.ok_or_else(|| away("its document was removed".to_owned()))?;
+    let said: Option<VoiceLine> = state.resource(identity.tenant, line).await?;
+    let said = said.ok_or_else(|| away("its resource was removed".to_owned()))?;
     let secret: Secret = state
-        .document(identity.tenant, &said.secret)
+        .resource(identity.tenant, &said.secret)
         .await?
         .ok_or_else(Problem::internal)?;
     let url = format!("{}/softphone", said.bridge_url.trim_end_matches('/'));
@@ -167,7 +167,7 @@ pub async fn softphone(
     if !answer.status().is_success() {
         return Err(away(answer.status().to_string()));
     }
-    let answer = at_most(answer, ANSWER_MAX_BYTES).await.map_err(away)?;
+    let answer = read_limited(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
     let answer =
         serde_json::from_slice(&answer).map_err(|_| away("its answer is no session description".to_owned()))?;
     Ok(axum::Json(answer))

@@ -45,8 +45,8 @@ export class Assist {
   }
 
   async learn() {
-    const { documents } = await this.ask("/v1/documents/article?limit=1");
-    if (documents) this.pane.hidden = !documents.length;
+    const { resources } = await this.ask("/v1/resources/article?limit=1");
+    if (resources) this.pane.hidden = !resources.length;
     this.on.changed();
   }
 
@@ -84,9 +84,9 @@ export class Assist {
 
   async suggest() {
     this.state.textContent = this.say.working;
-    const { text, model, trouble } = await this.look(`/v1/conversations/${this.conversation}/suggestion`);
+    const { text, model, error } = await this.look(`/v1/conversations/${this.conversation}/suggestion`);
     if (!text) return;
-    this.state.textContent = model ? this.say.worded(model) : `${this.say.taken} ${trouble ?? ""}`;
+    this.state.textContent = model ? this.say.worded(model) : `${this.say.taken} ${error ?? ""}`;
     this.composer.add(text);
   }
 

@@ -80,7 +80,7 @@ function address(text) {
 }
 
 export class Talk {
-  /** `home`: a node, if the page is of others, and `place` what tells sites apart there. `widget`: the tenant's document. `attributes()`: what
+  /** `home`: a node, if the page is of others, and `place` what tells sites apart there. `widget`: the tenant's resource. `attributes()`: what
    *  else is told of a new conversation. on: { refused(code, detail), unread(count), entry(entry), renew()?, outdated()? } */
   constructor(token, say, on, { home, place, widget = {}, attributes = () => ({}), isSeen = () => !document.hidden && document.hasFocus() } = {}) {
     Object.assign(this, { say, on, attributes, isSeen });
@@ -496,8 +496,8 @@ export class Talk {
     };
     $("end").onclick = () => command("close");
     $("reopen").onclick = () => command("reopen");
-    $("person").onclick = () => command("want_person");
-    $("wait-now").onclick = () => command("cancel_schedule");
+    $("person").onclick = () => command("request_human");
+    $("wait-now").onclick = () => command("unsnooze");
     $("save").onclick = () => this.save();
     $("again").onclick = () => {
       connection.forget(this.current);

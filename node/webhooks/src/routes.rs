@@ -3,25 +3,25 @@
 use axum::extract::State;
 use engine::feed::{Feed, wants};
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, FeedPage};
-use engine::service::commands::documents_of;
+use engine::service::commands::list_resources;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
-use policy::documents::{ChannelAccount, Document, Webhook, id_of};
-use policy::lint::{Shown, Thing};
+use policy::lint::{FindingBody, FindingSubject};
+use policy::resources::{ChannelAccount, Resource, Webhook, id_of};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
-use routing::documents::{Checkpoint, DocumentVersion};
 use routing::ids::TenantId;
+use routing::resources::{Checkpoint, ResourceVersion};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::progress::{Progress, Trouble};
+use crate::progress::{DeliveryFailure, DeliveryProgress};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -41,7 +41,7 @@ pub enum WebhookState {
     Running,
     /// The receiver answers nothing; it is tried again.
     Failing,
-    /// Its document says `paused`.
+    /// Its resource says `paused`.
     Paused,
     /// Nothing is sent until somebody asks for a replay: it said 410, or nothing for three days.
     Stopped,
@@ -63,29 +63,29 @@ pub struct WebhookStatus {
     /// All that it wants has been looked at up to here: a cursor of the feed.
     pub read: String,
     /// Events behind that.
-    pub behind: u64,
+    pub lag: u64,
     /// Events up to there that are still to be delivered.
-    pub open: usize,
+    pub in_flight: usize,
     /// Events that were given up after three days, or to make room; a replay sends them again.
-    pub parked: usize,
+    pub dead_lettered: usize,
     /// Events that were no longer kept when their turn came.
-    pub missed: u64,
+    pub dropped: u64,
     /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
-    pub warnings: Vec<Shown>,
+    pub warnings: Vec<FindingBody>,
 }
 
 /// Webhooks.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct WebhookStatuses {
+pub struct WebhookStatusList {
     /// By name.
     pub webhooks: Vec<WebhookStatus>,
 }
 
 /// Accounts of channels.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct ChannelStatuses {
+pub struct ChannelStatusList {
     /// By name. `receiver` is the messaging service or mail server that takes answers.
     pub channels: Vec<WebhookStatus>,
 }
@@ -101,7 +101,7 @@ pub enum DeliveryState {
     /// The receiver has refused it, or not answered.
     Failing,
     /// Given up.
-    Parked,
+    DeadLettered,
 }
 
 /// An event for a webhook.
@@ -140,7 +140,7 @@ pub struct DeliveryPage {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct DeliveriesAsked {
+pub struct DeliveryListParams {
     /// `next` of the page before, or the id of an event; without it, from the oldest that is kept.
     pub after: Option<String>,
     /// Events of the feed to look at, 1–500; 100 unless given.
@@ -151,28 +151,28 @@ pub struct DeliveriesAsked {
 /// What is sent again.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct Replay {
+pub struct RedeliveryRequest {
     /// Everything after this cursor of the feed; without it, what was parked.
     pub after: Option<String>,
 }
 
 /// The webhook or the account, and how far it is.
-struct Found {
+struct DestinationState {
     is_paused: bool,
     /// Types of events that it wants; none: all.
     types: Vec<String>,
     checkpoint: Checkpoint,
-    progress: Progress,
+    progress: DeliveryProgress,
 }
 
-impl Found {
-    async fn of(state: &AppState, tenant: TenantId, document: DocumentVersion) -> Result<Self, Problem> {
-        let question = query::Checkpoint(document.document.clone());
-        let Some(checkpoint) = state.ask(tenant, question).await? else {
-            return Err(unknown(&document.document.name));
+impl DestinationState {
+    async fn of(state: &AppState, tenant: TenantId, resource: ResourceVersion) -> Result<Self, Problem> {
+        let question = query::Checkpoint(resource.resource.clone());
+        let Some(checkpoint) = state.query(tenant, question).await? else {
+            return Err(unknown(&resource.resource.name));
         };
-        let body = document.body.as_deref().unwrap_or_default();
-        let said = match document.document.kind == ChannelAccount::KIND {
+        let body = resource.body.as_deref().unwrap_or_default();
+        let said = match resource.resource.kind == ChannelAccount::KIND {
             true => serde_json::from_str(body).map(|said: ChannelAccount| (said.paused, Vec::new())),
             false => serde_json::from_str(body).map(|said: Webhook| (said.paused, said.types)),
         };
@@ -180,23 +180,23 @@ impl Found {
         Ok(Self {
             is_paused,
             types,
-            progress: Progress::read(&checkpoint.content, checkpoint.begins_after),
+            progress: DeliveryProgress::read(&checkpoint.content, checkpoint.begins_after),
             checkpoint,
         })
     }
 
-    async fn named<T: Document>(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
+    async fn named<T: Resource>(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
         let id = id_of::<T>(name);
-        let found = state.ask(tenant, query::Resource { id, version: None }).await?;
-        let document = found.ok_or_else(|| unknown(name))?;
-        Self::of(state, tenant, document).await
+        let found = state.query(tenant, query::Resource { id, version: None }).await?;
+        let resource = found.ok_or_else(|| unknown(name))?;
+        Self::of(state, tenant, resource).await
     }
 }
 
 fn unknown(name: &str) -> Problem {
     Problem::not_found(
-        "unknown_document",
-        format!("there is no document `{name}` of this kind"),
+        "unknown_resource",
+        format!("there is no resource `{name}` of this kind"),
     )
 }
 
@@ -206,32 +206,37 @@ fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` is the id of an event of this cluster's feed"))
 }
 
-/// Webhooks of a tenant, and how each goes. They are set as documents of the kind `webhook`.
+/// Webhooks of a tenant, and how each goes. They are set as resources of the kind `webhook`.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = WebhookStatuses))
+    responses((status = 200, body = WebhookStatusList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<WebhookStatuses> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<WebhookStatusList> {
     let webhooks = statuses(&state, tenant, Webhook::KIND).await?;
-    Ok(axum::Json(WebhookStatuses { webhooks }))
+    Ok(axum::Json(WebhookStatusList { webhooks }))
 }
 
-/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as documents of the kind `channel`.
+/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as resources of the kind `channel`.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = ChannelStatuses))
+    responses((status = 200, body = ChannelStatusList))
 )]
 pub async fn channels(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-) -> Reply<ChannelStatuses> {
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<ChannelStatusList> {
     let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
     let (policy, agents) = routing_config(&state, tenant).await?;
     for finding in channel_findings(&state, tenant, &policy, &agents).await? {
-        let is_about = |name: &str| matches!(&finding.spot.thing, Thing::Channel(_, account) if account == name);
+        let is_about =
+            |name: &str| matches!(&finding.spot.thing, FindingSubject::Channel(_, account) if account == name);
         if let Some(status) = channels.iter_mut().find(|status| is_about(&status.name)) {
             status.warnings.push(finding.shown());
             if status.state == WebhookState::Running {
@@ -239,14 +244,14 @@ pub async fn channels(
             }
         }
     }
-    Ok(axum::Json(ChannelStatuses { channels }))
+    Ok(axum::Json(ChannelStatusList { channels }))
 }
 
 /// How all of a kind go, by name.
 pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let FeedPage { last, .. } = state
-        .ask(
+        .query(
             tenant,
             query::Feed {
                 after: u64::MAX,
@@ -255,15 +260,15 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
         )
         .await?;
     let mut webhooks = Vec::new();
-    for document in documents_of(&*state.backend, tenant, kind).await? {
-        let name = document.document.name.clone();
-        let Found {
+    for resource in list_resources(&*state.backend, tenant, kind).await? {
+        let name = resource.resource.name.clone();
+        let DestinationState {
             is_paused, progress, ..
-        } = Found::of(state, tenant, document).await?;
+        } = DestinationState::of(state, tenant, resource).await?;
         let state = match &progress {
             _ if is_paused => WebhookState::Paused,
-            Progress { stopped: Some(_), .. } => WebhookState::Stopped,
-            Progress { down: Some(_), .. } => WebhookState::Failing,
+            DeliveryProgress { stopped: Some(_), .. } => WebhookState::Stopped,
+            DeliveryProgress { down: Some(_), .. } => WebhookState::Failing,
             _ => WebhookState::Running,
         };
         let stopped = progress.stopped.map(|stopped| stopped.answer);
@@ -274,10 +279,10 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
             next_attempt_ms: next_attempt_ms.filter(|_| state == WebhookState::Failing),
             answer: stopped.or(progress.down.map(|down| down.answer)),
             read: feed.cursor(progress.read),
-            behind: last.saturating_sub(progress.read),
-            open: progress.open.len(),
-            parked: progress.parked.len(),
-            missed: progress.missed,
+            lag: last.saturating_sub(progress.read),
+            in_flight: progress.open.len(),
+            dead_lettered: progress.parked.len(),
+            dropped: progress.missed,
             warnings: Vec::new(),
         });
     }
@@ -288,24 +293,24 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/deliveries", tag = "webhooks",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name"), DeliveriesAsked
+        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name"), DeliveryListParams
     ),
     responses((status = 200, body = DeliveryPage))
 )]
 pub async fn deliveries(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
-    Asked(wanted): Asked<DeliveriesAsked>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+    QueryParams(wanted): QueryParams<DeliveryListParams>,
 ) -> Reply<DeliveryPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let found = Found::named::<Webhook>(&state, tenant, &name).await?;
+    let found = DestinationState::named::<Webhook>(&state, tenant, &name).await?;
     let (types, progress) = (found.types, found.progress);
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = wanted.after.map_or(Ok(0), |cursor| number(&feed, &cursor))?;
     // What happened before there was a webhook was never for it.
     let after = after.max(found.checkpoint.begins_after);
-    let page = state.ask(tenant, query::Feed { after, limit }).await?;
+    let page = state.query(tenant, query::Feed { after, limit }).await?;
     let next = page
         .items
         .last()
@@ -319,9 +324,9 @@ pub async fn deliveries(
             continue;
         }
         let parked = progress.parked.get(&number);
-        let trouble: Option<&Trouble> = progress.open.get(&number).and_then(Option::as_ref);
+        let trouble: Option<&DeliveryFailure> = progress.open.get(&number).and_then(Option::as_ref);
         let state = match () {
-            () if parked.is_some() => DeliveryState::Parked,
+            () if parked.is_some() => DeliveryState::DeadLettered,
             () if trouble.is_some() => DeliveryState::Failing,
             () if number > progress.read || progress.open.contains_key(&number) => DeliveryState::Waiting,
             () => DeliveryState::Delivered,
@@ -345,16 +350,16 @@ pub async fn deliveries(
 /// Sends again what was parked, or everything after a cursor; a webhook that has stopped goes on. Events keep their ids, so that a receiver
 /// that has one already knows it.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = Replay,
+    post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn replay(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    Given(wanted): Given<Replay>,
+    JsonBody(wanted): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
     again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
 }
@@ -362,43 +367,43 @@ pub async fn replay(
 /// Lets an account go on that has stopped, because its service said nothing for three days. Messages that are still unsent are tried again.
 /// Messages that were already sent or marked as failed are not.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = Replay,
+    post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn replay_channel(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, name)): At<(TenantId, String)>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    Given(wanted): Given<Replay>,
+    JsonBody(wanted): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
     again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
 }
 
-async fn again<T: Document>(
+async fn again<T: Resource>(
     state: &AppState,
     (tenant, name): (TenantId, &str),
     admin: Administrator,
     key: RequestKey,
-    Replay { after }: Replay,
+    RedeliveryRequest { after }: RedeliveryRequest,
 ) -> Reply<ReceiptBody> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = after.map(|cursor| number(&feed, &cursor)).transpose()?;
     let identity = admin.within(tenant);
     for attempt in 0.. {
-        let Found {
+        let DestinationState {
             checkpoint,
             mut progress,
             ..
-        } = Found::named::<T>(state, tenant, name).await?;
+        } = DestinationState::named::<T>(state, tenant, name).await?;
         progress.again(after);
         let command = Command::Checkpoint {
-            document: id_of::<T>(name),
+            resource: id_of::<T>(name),
             expected: checkpoint.revision,
             content: progress.write(),
         };
-        match state.act(&identity, key, command).await {
+        match state.submit(&identity, key, command).await {
             // Its own deliveries were noted meanwhile.
             Err(problem) if problem.code == "stale_version" && attempt < 10 => {}
             done => return done,

@@ -2,12 +2,12 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, page_limit};
+use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
-use policy::lint::loses;
+use policy::lint::reduces_eligibility;
 use policy::settings::AgentBody;
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
@@ -34,7 +34,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Page {
+pub struct AgentListParams {
     /// `next_cursor` of the page before.
     pub cursor: Option<AgentId>,
     /// Rows, 1–500; 100 unless given.
@@ -45,21 +45,21 @@ pub struct Page {
 /// Agents of a tenant, by id.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), Page),
+    params(("tenant" = String, Path, description = "`ten_…`"), AgentListParams),
     responses((status = 200, body = AgentPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(page): Asked<Page>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(page): QueryParams<AgentListParams>,
 ) -> Reply<AgentPage> {
     let limit = page_limit(page.limit, PAGE_MAX)?;
     let question = query::Agents {
         after: page.cursor,
         limit,
     };
-    let records = state.ask(tenant, question).await?;
+    let records = state.query(tenant, question).await?;
     let next = records.last().filter(|_| is_full(&records, limit));
     Ok(axum::Json(AgentPage {
         next_cursor: next.map(|record| record.agent.to_string()),
@@ -76,9 +76,9 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
 ) -> Reply<Agent> {
-    match state.ask(tenant, query::Agent(agent)).await? {
+    match state.query(tenant, query::Agent(agent)).await? {
         Some(record) => Ok(axum::Json(Agent::from(&record))),
         None => Err(Problem::not_found(
             "unknown_agent",
@@ -91,21 +91,21 @@ pub async fn get(
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct AgentSaving {
+pub struct SaveAgentParams {
     /// Done although somebody would wait for ever.
     pub force: bool,
 }
 
-/// Refuses (`would_strand`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
+/// Refuses (`would_be_unroutable`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
 async fn strands_nobody(
     state: &AppState,
     tenant: TenantId,
     agent: AgentId,
     settings: Option<&AgentSettings>,
 ) -> Result<(), Problem> {
-    let record = state.ask(tenant, query::Agent(agent)).await?;
+    let record = state.query(tenant, query::Agent(agent)).await?;
     let Some(record) = record else { return Ok(()) };
-    if settings.is_some_and(|settings| !loses(&record.settings, settings)) {
+    if settings.is_some_and(|settings| !reduces_eligibility(&record.settings, settings)) {
         return Ok(());
     }
     let (policy, before) = routing_config(state, tenant).await?;
@@ -117,22 +117,22 @@ async fn strands_nobody(
     unroutable::refuse(state, tenant, (&policy, &before), (&policy, &after)).await
 }
 
-/// Makes or replaces an agent; what is assigned stays. Refused (`would_strand`) when somebody who waits could be served by nobody any
+/// Makes or replaces an agent; what is assigned stays. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
 /// more.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings", request_body = AgentBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), AgentSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Asked(saving): Asked<AgentSaving>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    QueryParams(saving): QueryParams<SaveAgentParams>,
     key: RequestKey,
-    Given(settings): Given<AgentBody>,
+    JsonBody(settings): JsonBody<AgentBody>,
 ) -> Reply<ReceiptBody> {
     crate::admin::named(&settings.name)?;
     let settings = settings.into();
@@ -140,24 +140,24 @@ pub async fn put(
         strands_nobody(&state, tenant, agent, Some(&settings)).await?;
     }
     state
-        .act(&admin.within(tenant), key, Command::PutAgent { agent, settings })
+        .submit(&admin.within(tenant), key, Command::PutAgent { agent, settings })
         .await
 }
 
-/// Removes an agent who is offline and owns nothing. Refused (`would_strand`) when somebody who waits could be served by nobody any
+/// Removes an agent who is offline and owns nothing. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
 /// more.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), AgentSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Asked(saving): Asked<AgentSaving>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    QueryParams(saving): QueryParams<SaveAgentParams>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     if !saving.force {
@@ -183,10 +183,10 @@ pub struct AccessBody {
 pub async fn allowed(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
 ) -> Reply<AccessBody> {
-    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
-    let disabled = state.backend.directory().is_disabled(tenant, agent);
+    let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
+    let disabled = state.backend.metadata().is_disabled(tenant, agent);
     Ok(axum::Json(AccessBody { disabled }))
 }
 
@@ -199,13 +199,15 @@ pub async fn allowed(
 pub async fn allow(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, agent)): At<(TenantId, AgentId)>,
-    Given(access): Given<AccessBody>,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+    JsonBody(access): JsonBody<AccessBody>,
 ) -> Reply<AccessBody> {
     let by = Administrator(admin.0.clone()).within(tenant);
     // There must be one.
-    let _known = get(State(state.clone()), admin, At((tenant, agent))).await?;
-    state.note_access(&by, agent, access.disabled).await?;
-    state.note_member((tenant, agent), Some(access.disabled), None).await?;
+    let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
+    state.audit_agent_access(&by, agent, access.disabled).await?;
+    state
+        .update_member((tenant, agent), Some(access.disabled), None)
+        .await?;
     Ok(axum::Json(access))
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -60,7 +60,11 @@ pub struct CalendarList {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = CalendarList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<CalendarList> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<CalendarList> {
     let (policy, _) = routing_config(&state, tenant).await?;
     let calendars = policy.calendars.iter().map(|(id, calendar)| (*id, calendar).into());
     Ok(axum::Json(CalendarList {
@@ -77,7 +81,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, calendar)): At<(TenantId, CalendarId)>,
+    PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
 ) -> Reply<CalendarView> {
     let (policy, _) = routing_config(&state, tenant).await?;
     let found = policy.calendars.get(&calendar);
@@ -86,23 +90,23 @@ pub async fn get(
 }
 
 /// Makes or replaces a calendar; its hours are made for more than a year, and kept ahead. Refused when the linter finds an error
-/// in it (`policy_refused`).
+/// in it (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings", request_body = CalendarBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`"), PartSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`"), PolicyEditParams
     ),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, calendar)): At<(TenantId, CalendarId)>,
-    Asked(saving): Asked<PartSaving>,
+    PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
+    QueryParams(saving): QueryParams<PolicyEditParams>,
     key: RequestKey,
-    Given(settings): Given<CalendarBody>,
-) -> Reply<PartSaved> {
-    let part = Part::Calendar(calendar, settings.into());
+    JsonBody(settings): JsonBody<CalendarBody>,
+) -> Reply<PolicyEditResponse> {
+    let part = PolicyEdit::Calendar(calendar, settings.into());
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }
 
@@ -115,11 +119,11 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, calendar)): At<(TenantId, CalendarId)>,
+    PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     state
-        .act(&admin.within(tenant), key, Command::RemoveCalendar { calendar })
+        .submit(&admin.within(tenant), key, Command::RemoveCalendar { calendar })
         .await
 }
 
@@ -132,27 +136,27 @@ pub async fn remove(
 pub async fn get_routing(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<RoutingBody> {
     let (policy, _) = routing_config(&state, tenant).await?;
     Ok(axum::Json((&policy.routing).into()))
 }
 
 /// Replaces what holds for the whole tenant; what is left out has its default. Refused when the linter finds an error in it
-/// (`policy_refused`).
+/// (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), PartSaving),
-    responses((status = 200, body = PartSaved))
+    params(("tenant" = String, Path, description = "`ten_…`"), PolicyEditParams),
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put_routing(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(saving): Asked<PartSaving>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(saving): QueryParams<PolicyEditParams>,
     key: RequestKey,
-    Given(settings): Given<RoutingBody>,
-) -> Reply<PartSaved> {
-    let part = Part::Routing(settings.into());
+    JsonBody(settings): JsonBody<RoutingBody>,
+) -> Reply<PolicyEditResponse> {
+    let part = PolicyEdit::Routing(settings.into());
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }

@@ -13,8 +13,8 @@ use cluster::status::{ClusterStatus, Role, ShardStatus, Upgrade};
 use cluster::transport::{NoAddress, NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, Given};
-use engine::metadata::DirectoryCommand;
+use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply};
 use policy::time_zones::current;
 use protocol::status::{ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
@@ -68,7 +68,7 @@ pub struct InitBody {
 
 /// A cluster that was made.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct InitDone {
+pub struct InitClusterResponse {
     /// The cluster's number.
     pub cluster: String,
     /// Its shards for tenants.
@@ -78,7 +78,7 @@ pub struct InitDone {
 impl From<InitError> for Problem {
     fn from(error: InitError) -> Self {
         let (status, code) = match &error {
-            InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_among_nodes"),
+            InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "node_not_listed"),
             InitError::AlreadyInCluster(_) => (StatusCode::CONFLICT, "already_in_cluster"),
             InitError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
             InitError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
@@ -99,7 +99,7 @@ impl From<MembershipError> for Problem {
             MembershipError::QuorumAtRisk { .. } => (StatusCode::CONFLICT, "quorum_at_risk"),
             MembershipError::TooOld { .. } => (StatusCode::CONFLICT, "build_too_old"),
             MembershipError::Timeout(..) => (StatusCode::GATEWAY_TIMEOUT, "not_finished"),
-            MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "other_cluster"),
+            MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "cluster_mismatch"),
             MembershipError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
         };
         Self::new(status, code, error.to_string())
@@ -109,13 +109,13 @@ impl From<MembershipError> for Problem {
 /// Makes the cluster, once. May be repeated with the same nodes when it was cut short.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/init", tag = "cluster", request_body = InitBody,
-    responses((status = 200, body = InitDone))
+    responses((status = 200, body = InitClusterResponse))
 )]
 pub async fn init(
     State(state): State<AppState>,
     _: Administrator,
-    Given(InitBody { nodes, shards }): Given<InitBody>,
-) -> Reply<InitDone> {
+    JsonBody(InitBody { nodes, shards }): JsonBody<InitBody>,
+) -> Reply<InitClusterResponse> {
     if nodes.is_empty() {
         return Err(Problem::invalid("invalid", "/nodes", "a cluster has at least one node"));
     }
@@ -135,7 +135,7 @@ pub async fn init(
         }
     }
     let cluster = state.backend.init(peers, shards).await?;
-    Ok(axum::Json(InitDone {
+    Ok(axum::Json(InitClusterResponse {
         cluster: cluster.to_string(),
         shards,
     }))
@@ -198,7 +198,7 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
         shards,
         remote_shards,
     } = state.backend.status();
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     Ok(axum::Json(StatusBody {
         node: node.0,
         cluster: cluster.map(|cluster| cluster.to_string()),
@@ -248,12 +248,12 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
 pub async fn add_node(
     State(state): State<AppState>,
     _: Administrator,
-    Given(NodeBody { id, address }): Given<NodeBody>,
+    JsonBody(NodeBody { id, address }): JsonBody<NodeBody>,
 ) -> Result<StatusCode, Problem> {
     let address = reached_at(&address, "/address")?;
-    if state.backend.directory().retired.contains(&id) {
+    if state.backend.metadata().retired.contains(&id) {
         let why = format!("node {id} was removed, and its number is never used again: give the new one another");
-        return Err(Problem::new(StatusCode::CONFLICT, "number_used", why));
+        return Err(Problem::new(StatusCode::CONFLICT, "node_id_in_use", why));
     }
     state.backend.add_node(NodeId(id), address).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -268,7 +268,7 @@ pub async fn add_node(
 pub async fn remove_node(
     State(state): State<AppState>,
     _: Administrator,
-    At(node): At<u64>,
+    PathParams(node): PathParams<u64>,
 ) -> Result<StatusCode, Problem> {
     state.backend.remove_node(NodeId(node)).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -292,15 +292,15 @@ pub struct ReplicasBody {
 pub async fn set_replicas(
     State(state): State<AppState>,
     _: Administrator,
-    Given(ReplicasBody { replicas }): Given<ReplicasBody>,
+    JsonBody(ReplicasBody { replicas }): JsonBody<ReplicasBody>,
 ) -> Result<StatusCode, Problem> {
     let replicas = replicas.unwrap_or(u16::MAX);
     if replicas < REPLICAS_MIN {
         let why = format!("{REPLICAS_MIN} or more: fewer survive the loss of none");
         return Err(Problem::invalid("invalid", "/replicas", why));
     }
-    let command = DirectoryCommand::SetReplicas { replicas };
-    state.backend.direct_and_see(command).await?;
+    let command = MetadataCommand::SetReplicas { replicas };
+    state.backend.update_metadata(command).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -321,8 +321,8 @@ pub struct LeaderBody {
 pub async fn transfer_leader(
     State(state): State<AppState>,
     _: Administrator,
-    At(shard): At<u32>,
-    Given(LeaderBody { node }): Given<LeaderBody>,
+    PathParams(shard): PathParams<u32>,
+    JsonBody(LeaderBody { node }): JsonBody<LeaderBody>,
 ) -> Result<StatusCode, Problem> {
     state.backend.transfer_leader(ShardId(shard), NodeId(node)).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -332,7 +332,7 @@ pub async fn transfer_leader(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct BackupWanted {
+pub struct BackupParams {
     /// Rows written after this entry of the log; 0, the default: all.
     #[serde(default)]
     #[param(value_type = Option<u64>)]
@@ -352,14 +352,14 @@ impl From<BackupError> for Problem {
 /// A backup of a shard, with everything that was acknowledged before: for `kaiwa backup create`. The cluster goes on meanwhile.
 #[utoipa::path(
     get, path = "/v1/admin/cluster/shards/{shard}/backup", tag = "cluster",
-    params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupWanted),
+    params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>))
 )]
 pub async fn back_up(
     State(state): State<AppState>,
     _: Administrator,
-    At(shard): At<u32>,
-    Asked(BackupWanted { after }): Asked<BackupWanted>,
+    PathParams(shard): PathParams<u32>,
+    QueryParams(BackupParams { after }): QueryParams<BackupParams>,
 ) -> Result<Response, Problem> {
     let stream = state.backend.back_up(ShardId(shard), after).await?;
     let stream = futures::stream::unfold(stream, |mut stream| async { Some((stream.recv().await?, stream)) });
@@ -370,7 +370,7 @@ pub async fn back_up(
 /// Which version.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SwitchBody {
+pub struct EnableVersionRequest {
     /// The version; absent: the newest that the node which is asked reads.
     #[schema(maximum = 250)]
     pub to: Option<u16>,
@@ -378,7 +378,7 @@ pub struct SwitchBody {
 
 /// What is on.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Switched {
+pub struct EnableVersionResponse {
     /// The version.
     pub version: u16,
 }
@@ -386,14 +386,14 @@ pub struct Switched {
 /// Switches a version on in every shard. Refused when a node runs a build that does not read it. There is no way back: until then
 /// every node may return to the build before.
 #[utoipa::path(
-    post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = SwitchBody,
-    responses((status = 200, body = Switched))
+    post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = EnableVersionRequest,
+    responses((status = 200, body = EnableVersionResponse))
 )]
 pub async fn enable_version(
     State(state): State<AppState>,
     _: Administrator,
-    Given(SwitchBody { to }): Given<SwitchBody>,
-) -> Reply<Switched> {
+    JsonBody(EnableVersionRequest { to }): JsonBody<EnableVersionRequest>,
+) -> Reply<EnableVersionResponse> {
     let version = state.backend.enable_version(to).await?;
-    Ok(axum::Json(Switched { version }))
+    Ok(axum::Json(EnableVersionResponse { version }))
 }

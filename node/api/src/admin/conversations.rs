@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::query::ConversationFilter;
 use engine::{AppState, Reply};
@@ -14,9 +14,9 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversations::{Wanted, WhyNot, answer_why, page, shown_whole};
+use crate::conversations::{ConversationListParams, ExplanationParams, answer_why, page, shown_whole};
 use crate::handling::{AssignBody, OverrideBody};
-use crate::model::explanation::WhyBody;
+use crate::model::explanation::ExplanationResponse;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -31,15 +31,15 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// Conversations of a tenant.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "oversight",
-    params(("tenant" = String, Path, description = "`ten_…`"), Wanted),
+    get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "supervision",
+    params(("tenant" = String, Path, description = "`ten_…`"), ConversationListParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(wanted): Asked<Wanted>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(wanted): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
     let filter = wanted.filter()?.unwrap_or(ConversationFilter::All);
     page(&state, &admin.within(tenant), filter, &wanted).await
@@ -47,7 +47,7 @@ pub async fn list(
 
 /// One conversation.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}", tag = "oversight",
+    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}", tag = "supervision",
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
@@ -57,33 +57,33 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
 ) -> Reply<Conversation> {
     shown_whole(&state, &admin.within(tenant), conversation).await
 }
 
 /// Why it went to whom it went, or why it still waits.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/why", tag = "oversight",
+    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/why", tag = "supervision",
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
-        WhyNot,
+        ExplanationParams,
     ),
-    responses((status = 200, body = WhyBody))
+    responses((status = 200, body = ExplanationResponse))
 )]
 pub async fn why(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
-    Asked(WhyNot { agent }): Asked<WhyNot>,
-) -> Reply<WhyBody> {
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
+    QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
+) -> Reply<ExplanationResponse> {
     answer_why(&state, &admin.within(tenant), conversation, agent).await
 }
 
 /// Changes its priority, its queue or the skills that it asks for at once, or puts it in front.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "oversight",
+    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "supervision",
     request_body = OverrideBody,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
@@ -94,9 +94,9 @@ pub async fn why(
 pub async fn change(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(OverrideBody { change }): Given<OverrideBody>,
+    JsonBody(OverrideBody { change }): JsonBody<OverrideBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::OverrideConversation {
@@ -104,12 +104,12 @@ pub async fn change(
         by: identity.principal(),
         change: change.into(),
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }
 
 /// Gives it to an agent by hand.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/assign", tag = "oversight",
+    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/assign", tag = "supervision",
     request_body = AssignBody,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
@@ -120,23 +120,23 @@ pub async fn change(
 pub async fn assign(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(AssignBody { agent }): Given<AssignBody>,
+    JsonBody(AssignBody { agent }): JsonBody<AssignBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
-    let command = Command::AssignByHand {
+    let command = Command::AssignManually {
         conversation,
         agent,
         by: identity.principal(),
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }
 
 /// How it ends.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct EndBody {
+pub struct AdminCloseRequest {
     /// What came of it.
     #[schema(min_length = 1, max_length = 64)]
     pub disposition: Option<String>,
@@ -146,8 +146,8 @@ pub struct EndBody {
 
 /// Ends it.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/close", tag = "oversight",
-    request_body = EndBody,
+    post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/close", tag = "supervision",
+    request_body = AdminCloseRequest,
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),
@@ -157,9 +157,9 @@ pub struct EndBody {
 pub async fn close(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, conversation)): At<(TenantId, ConversationId)>,
+    PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     key: RequestKey,
-    Given(EndBody { disposition, resolved }): Given<EndBody>,
+    JsonBody(AdminCloseRequest { disposition, resolved }): JsonBody<AdminCloseRequest>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
     let command = Command::Close {
@@ -168,5 +168,5 @@ pub async fn close(
         disposition,
         resolved,
     };
-    state.act(&identity, key, command).await
+    state.submit(&identity, key, command).await
 }

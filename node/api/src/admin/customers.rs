@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use routing::ids::{CustomerId, TenantId};
@@ -11,8 +11,10 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::customers::{Customer, CustomerNews, CustomerPage, CustomersAsked, Fields, learn, page, profile};
-use crate::erasure::{Forgotten, of_customer};
+use crate::customers::{
+    ContactListParams, ContactUpdateRequest, ContactValidator, Customer, CustomerPage, learn, page, profile,
+};
+use crate::erasure::{ErasureResponse, of_customer};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -24,34 +26,34 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// What is known of one of several customers.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct CustomerAndNews {
+pub struct ContactBatchItem {
     /// Their id.
     #[schema(min_length = 1, max_length = 128)]
     pub customer: String,
     /// What else is known of them.
-    pub known: CustomerNews,
+    pub update: ContactUpdateRequest,
 }
 
 /// What is known of several customers.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewsOfCustomers {
+pub struct ContactBatchRequest {
     /// All of it is noted, or nothing.
     #[schema(min_items = 1, max_items = 500)]
-    pub customers: Vec<CustomerAndNews>,
+    pub customers: Vec<ContactBatchItem>,
 }
 
 /// Customers of whom something is known, or who have begun something; or the one with an address.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers",
-    params(("tenant" = String, Path, description = "`ten_…`"), CustomersAsked),
+    params(("tenant" = String, Path, description = "`ten_…`"), ContactListParams),
     responses((status = 200, body = CustomerPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(wanted): Asked<CustomersAsked>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(wanted): QueryParams<ContactListParams>,
 ) -> Reply<CustomerPage> {
     page(&state, tenant, wanted).await
 }
@@ -65,7 +67,7 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, customer)): At<(TenantId, String)>,
+    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
 ) -> Reply<Customer> {
     Ok(axum::Json(profile(&state, tenant, customer).await?.into()))
 }
@@ -74,34 +76,34 @@ pub async fn get(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/customers/{customer}", tag = "customers",
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = Forgotten))
+    responses((status = 200, body = ErasureResponse))
 )]
 pub async fn forget(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, customer)): At<(TenantId, String)>,
-) -> Reply<Forgotten> {
+    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
+) -> Reply<ErasureResponse> {
     of_customer(&state, &admin.within(tenant), customer).await
 }
 
 /// Notes what else is known of customers, many at a time.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers", request_body = NewsOfCustomers,
+    post, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers", request_body = ContactBatchRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn tell(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
-    Given(NewsOfCustomers { customers }): Given<NewsOfCustomers>,
+    JsonBody(ContactBatchRequest { customers }): JsonBody<ContactBatchRequest>,
 ) -> Reply<ReceiptBody> {
-    let fields = Fields::of(&state, tenant).await?;
+    let fields = ContactValidator::of(&state, tenant).await?;
     let mut news = Vec::new();
-    for (at, CustomerAndNews { customer, known }) in customers.into_iter().enumerate() {
+    for (at, ContactBatchItem { customer, update }) in customers.into_iter().enumerate() {
         let customer = CustomerId(customer);
-        let known = fields.read(known, &format!("/customers/{at}/known"))?;
+        let known = fields.read(update, &format!("/customers/{at}/update"))?;
         news.extend(known.into_iter().map(|known| (customer.clone(), known)));
     }
     learn(&state, &admin.within(tenant), key, news).await

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{Asked, At, moment, page_limit};
+use engine::http::input::{PathParams, QueryParams, moment, page_limit};
 use engine::query::{self, is_full};
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply};
@@ -27,7 +27,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Period {
+pub struct HistoryExportParams {
     /// First millisecond since the Unix epoch.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -43,7 +43,7 @@ pub struct Period {
 
 /// A page of a trace.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct TracePage {
+pub struct HistoryExportPage {
     /// Those that began in the period and have ended, in the order of their ids.
     pub conversations: Vec<TracedConversation>,
     /// Give this as `cursor` to get more; absent: there are no more.
@@ -52,16 +52,16 @@ pub struct TracePage {
 
 /// Conversations of a period that have ended: arrivals, waits, service, and how they ended. Without what was said.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/trace/conversations", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), Period),
-    responses((status = 200, body = TracePage))
+    get, path = "/v1/admin/tenants/{tenant}/history/conversations", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), HistoryExportParams),
+    responses((status = 200, body = HistoryExportPage))
 )]
 pub async fn conversations(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(period): Asked<Period>,
-) -> Reply<TracePage> {
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(period): QueryParams<HistoryExportParams>,
+) -> Reply<HistoryExportPage> {
     let limit = page_limit(period.limit, PAGE_MAX)?;
     let question = query::ClosedConversations {
         from_ms: period.from_ms,
@@ -69,7 +69,7 @@ pub async fn conversations(
         after: period.cursor,
         limit,
     };
-    let views = state.ask(tenant, question).await?;
+    let views = state.query(tenant, question).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     let of_period = |started_at_ms: Millis| (period.from_ms..period.until_ms).contains(&started_at_ms);
     let next_cursor = next.map(|view| view.conversation.to_string());
@@ -78,7 +78,7 @@ pub async fn conversations(
         let entries = lifecycle_entries(&state, tenant, view.conversation).await?;
         conversations.push(TracedConversation::of(view, &entries));
     }
-    Ok(axum::Json(TracePage {
+    Ok(axum::Json(HistoryExportPage {
         conversations,
         next_cursor,
     }))
@@ -88,7 +88,7 @@ pub async fn conversations(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Moments {
+pub struct PresenceHistoryParams {
     /// First millisecond since the Unix epoch.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
@@ -122,15 +122,15 @@ pub struct PresencePage {
 
 /// Who became what, when.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/trace/presences", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), Moments),
+    get, path = "/v1/admin/tenants/{tenant}/history/presences", tag = "reports",
+    params(("tenant" = String, Path, description = "`ten_…`"), PresenceHistoryParams),
     responses((status = 200, body = PresencePage))
 )]
 pub async fn presences(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(moments): Asked<Moments>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(moments): QueryParams<PresenceHistoryParams>,
 ) -> Reply<PresencePage> {
     let limit = page_limit(moments.limit, PAGE_MAX)?;
     let question = query::PresenceChanges {
@@ -138,7 +138,7 @@ pub async fn presences(
         until_ms: moments.until_ms,
         limit,
     };
-    let found = state.ask(tenant, question).await?;
+    let found = state.query(tenant, question).await?;
     let changed = |(agent, at_ms, presence)| PresenceChanged { agent, at_ms, presence };
     Ok(axum::Json(PresencePage {
         more: found.len() >= limit,
@@ -148,11 +148,15 @@ pub async fn presences(
 
 /// What is set now: the policy, and the agents.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/trace/setting", tag = "reports",
+    get, path = "/v1/admin/tenants/{tenant}/history/settings", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Setting))
 )]
-pub async fn setting(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Setting> {
-    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+pub async fn setting(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<Setting> {
+    let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     Ok(axum::Json(Setting { policy, agents }))
 }

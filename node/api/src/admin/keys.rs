@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given, unknown_tenant};
+use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::{AppState, Reply};
 use protocol::token::{KeyAlgorithm, KeyError, TenantKey, check_key};
 use routing::ids::TenantId;
@@ -20,7 +20,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// How tokens are signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub enum Algorithm {
+pub enum SigningAlgorithm {
     /// HMAC with SHA-256 and a shared secret of at least 32 bytes.
     #[serde(rename = "HS256")]
     Hs256,
@@ -31,28 +31,32 @@ pub enum Algorithm {
 
 /// A key, without its material.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Key {
+pub struct SigningKeyInfo {
     /// Key id, unique in the cluster.
     pub kid: String,
     /// Its only algorithm.
-    pub algorithm: Algorithm,
+    pub algorithm: SigningAlgorithm,
 }
 
 /// A tenant's keys.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct KeyList {
+pub struct SigningKeyList {
     /// By kid.
-    pub keys: Vec<Key>,
+    pub keys: Vec<SigningKeyInfo>,
 }
 
 /// A tenant's keys, as this node's copy of the directory has them.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/keys", tag = "tenants",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = KeyList))
+    responses((status = 200, body = SigningKeyList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<KeyList> {
-    let directory = state.backend.directory();
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<SigningKeyList> {
+    let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
@@ -60,39 +64,39 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
         .keys
         .values()
         .filter(|(owner, _)| *owner == tenant)
-        .map(|(_, key)| Key {
+        .map(|(_, key)| SigningKeyInfo {
             kid: key.kid.clone(),
             algorithm: match key.algorithm {
-                KeyAlgorithm::Hs256 => Algorithm::Hs256,
-                KeyAlgorithm::EdDsa => Algorithm::EdDsa,
+                KeyAlgorithm::Hs256 => SigningAlgorithm::Hs256,
+                KeyAlgorithm::EdDsa => SigningAlgorithm::EdDsa,
             },
         });
-    Ok(axum::Json(KeyList { keys: keys.collect() }))
+    Ok(axum::Json(SigningKeyList { keys: keys.collect() }))
 }
 
 /// A key.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct KeyBody {
+pub struct SigningKeyRequest {
     /// Its only algorithm.
-    pub algorithm: Algorithm,
+    pub algorithm: SigningAlgorithm,
     /// The secret (HS256), or the public key in PEM (EdDSA).
     pub material: String,
 }
 
 /// Makes or replaces a key of a tenant.
 #[utoipa::path(
-    put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = KeyBody,
+    put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("kid" = String, Path, description = "Key id")),
     responses((status = 204))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, kid)): At<(TenantId, String)>,
-    Given(KeyBody { algorithm, material }): Given<KeyBody>,
+    PathParams((tenant, kid)): PathParams<(TenantId, String)>,
+    JsonBody(SigningKeyRequest { algorithm, material }): JsonBody<SigningKeyRequest>,
 ) -> Result<StatusCode, Problem> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
@@ -104,8 +108,8 @@ pub async fn put(
         ));
     }
     let algorithm = match algorithm {
-        Algorithm::Hs256 => KeyAlgorithm::Hs256,
-        Algorithm::EdDsa => KeyAlgorithm::EdDsa,
+        SigningAlgorithm::Hs256 => KeyAlgorithm::Hs256,
+        SigningAlgorithm::EdDsa => KeyAlgorithm::EdDsa,
     };
     let key = TenantKey {
         kid,
@@ -116,7 +120,7 @@ pub async fn put(
         KeyError::KidInvalid => Problem::bad_request("bad_id", error.to_string()),
         _ => Problem::invalid("invalid", "/material", error.to_string()),
     })?;
-    state.note_change(&admin.within(tenant), "put_key", &key.kid).await?;
+    state.audit_change(&admin.within(tenant), "put_key", &key.kid).await?;
     state.backend.put_key(tenant, key).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -130,13 +134,13 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, kid)): At<(TenantId, String)>,
+    PathParams((tenant, kid)): PathParams<(TenantId, String)>,
 ) -> Result<StatusCode, Problem> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     if directory.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
         return Err(Problem::not_found("unknown_key", "the tenant has no such key"));
     }
-    state.note_change(&admin.within(tenant), "remove_key", &kid).await?;
+    state.audit_change(&admin.within(tenant), "remove_key", &kid).await?;
     state.backend.remove_key(tenant, kid).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given, if_match};
+use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
 use engine::query::{self, PolicyVersionRecord};
 use engine::service::reads::{channel_findings, routing_config};
 use engine::{AppState, Reply};
 use policy::calendars::prepare;
-use policy::difference::{Change, changes, with_names};
-use policy::documents::Document;
-use policy::lint::{Agents, Finding, Severity, Shown, Thing, lint};
+use policy::diff::{Change, changes, with_names};
+use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity, lint};
+use policy::resources::Resource;
 use policy::settings::PolicyBody;
 use routing::command::{Command, Principal};
 use routing::ids::TenantId;
@@ -53,7 +53,7 @@ pub struct PolicyView {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Saving {
+pub struct SavePolicyParams {
     /// Says what the linter finds and what would differ, and changes nothing.
     pub dry_run: bool,
     /// Refused (`stale_version`) when another version is in force. `If-Match` says the same.
@@ -66,7 +66,7 @@ pub struct Saving {
 
 /// A policy that was saved, or would be.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct PolicySaved {
+pub struct SavePolicyResponse {
     /// The version in force now; `null` when it was saved, and nobody could be asked for its number any more.
     pub version: Option<u64>,
     /// Nothing was changed: it was asked only.
@@ -74,23 +74,23 @@ pub struct PolicySaved {
     /// What differs from the version before.
     pub changes: Vec<Change>,
     /// What the linter says.
-    pub findings: Vec<Shown>,
+    pub findings: Vec<FindingBody>,
 }
 
 /// What the linter says.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Findings {
+pub struct LintResponse {
     /// A policy with errors is refused when it is saved.
     pub errors: usize,
     /// What may be meant.
     pub warnings: usize,
     /// Errors first.
-    pub findings: Vec<Shown>,
+    pub findings: Vec<FindingBody>,
 }
 
 /// A version of the policy.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Version {
+pub struct PolicyVersionSummary {
     /// From 1; each change of the policy, whole or in part, is one.
     pub version: u64,
     /// Index of the log at which it came into force.
@@ -107,17 +107,17 @@ pub struct Version {
 
 /// The last versions.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct VersionList {
+pub struct PolicyVersionList {
     /// Newest first.
-    pub versions: Vec<Version>,
+    pub versions: Vec<PolicyVersionSummary>,
 }
 
 /// One version, whole.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct VersionView {
+pub struct PolicyVersionView {
     /// Of the version.
     #[serde(flatten)]
-    pub header: Version,
+    pub header: PolicyVersionSummary,
     /// What it says.
     pub policy: PolicyBody,
     /// What differs from `since`, if that is kept.
@@ -128,12 +128,12 @@ pub struct VersionView {
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct Since {
+pub struct PolicyDiffParams {
     /// Changes are told from this one; the one before, unless given.
     pub since: Option<u64>,
 }
 
-impl From<PolicyVersionRecord> for Version {
+impl From<PolicyVersionRecord> for PolicyVersionSummary {
     fn from(from: PolicyVersionRecord) -> Self {
         Self {
             version: from.version,
@@ -156,7 +156,7 @@ pub(super) fn by_whom(by: Principal) -> String {
 }
 
 async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<PolicyVersionRecord>, Problem> {
-    state.ask(tenant, query::PolicyVersions).await
+    state.query(tenant, query::PolicyVersions).await
 }
 
 /// The one in force, or a version, if that is kept.
@@ -165,7 +165,7 @@ pub(crate) async fn policy(
     tenant: TenantId,
     version: Option<u64>,
 ) -> Result<(u64, Option<Policy>), Problem> {
-    let query::VersionedPolicy { version, policy } = state.ask(tenant, query::Policy { version }).await?;
+    let query::VersionedPolicy { version, policy } = state.query(tenant, query::Policy { version }).await?;
     Ok((version, policy.map(|policy| *policy)))
 }
 
@@ -206,13 +206,13 @@ pub fn difference(before: &Policy, after: &Policy) -> Vec<Change> {
     changes(&with_names(&tree(before), &alone), &with_names(&tree(after), &alone))
 }
 
-pub(super) fn shown(findings: &[Finding]) -> Vec<Shown> {
+pub(super) fn shown(findings: &[Finding]) -> Vec<FindingBody> {
     findings.iter().map(Finding::shown).collect()
 }
 
-fn counted(findings: &[Finding]) -> Findings {
+fn counted(findings: &[Finding]) -> LintResponse {
     let errors = findings.iter().filter(|one| one.severity == Severity::Error).count();
-    Findings {
+    LintResponse {
         errors,
         warnings: findings.len() - errors,
         findings: shown(findings),
@@ -221,11 +221,12 @@ fn counted(findings: &[Finding]) -> Findings {
 
 /// Errors of the policy itself: an agent's capacity is none of it.
 fn refusal(findings: &[Finding]) -> Option<Problem> {
-    let of_policy = |one: &&Finding| one.severity == Severity::Error && !matches!(one.spot.thing, Thing::Agent(_));
+    let of_policy =
+        |one: &&Finding| one.severity == Severity::Error && !matches!(one.spot.thing, FindingSubject::Agent(_));
     let errors: Vec<&Finding> = findings.iter().filter(of_policy).collect();
     let first = errors.first()?;
     let detail = format!("{}: {}", first.of, first.message);
-    let mut problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_refused", detail);
+    let mut problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_rejected", detail);
     let field = |one: &&Finding| FieldProblem {
         pointer: one.spot.pointer(),
         detail: format!("{}: {}: {}", one.code, one.of, one.message),
@@ -240,7 +241,11 @@ fn refusal(findings: &[Finding]) -> Option<Problem> {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = PolicyView))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<PolicyView> {
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<PolicyView> {
     in_force(&state, tenant).await
 }
 
@@ -254,23 +259,23 @@ pub(crate) async fn in_force(state: &AppState, tenant: TenantId) -> Reply<Policy
 }
 
 /// Replaces the whole policy at one index of the log. What is out meanwhile (offers) ends under the version it was made with.
-/// Refused when the linter finds an error (`policy_refused`), when somebody who waits could be served by nobody any more
-/// (`would_strand`), when something that vanishes is in use, when another version
+/// Refused when the linter finds an error (`policy_rejected`), when somebody who waits could be served by nobody any more
+/// (`would_be_unroutable`), when something that vanishes is in use, when another version
 /// is in force than was expected (`stale_version`), or when it is too large for one command of the log (`too_large`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), Saving),
-    responses((status = 200, body = PolicySaved))
+    params(("tenant" = String, Path, description = "`ten_…`"), SavePolicyParams),
+    responses((status = 200, body = SavePolicyResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Asked(saving): Asked<Saving>,
+    PathParams(tenant): PathParams<TenantId>,
+    QueryParams(saving): QueryParams<SavePolicyParams>,
     headers: HeaderMap,
     key: RequestKey,
-    Given(body): Given<PolicyBody, POLICY_MAX_BYTES>,
-) -> Reply<PolicySaved> {
+    JsonBody(body): JsonBody<PolicyBody, POLICY_MAX_BYTES>,
+) -> Reply<SavePolicyResponse> {
     if saving.note.len() > REMARK_MAX_BYTES {
         return Err(Problem::bad_request(
             "invalid",
@@ -303,9 +308,9 @@ pub async fn put(
         }
         if made.is_ok() {
             let key = Some(identity.key(key.instance, key.number));
-            state.backend.fits(tenant, key, command).await?;
+            state.backend.check_command_size(tenant, key, command).await?;
         }
-        return Ok(axum::Json(PolicySaved {
+        return Ok(axum::Json(SavePolicyResponse {
             version: Some(current),
             dry_run: true,
             changes,
@@ -315,15 +320,15 @@ pub async fn put(
     made.map_err(|(calendar, error)| {
         Problem::new(
             StatusCode::UNPROCESSABLE_ENTITY,
-            "policy_refused",
+            "policy_rejected",
             format!("calendar `{calendar}`: {error}"),
         )
     })?;
-    let axum::Json(_) = state.act(&identity, key, command).await?;
+    let axum::Json(_) = state.submit(&identity, key, command).await?;
     // It is saved, whatever becomes of this question.
     let records = records(&state, tenant).await.ok();
     let version = records.map(|records| records.last().map_or(0, |last| last.version));
-    Ok(axum::Json(PolicySaved {
+    Ok(axum::Json(SavePolicyResponse {
         version,
         dry_run: false,
         changes,
@@ -335,13 +340,13 @@ pub async fn put(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = Findings))
+    responses((status = 200, body = LintResponse))
 )]
 pub async fn lint_in_force(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-) -> Reply<Findings> {
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<LintResponse> {
     let (policy, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &policy, &agents).await?;
     Ok(axum::Json(counted(&findings)))
@@ -351,14 +356,14 @@ pub async fn lint_in_force(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy", request_body = PolicyBody,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = Findings))
+    responses((status = 200, body = LintResponse))
 )]
 pub async fn lint_given(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(body): Given<PolicyBody, POLICY_MAX_BYTES>,
-) -> Reply<Findings> {
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(body): JsonBody<PolicyBody, POLICY_MAX_BYTES>,
+) -> Reply<LintResponse> {
     let (_, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &body.into(), &agents).await?;
     Ok(axum::Json(counted(&findings)))
@@ -368,32 +373,36 @@ pub async fn lint_given(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions", tag = "policy",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = VersionList))
+    responses((status = 200, body = PolicyVersionList))
 )]
-pub async fn versions(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<VersionList> {
+pub async fn versions(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<PolicyVersionList> {
     last_versions(&state, tenant).await
 }
 
-pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<VersionList> {
+pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<PolicyVersionList> {
     let records = records(state, tenant).await?;
-    let versions = records.into_iter().rev().map(Version::from).collect();
-    Ok(axum::Json(VersionList { versions }))
+    let versions = records.into_iter().rev().map(PolicyVersionSummary::from).collect();
+    Ok(axum::Json(PolicyVersionList { versions }))
 }
 
 /// One of the last versions, whole, and what it changed. To go back to it, put it again.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions/{version}", tag = "policy",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("version" = u64, Path, description = "From 1"), Since
+        ("tenant" = String, Path, description = "`ten_…`"), ("version" = u64, Path, description = "From 1"), PolicyDiffParams
     ),
-    responses((status = 200, body = VersionView))
+    responses((status = 200, body = PolicyVersionView))
 )]
 pub async fn version(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, version)): At<(TenantId, u64)>,
-    Asked(Since { since }): Asked<Since>,
-) -> Reply<VersionView> {
+    PathParams((tenant, version)): PathParams<(TenantId, u64)>,
+    QueryParams(PolicyDiffParams { since }): QueryParams<PolicyDiffParams>,
+) -> Reply<PolicyVersionView> {
     let unknown = |version| Problem::not_found("unknown_version", format!("version {version} is not kept"));
     let records = records(&state, tenant).await?;
     let record = records.into_iter().find(|record| record.version == version);
@@ -410,7 +419,7 @@ pub async fn version(
         None if version == 1 => Some(Policy::default()),
         None => policy(&state, tenant, Some(version - 1)).await?.1,
     };
-    Ok(axum::Json(VersionView {
+    Ok(axum::Json(PolicyVersionView {
         header,
         changes: before.map(|before| difference(&before, &found)).unwrap_or_default(),
         policy: (&found).into(),

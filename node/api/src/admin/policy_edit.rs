@@ -11,7 +11,7 @@ use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply};
 use policy::calendars::{CalendarError, day_starts, made};
-use policy::lint::{Agents, Finding, Severity, Shown, Spot, Thing, lint};
+use policy::lint::{Agents, Finding, FindingBody, FindingLocation, FindingSubject, Severity, lint};
 use protocol::access::Identity;
 use routing::command::Command;
 use routing::ids::{CalendarId, Millis, QueueId, SkillName};
@@ -28,23 +28,23 @@ use super::unroutable;
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
-pub struct PartSaving {
+pub struct PolicyEditParams {
     /// Saved although the linter finds errors, or somebody would wait for ever.
     pub force: bool,
 }
 
 /// A part of the policy that was saved.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct PartSaved {
+pub struct PolicyEditResponse {
     /// The acknowledgement.
     #[serde(flatten)]
     pub receipt: ReceiptBody,
     /// What the linter says of it, and of the rest what it did not say before.
-    pub findings: Vec<Shown>,
+    pub findings: Vec<FindingBody>,
 }
 
 /// What is saved.
-pub(super) enum Part {
+pub(super) enum PolicyEdit {
     Skill(SkillName, String),
     Queue(QueueId, Box<QueueSettings>),
     Rules(Vec<Rule>, Option<Classification>),
@@ -52,14 +52,14 @@ pub(super) enum Part {
     Routing(RoutingSettings),
 }
 
-impl Part {
-    fn is(&self, thing: &Thing) -> bool {
+impl PolicyEdit {
+    fn is(&self, thing: &FindingSubject) -> bool {
         match (self, thing) {
-            (Self::Skill(skill, _), Thing::Skill(other)) => skill == other,
-            (Self::Queue(queue, _), Thing::Queue(other)) => queue == other,
-            (Self::Rules(..), Thing::Rule(..) | Thing::Fallback) => true,
-            (Self::Calendar(calendar, _), Thing::Calendar(other)) => calendar == other,
-            (Self::Routing(_), Thing::Routing) => true,
+            (Self::Skill(skill, _), FindingSubject::Skill(other)) => skill == other,
+            (Self::Queue(queue, _), FindingSubject::Queue(other)) => queue == other,
+            (Self::Rules(..), FindingSubject::Rule(..) | FindingSubject::Fallback) => true,
+            (Self::Calendar(calendar, _), FindingSubject::Calendar(other)) => calendar == other,
+            (Self::Routing(_), FindingSubject::Routing) => true,
             _ => false,
         }
     }
@@ -115,12 +115,12 @@ impl Part {
     }
 
     /// Where a finding is in the body of the request.
-    fn pointer(&self, spot: &Spot) -> String {
+    fn pointer(&self, spot: &FindingLocation) -> String {
         if !self.is(&spot.thing) {
             return String::new();
         }
         let pointer = spot.pointer();
-        let whole = Spot {
+        let whole = FindingLocation {
             thing: spot.thing.clone(),
             key: "",
             step: None,
@@ -132,7 +132,7 @@ impl Part {
     }
 
     fn refused_by(&self, finding: &Finding, known: &[Finding]) -> bool {
-        let closes_circle = matches!((self, &finding.spot.thing), (Self::Queue(..), Thing::Queue(_)));
+        let closes_circle = matches!((self, &finding.spot.thing), (Self::Queue(..), FindingSubject::Queue(_)));
         finding.severity == Severity::Error
             && !finding.code.starts_with("unknown_")
             && (self.is(&finding.spot.thing) || (closes_circle && !known.contains(finding)))
@@ -153,7 +153,7 @@ impl Part {
 }
 
 fn refused(detail: String) -> Problem {
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_refused", detail)
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_rejected", detail)
 }
 
 /// Looks at the settings with it, and saves it.
@@ -161,9 +161,9 @@ pub(super) async fn save(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
-    saving: PartSaving,
-    part: Part,
-) -> Reply<PartSaved> {
+    saving: PolicyEditParams,
+    part: PolicyEdit,
+) -> Reply<PolicyEditResponse> {
     let (before, agents) = routing_config(state, identity.tenant).await?;
     let now_ms = now_ms();
     let mut after = before.clone();
@@ -180,8 +180,8 @@ pub(super) async fn save(
     }
     let command = part.command(&before, now_ms);
     let command = command.map_err(|error| refused(error.to_string()))?;
-    let axum::Json(receipt) = state.act(identity, key, command).await?;
-    Ok(axum::Json(PartSaved {
+    let axum::Json(receipt) = state.submit(identity, key, command).await?;
+    Ok(axum::Json(PolicyEditResponse {
         receipt,
         findings: shown(&findings),
     }))

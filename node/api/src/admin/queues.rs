@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{Asked, At, Given};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::receipt::ReceiptBody;
 use engine::query::{self, QueueRecord};
 use engine::{AppState, Reply};
@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -56,7 +56,7 @@ pub struct QueueList {
 }
 
 async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>, Problem> {
-    state.ask(tenant, query::Queues).await
+    state.query(tenant, query::Queues).await
 }
 
 /// All queues of a tenant.
@@ -65,7 +65,11 @@ async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = QueueList))
 )]
-pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<QueueList> {
+pub async fn list(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<QueueList> {
     let queues = records(&state, tenant).await?.iter().map(Queue::from).collect();
     Ok(axum::Json(QueueList { queues }))
 }
@@ -79,7 +83,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator, At(tenant): A
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
-    At((tenant, queue)): At<(TenantId, QueueId)>,
+    PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
 ) -> Reply<Queue> {
     let records = records(&state, tenant).await?;
     let record = records.iter().find(|record| record.queue == queue);
@@ -87,24 +91,24 @@ pub async fn get(
     Ok(axum::Json(record.into()))
 }
 
-/// Makes or replaces a queue. What is left out has its default. Refused when the linter finds an error in it (`policy_refused`).
+/// Makes or replaces a queue. What is left out has its default. Refused when the linter finds an error in it (`policy_rejected`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings", request_body = QueueSettings,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`"), PartSaving
+        ("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`"), PolicyEditParams
     ),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, queue)): At<(TenantId, QueueId)>,
-    Asked(saving): Asked<PartSaving>,
+    PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
+    QueryParams(saving): QueryParams<PolicyEditParams>,
     key: RequestKey,
-    Given(settings): Given<QueueSettings>,
-) -> Reply<PartSaved> {
+    JsonBody(settings): JsonBody<QueueSettings>,
+) -> Reply<PolicyEditResponse> {
     crate::admin::named(&settings.name)?;
-    let part = Part::Queue(queue, Box::new(settings));
+    let part = PolicyEdit::Queue(queue, Box::new(settings));
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }
 
@@ -117,10 +121,10 @@ pub async fn put(
 pub async fn remove(
     State(state): State<AppState>,
     admin: Administrator,
-    At((tenant, queue)): At<(TenantId, QueueId)>,
+    PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     state
-        .act(&admin.within(tenant), key, Command::RemoveQueue { queue })
+        .submit(&admin.within(tenant), key, Command::RemoveQueue { queue })
         .await
 }

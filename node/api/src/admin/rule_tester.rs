@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::service::availability::Availability;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply, query};
-use policy::rules::{Situation, Wishes, check_all, fallback_of};
+use policy::rules::{RoutingOverrides, RuleContext, check_all, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
-use protocol::access::{Identity, Who};
+use protocol::access::{Identity, IdentityKind};
 use protocol::attribute::{Attribute, Attributes, attributes_in};
 use routing::ids::{Channel, CustomerId, QueueId, TenantId};
 use routing::settings::{AgentSettings, Policy};
@@ -29,7 +29,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// A conversation that is only thought of.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct TrialWanted {
+pub struct RuleTestRequest {
     /// By which channel it comes.
     pub channel: Channel,
     /// The customer's id.
@@ -51,7 +51,7 @@ pub struct TrialWanted {
 
 /// What would happen to it.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Trial {
+pub struct RuleTestResponse {
     /// The first rule that matches; `null`: none, and the fallback decides.
     pub rule: Option<String>,
     /// What it gives; of a split, one part by chance.
@@ -68,16 +68,16 @@ pub struct Trial {
 
 /// Says which rule would match a conversation, where it would wait, and who could take it. Changes nothing. Refused as its beginning would be (`no_queue`).
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = TrialWanted,
+    post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = RuleTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = Trial))
+    responses((status = 200, body = RuleTestResponse))
 )]
 pub async fn try_out(
     State(state): State<AppState>,
     _: Administrator,
-    At(tenant): At<TenantId>,
-    Given(wanted): Given<TrialWanted, POLICY_MAX_BYTES>,
-) -> Reply<Trial> {
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(wanted): JsonBody<RuleTestRequest, POLICY_MAX_BYTES>,
+) -> Reply<RuleTestResponse> {
     let (in_force, agents) = routing_config(&state, tenant).await?;
     let given: Option<Policy> = wanted.policy.map(Into::into);
     let policy = given.as_ref().unwrap_or(&in_force);
@@ -87,16 +87,16 @@ pub async fn try_out(
     let customer = CustomerId(wanted.customer);
     let identity = Identity {
         tenant,
-        who: Who::Customer(customer.clone()),
+        who: IdentityKind::Customer(customer.clone()),
         signed: attributes_in(wanted.trusted).into(),
     };
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &identity.attributes(attributes_in(wanted.attributes))?,
         tags: &Default::default(),
         channel: &wanted.channel,
         customer: &customer,
     };
-    let (fallback, wishes) = (fallback_of(policy), Wishes::default());
+    let (fallback, wishes) = (fallback_of(policy), RoutingOverrides::default());
     let found = (state.classifier).classify(&policy.rules, fallback.as_ref(), situation, &wishes, rand::random());
     let found = found.map_err(|error| Problem::unprocessable("no_queue", error.to_string()))?;
     let asks = &found.classification;
@@ -106,7 +106,7 @@ pub async fn try_out(
         classification: Box::new(asks.clone()),
     };
     if asks.queues.iter().all(|queue| in_force.queues.contains_key(queue)) {
-        let newcomer = state.ask(tenant, question).await?;
+        let newcomer = state.query(tenant, question).await?;
         queue = newcomer.prospect.queue.or(queue);
         availability = Some(newcomer.into());
     }
@@ -118,7 +118,7 @@ pub async fn try_out(
             && asks.selectors.iter().all(|one| one.holds(&agent.attributes))
     };
     let agents = agents.into_iter().filter(|(_, agent)| could(agent));
-    Ok(axum::Json(Trial {
+    Ok(axum::Json(RuleTestResponse {
         rule: asks.rule.clone(),
         classification: asks.into(),
         agents: agents.map(|(_, agent)| agent.name).collect(),

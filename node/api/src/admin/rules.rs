@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given};
+use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply, query};
 use policy::rules::{RuleError, check_all};
 use policy::settings::{RuleBody, RulesBody};
@@ -13,7 +13,7 @@ use runtime::problem::{FieldProblem, Problem};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy_edit::{self, Part, PartSaved, PartSaving};
+use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -26,8 +26,12 @@ pub fn routes() -> OpenApiRouter<AppState> {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = RulesBody))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<RulesBody> {
-    let query::RuleSet { rules, fallback, .. } = state.ask(tenant, query::Rules).await?;
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<RulesBody> {
+    let query::RuleSet { rules, fallback, .. } = state.query(tenant, query::Rules).await?;
     Ok(axum::Json(RulesBody {
         rules: rules.iter().map(RuleBody::from).collect(),
         fallback: fallback.as_ref().map(Into::into),
@@ -39,15 +43,15 @@ pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings", request_body = RulesBody,
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = PartSaved))
+    responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
+    PathParams(tenant): PathParams<TenantId>,
     key: RequestKey,
-    Given(RulesBody { rules, fallback }): Given<RulesBody>,
-) -> Reply<PartSaved> {
+    JsonBody(RulesBody { rules, fallback }): JsonBody<RulesBody>,
+) -> Reply<PolicyEditResponse> {
     let rules: Vec<Rule> = rules.into_iter().map(Into::into).collect();
     let fallback = fallback.map(Into::into);
     let wrong = check_all(&rules, fallback.as_ref());
@@ -56,8 +60,8 @@ pub async fn put(
         problem.errors = wrong.iter().map(|(at, error)| field(*at, error)).collect();
         return Err(problem);
     }
-    let part = Part::Rules(rules, fallback);
-    policy_edit::save(&state, &admin.within(tenant), key, PartSaving::default(), part).await
+    let part = PolicyEdit::Rules(rules, fallback);
+    policy_edit::save(&state, &admin.within(tenant), key, PolicyEditParams::default(), part).await
 }
 
 fn field(rule: Option<usize>, error: &RuleError) -> FieldProblem {

@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use cluster::state_machine::ShardId;
 use engine::http::caller::{Administrator, RequestKey};
-use engine::http::input::{At, Given, unknown_tenant};
-use engine::metadata::TenantPlace;
+use engine::http::input::{JsonBody, PathParams, unknown_tenant};
+use engine::metadata::TenantRecord;
 use engine::store::tables;
 use engine::{AppState, Reply};
 use routing::ids::TenantId;
@@ -38,8 +38,8 @@ pub struct Tenant {
     pub shard: u32,
 }
 
-impl From<&TenantPlace> for Tenant {
-    fn from(place: &TenantPlace) -> Self {
+impl From<&TenantRecord> for Tenant {
+    fn from(place: &TenantRecord) -> Self {
         Self {
             id: place.tenant,
             name: place.name.clone(),
@@ -58,7 +58,7 @@ pub struct TenantList {
 /// Every tenant, as this node's copy of the directory has it.
 #[utoipa::path(get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)))]
 pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<TenantList> {
-    let directory = state.backend.directory();
+    let directory = state.backend.metadata();
     let tenants = directory.tenants.values().map(Tenant::from).collect();
     Ok(axum::Json(TenantList { tenants }))
 }
@@ -69,42 +69,46 @@ pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<Tena
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Tenant))
 )]
-pub async fn get(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<Tenant> {
-    let directory = state.backend.directory();
+pub async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<Tenant> {
+    let directory = state.backend.metadata();
     let place = directory.tenants.get(&tenant).ok_or_else(unknown)?;
     Ok(axum::Json(place.into()))
 }
 
 /// What is kept of a tenant on each node, beside logs and snapshots.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct DiskUse {
+pub struct DiskUsage {
     /// What was said and done in conversations.
-    pub entries: Kept,
+    pub entries: StorageUsage,
     /// Closed conversations.
-    pub conversations: Kept,
+    pub conversations: StorageUsage,
     /// When agents were there.
-    pub presences: Kept,
+    pub presences: StorageUsage,
     /// Figures of reports.
-    pub reports: Kept,
-    /// All that documents have said.
-    pub documents: Kept,
+    pub reports: StorageUsage,
+    /// All that resources have said.
+    pub resources: StorageUsage,
     /// The feed.
-    pub feed: Kept,
+    pub feed: StorageUsage,
     /// What is known of customers, and what they began.
-    pub customers: Kept,
+    pub customers: StorageUsage,
     /// Whose which address is.
-    pub addresses: Kept,
+    pub addresses: StorageUsage,
     /// Files, in parts.
-    pub files: Kept,
+    pub files: StorageUsage,
     /// The audit log.
-    pub audit: Kept,
+    pub audit: StorageUsage,
     /// Ratings, answers to surveys, orders.
-    pub feedback: Kept,
+    pub feedback: StorageUsage,
 }
 
 /// Rows of one kind.
 #[derive(Debug, Default, Serialize, ToSchema)]
-pub struct Kept {
+pub struct StorageUsage {
     /// How many.
     pub rows: u64,
     /// With their keys. What they take on the disk is about as much.
@@ -115,12 +119,16 @@ pub struct Kept {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/disk", tag = "tenants",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = DiskUse))
+    responses((status = 200, body = DiskUsage))
 )]
-pub async fn disk(State(state): State<AppState>, _: Administrator, At(tenant): At<TenantId>) -> Reply<DiskUse> {
+pub async fn disk(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<DiskUsage> {
     let place = state
         .backend
-        .directory()
+        .metadata()
         .tenants
         .get(&tenant)
         .cloned()
@@ -128,21 +136,21 @@ pub async fn disk(State(state): State<AppState>, _: Administrator, At(tenant): A
     let (shard, backend) = (ShardId(place.shard), Arc::clone(&state.backend));
     if backend.status().remote_shards.contains(&shard) {
         let why = format!("other nodes hold shard {shard}, in which this tenant is: ask one of them");
-        return Err(Problem::new(StatusCode::CONFLICT, "held_elsewhere", why));
+        return Err(Problem::new(StatusCode::CONFLICT, "shard_not_local", why));
     }
     let kept = async |table| {
         let backend = Arc::clone(&backend);
         let counted = tokio::task::spawn_blocking(move || backend.count_rows(shard, table, &tenant.0.to_be_bytes()));
         let counted = counted.await.map_err(std::io::Error::other).and_then(|counted| counted);
         let (rows, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
-        Ok::<_, Problem>(Kept { rows, bytes })
+        Ok::<_, Problem>(StorageUsage { rows, bytes })
     };
-    Ok(axum::Json(DiskUse {
+    Ok(axum::Json(DiskUsage {
         entries: kept(tables::ENTRIES).await?,
         conversations: kept(tables::CLOSED).await?,
         presences: kept(tables::PRESENCES).await?,
         reports: kept(tables::REPORTS).await?,
-        documents: kept(tables::DOCUMENTS).await?,
+        resources: kept(tables::RESOURCES).await?,
         feed: kept(tables::FEED).await?,
         customers: kept(tables::CUSTOMERS).await?,
         addresses: kept(tables::ADDRESSES).await?,
@@ -169,8 +177,8 @@ pub struct TenantBody {
 pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
-    At(tenant): At<TenantId>,
-    Given(TenantBody { name }): Given<TenantBody>,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(TenantBody { name }): JsonBody<TenantBody>,
 ) -> Result<StatusCode, Problem> {
     if name.is_empty() || name.len() > NAME_MAX_BYTES {
         return Err(Problem::invalid(

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ReportRow {
     /// First moment of the quarter hour, Unix milliseconds; absent: of the whole period.
-    pub quarter_ms: Option<u64>,
+    pub interval_ms: Option<u64>,
     /// Queue (`que_…`); `none`: never admitted to one; absent: of all.
     pub queue: Option<String>,
     /// Agent (`agt_…`); absent: of all.
@@ -59,7 +59,7 @@ pub struct ReportRow {
     /// Handling time / (handling time + idle time); idle: available without a conversation.
     pub occupancy: Option<f64>,
     /// ∫used capacity / ∫offered capacity.
-    pub utilisation: Option<f64>,
+    pub utilization: Option<f64>,
     /// Conversations at once, on average over the time with at least one.
     pub concurrency: Option<f64>,
     /// Resolved with no return of the customer within the repeat window / resolved. Final once the window is over.
@@ -93,7 +93,7 @@ pub struct ReportRow {
     /// Went to another queue while waiting.
     pub moved_out: u64,
     /// Put off to a later time while waiting; arrives again then.
-    pub put_off: u64,
+    pub snoozed: u64,
     /// A: had a first word of an agent.
     pub answered: u64,
     /// A_T: met that agent after at most the queue's `sla_threshold_ms`.
@@ -109,7 +109,7 @@ pub struct ReportRow {
     /// Taken at the cap or outside hours, for later. Not part of `offered`.
     pub offline: u64,
     /// Closed before the answer by an agent, a supervisor or a rule.
-    pub cancelled: u64,
+    pub canceled: u64,
     /// Waits of the answered, in milliseconds: until they met the agent who had the first word.
     pub answered_wait_ms: u64,
     /// Waits of those who abandoned, in milliseconds: until they left.
@@ -182,7 +182,7 @@ pub struct ReportRow {
     pub satisfied: u64,
     /// Sum of the ratings.
     pub rating_sum: u64,
-    /// Signed in, suspects included.
+    /// Signed in, disconnected agents included.
     pub signed_in_ms: u64,
     /// Available.
     pub available_ms: u64,
@@ -212,7 +212,7 @@ impl From<&ReportLine> for ReportRow {
     fn from(line: &ReportLine) -> Self {
         let f = &line.figures;
         Self {
-            quarter_ms: line.key.quarter_ms,
+            interval_ms: line.key.quarter_ms,
             queue: line
                 .key
                 .queue
@@ -239,7 +239,7 @@ impl From<&ReportLine> for ReportRow {
             full_resolution_ms: f.full_resolution_ms().mean(),
             full_resolution_p50_ms: f.resolutions.percentile_ms(50),
             occupancy: share(f.occupancy()),
-            utilisation: share(f.utilisation()),
+            utilization: share(f.utilization()),
             concurrency: share(f.concurrency()),
             first_contact_resolution: share(f.first_contact_resolution()),
             resolution_by_agent: share(f.resolution_by_agent()),
@@ -256,7 +256,7 @@ impl From<&ReportLine> for ReportRow {
             arrived: f.visits.arrived,
             moved_in: f.visits.moved_in,
             moved_out: f.visits.moved_out,
-            put_off: f.visits.put_off,
+            snoozed: f.visits.put_off,
             answered: f.visits.answered,
             answered_within: f.visits.answered_within,
             abandoned: f.visits.abandoned,
@@ -264,7 +264,7 @@ impl From<&ReportLine> for ReportRow {
             short_abandoned: f.visits.short_abandoned,
             silent_abandoned: f.visits.silent_abandoned,
             offline: f.visits.offline,
-            cancelled: f.visits.cancelled,
+            canceled: f.visits.canceled,
             answered_wait_ms: f.visits.answered_wait_ms,
             abandoned_wait_ms: f.visits.abandoned_wait_ms,
             estimated: f.visits.estimated,
@@ -359,18 +359,18 @@ pub struct PresenceCounts {
     /// Finishing.
     pub draining: u32,
     /// Connections lost, held.
-    pub suspect: u32,
+    pub disconnected: u32,
     /// Signed out.
     pub offline: u32,
 }
 
 impl From<[u32; 5]> for PresenceCounts {
-    fn from([available, away, draining, suspect, offline]: [u32; 5]) -> Self {
+    fn from([available, away, draining, disconnected, offline]: [u32; 5]) -> Self {
         Self {
             available,
             away,
             draining,
-            suspect,
+            disconnected,
             offline,
         }
     }

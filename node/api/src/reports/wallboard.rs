@@ -3,13 +3,13 @@
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::reports::wallboard::{Board, BoardAgent, BoardCounts, BoardWaiting};
+use engine::reports::wallboard::{BoardAgent, BoardCounts, BoardWaiting, WallboardSnapshot};
 use engine::{AppState, query};
 use routing::ids::{ConversationId, QueueId, TenantId};
-use routing::report::Figures;
+use routing::report::Metrics;
 use runtime::cache::TtlCache;
 use runtime::clock::now_ms;
-use runtime::limits::BOARD_KEPT_FOR;
+use runtime::limits::WALLBOARD_CACHE_TTL;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -18,17 +18,17 @@ use crate::model::report::{PresenceCounts, share};
 
 /// A tenant at this moment, in short.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct BoardBody {
+pub struct Wallboard {
     /// When it was made; at most a second ago.
     pub at_ms: u64,
-    /// `lately` is of the quarter hours from this one on: the current one and the last four.
+    /// `recent` is of the quarter hours from this one on: the current one and the last four.
     pub from_ms: u64,
     /// All queues together.
     pub now: BoardCounts,
     /// All queues together.
-    pub lately: BoardFigures,
+    pub recent: WallboardMetrics,
     /// By id.
-    pub queues: Vec<BoardQueue>,
+    pub queues: Vec<WallboardQueue>,
     /// How many agents there are of each presence.
     pub presences: PresenceCounts,
     /// At most 5,000; those who are signed out are the first to be left out.
@@ -41,7 +41,7 @@ pub struct BoardBody {
 
 /// A queue on a wallboard.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct BoardQueue {
+pub struct WallboardQueue {
     /// Which.
     pub id: QueueId,
     /// What it is called.
@@ -55,13 +55,13 @@ pub struct BoardQueue {
     /// At this moment.
     pub now: BoardCounts,
     /// Since `from_ms`.
-    pub lately: BoardFigures,
+    pub recent: WallboardMetrics,
 }
 
 /// Some figures of `ReportRow`, which has their formulas.
 #[derive(Debug, Serialize, ToSchema)]
 #[allow(missing_docs)]
-pub struct BoardFigures {
+pub struct WallboardMetrics {
     pub offered: u64,
     pub answered: u64,
     pub abandoned: u64,
@@ -71,8 +71,8 @@ pub struct BoardFigures {
     pub occupancy: Option<f64>,
 }
 
-impl From<&Figures> for BoardFigures {
-    fn from(figures: &Figures) -> Self {
+impl From<&Metrics> for WallboardMetrics {
+    fn from(figures: &Metrics) -> Self {
         Self {
             offered: figures.offered(),
             answered: figures.visits.answered,
@@ -85,23 +85,23 @@ impl From<&Figures> for BoardFigures {
     }
 }
 
-impl BoardBody {
-    fn of(board: Board, nodes: Vec<String>) -> Self {
+impl Wallboard {
+    fn of(board: WallboardSnapshot, nodes: Vec<String>) -> Self {
         let queues = board.live.queues.into_iter().zip(board.queues);
-        let queues = queues.map(|(lately, queue)| BoardQueue {
-            id: lately.queue,
-            name: lately.name,
+        let queues = queues.map(|(recent, queue)| WallboardQueue {
+            id: recent.queue,
+            name: recent.name,
             open: queue.open,
             sla_threshold_ms: queue.sla_threshold_ms,
             first: queue.first,
             now: queue.counts,
-            lately: (&lately.figures).into(),
+            recent: (&recent.figures).into(),
         });
         Self {
             at_ms: board.live.at_ms,
             from_ms: board.live.from_ms,
             now: board.counts,
-            lately: (&board.live.all).into(),
+            recent: (&board.live.all).into(),
             queues: queues.collect(),
             presences: board.live.agents.into(),
             agents: board.agents,
@@ -113,17 +113,17 @@ impl BoardBody {
 
 /// A cache of each tenant's wallboard, as JSON. Clones share their entries.
 #[derive(Clone)]
-pub struct Boards(TtlCache<TenantId, Bytes>);
+pub struct WallboardCache(TtlCache<TenantId, Bytes>);
 
-impl Default for Boards {
+impl Default for WallboardCache {
     fn default() -> Self {
-        Self(TtlCache::new(BOARD_KEPT_FOR))
+        Self(TtlCache::new(WALLBOARD_CACHE_TTL))
     }
 }
 
 pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Response, Problem> {
     let json = state
-        .extension::<Boards>()
+        .extension::<WallboardCache>()
         .0
         .get_or_load(tenant, load(state, tenant))
         .await?;
@@ -131,8 +131,8 @@ pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Respons
 }
 
 async fn load(state: &AppState, tenant: TenantId) -> Result<Bytes, Problem> {
-    let board = state.ask(tenant, query::Wallboard { now_ms: now_ms() }).await?;
-    let body = BoardBody::of(*board, state.backend.directory().nodes.values().cloned().collect());
+    let board = state.query(tenant, query::Wallboard { now_ms: now_ms() }).await?;
+    let body = Wallboard::of(*board, state.backend.metadata().nodes.values().cloned().collect());
     let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
     Ok(json.into())
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::service::commands::Core;
+use engine::service::commands::CommandExecutor;
 use engine::service::message_text::{RICH, text_and_choices};
 use engine::{AppState, query};
-use policy::documents::{Bot, Flow, id_of};
 use policy::language::{detect, folded, is_code};
+use policy::resources::{Bot, Flow, id_of};
 use protocol::attribute::Attribute;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::Text;
@@ -18,7 +18,7 @@ use routing::ids::{AgentId, ConversationId, QueueId, Seq, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use routing::rejection::Rejection;
 use routing::settings::{Classification, Selector};
-use routing::turn::{Moves, Then, Turn};
+use routing::turn::{BotActions, BotOutcome, Turn};
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::metrics;
@@ -29,9 +29,9 @@ use super::{flow, webhook};
 use crate::knowledge_base;
 
 /// Entries that a bot or a model is told of, from the end.
-const RECENT: usize = 60;
+const RECENT_ENTRIES_MAX: usize = 60;
 /// A message that is just this asks for a person: most channels have no button for it.
-const PERSON: [&str; 12] = [
+const HANDOFF_KEYWORDS: [&str; 12] = [
     "human",
     "agent",
     "person",
@@ -47,7 +47,7 @@ const PERSON: [&str; 12] = [
 ];
 
 /// What a bot knows in one turn, and what it has decided so far.
-pub(crate) struct Talk {
+pub(crate) struct BotTurn {
     pub tenant: TenantId,
     pub channel: String,
     pub language: String,
@@ -56,12 +56,12 @@ pub(crate) struct Talk {
     pub said: Vec<String>,
     /// As they will be.
     pub attributes: BTreeMap<String, Kept>,
-    pub moves: Moves,
+    pub moves: BotActions,
     /// For or against an article.
     pub vote: Option<(String, bool)>,
 }
 
-impl Talk {
+impl BotTurn {
     pub(crate) fn text(&self) -> String {
         self.said.join("\n")
     }
@@ -99,19 +99,19 @@ impl Talk {
 
     /// Hands over, and tells people why.
     pub(crate) fn give_up(&mut self, why: &str) {
-        self.moves = Moves {
+        self.moves = BotActions {
             messages: std::mem::take(&mut self.moves.messages),
             ..given_up(self.people, why)
         };
     }
 }
 
-fn given_up(queue: QueueId, why: &str) -> Moves {
+fn given_up(queue: QueueId, why: &str) -> BotActions {
     let note = format!("Handed over: {why:.500}.");
-    Moves {
+    BotActions {
         note: Some(Text::plain(&note).into()),
-        then: Then::HandOver { queue, agent: None },
-        ..Moves::default()
+        then: BotOutcome::Handoff { queue, agent: None },
+        ..BotActions::default()
     }
 }
 
@@ -129,8 +129,12 @@ pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
 }
 
 /// The last entries, up to where the view is.
-pub(crate) async fn recent(core: &dyn Core, tenant: TenantId, view: &ConversationView) -> Result<Vec<Entry>, Problem> {
-    let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT as u64));
+pub(crate) async fn recent(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    view: &ConversationView,
+) -> Result<Vec<Entry>, Problem> {
+    let (mut all, mut after) = (Vec::new(), view.last_seq.saturating_sub(RECENT_ENTRIES_MAX as u64));
     while after < view.last_seq {
         let question = query::Entries {
             conversation: view.conversation,
@@ -191,7 +195,7 @@ pub(super) async fn serve(
     conversation: ConversationId,
 ) -> Result<Option<Duration>, Problem> {
     let core = &*state.backend;
-    let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
+    let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
         return Err(Problem::no_such_conversation());
     };
     let (epoch, is_its) = (view.epoch, view.agent == Some(agent));
@@ -221,7 +225,7 @@ async fn answer(
     view: &ConversationView,
 ) -> Result<Option<Duration>, Problem> {
     let name = state.backend.agent_name(tenant, agent).unwrap_or_default();
-    let bot: Bot = state.document(tenant, &name).await?.ok_or_else(Problem::internal)?;
+    let bot: Bot = state.resource(tenant, &name).await?.ok_or_else(Problem::internal)?;
     let entries = recent(&*state.backend, tenant, view).await?;
     let progress = resumed_state(view, agent, &entries);
     let said = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
@@ -234,14 +238,14 @@ async fn answer(
             .to_owned(),
         flow: None,
     });
-    let mut talk = Talk {
+    let mut talk = BotTurn {
         tenant,
         channel: view.channel.0.clone(),
         language: progress.language.clone(),
         people: bot.handoff_queue,
         said,
         attributes: (*view.attributes).clone(),
-        moves: Moves::default(),
+        moves: BotActions::default(),
         vote: None,
     };
     let mut failed = None;
@@ -250,7 +254,7 @@ async fn answer(
         if let Some(left_ms) = due_ms.checked_sub(now_ms()) {
             return Ok(Some(Duration::from_millis(left_ms)));
         }
-        talk.moves.then = Then::Close { resolved: false };
+        talk.moves.then = BotOutcome::Close { resolved: false };
     } else if wants_person(&talk) {
         talk.give_up("the customer asked for a person");
     } else if bot.url.is_some() {
@@ -264,8 +268,8 @@ async fn answer(
     Ok(Some(Duration::ZERO))
 }
 
-pub(crate) fn wants_person(talk: &Talk) -> bool {
-    let asks = |text: &String| PERSON.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
+pub(crate) fn wants_person(talk: &BotTurn) -> bool {
+    let asks = |text: &String| HANDOFF_KEYWORDS.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
     talk.said.iter().any(asks)
 }
 
@@ -275,15 +279,15 @@ async fn follow(
     bot: &Bot,
     view: &ConversationView,
     progress: &mut BotState,
-    talk: &mut Talk,
+    talk: &mut BotTurn,
 ) -> Result<Result<(), String>, Problem> {
     let (name, version, at) = match progress.flow.take() {
         Some(running) => (running.name, Some(running.version), Some(running.state)),
         None => (bot.flow.clone().unwrap_or_default(), None, None),
     };
-    let document = id_of::<Flow>(&name);
+    let resource = id_of::<Flow>(&name);
     let found = state
-        .ask(talk.tenant, query::Resource { id: document, version })
+        .query(talk.tenant, query::Resource { id: resource, version })
         .await?;
     // The bot may be a member of the same queue, and must not count as its staff.
     let question = query::Availability {
@@ -295,7 +299,7 @@ async fn follow(
             ..Classification::default()
         }),
     };
-    let people = state.ask(talk.tenant, question).await?;
+    let people = state.query(talk.tenant, question).await?;
     let read = found.and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
     let Some((version, flow)) = read else {
         return Ok(Err(format!("the flow `{name}` is gone")));
@@ -310,7 +314,7 @@ async fn follow(
 async fn propose(
     state: &AppState,
     (agent, view): (AgentId, &ConversationView),
-    mut talk: Talk,
+    mut talk: BotTurn,
     failed: Option<String>,
 ) -> Result<(), Problem> {
     let (tenant, conversation) = (talk.tenant, view.conversation);
@@ -324,16 +328,16 @@ async fn propose(
             priority: None,
             owner,
         };
-        state.backend.command(tenant, None, Command::Turn(Box::new(turn)))
+        state.backend.command(tenant, None, Command::ApplyTurn(Box::new(turn)))
     };
     if let Some(why) = &failed {
         talk.give_up(why);
     }
     let mut outcome = match talk.moves.then {
         _ if failed.is_some() => "failed",
-        Then::Wait => "answered",
-        Then::HandOver { .. } => "handoff",
-        Then::Close { .. } => "closed",
+        BotOutcome::Wait => "answered",
+        BotOutcome::Handoff { .. } => "handoff",
+        BotOutcome::Close { .. } => "closed",
     };
     talk.moves.rating = talk.moves.rating.filter(|_| view.rating.is_none());
     let names = view.attributes.keys().chain(talk.attributes.keys());

@@ -6,29 +6,29 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
-use engine::service::commands::{Continues, Core, Start};
+use engine::service::commands::{CommandExecutor, ContinueTarget, Start};
 use policy::language::detect;
 use protocol::attribute::origin::for_rules;
-use routing::documents::DocumentVersion;
 use routing::event::ConversationView;
 use routing::ids::{CustomerId, TenantId};
 use routing::limits::ATTRIBUTES_MAX;
+use routing::resources::ResourceVersion;
 use routing::settings::Classification;
 use routing::turn::{INTENT, LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
-use super::{Helper, Prompt, away};
+use super::{LlmClient, Prompt, away};
 use crate::bots::turn::attribute;
 
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
 
 /// A label's name, what it is, and the values that it may have.
-pub(super) type Wanted<'a> = (&'a str, String, Vec<&'a str>);
+pub(super) type LabelSpec<'a> = (&'a str, String, Vec<&'a str>);
 
-pub(super) fn sentiment() -> Wanted<'static> {
+pub(super) fn sentiment() -> LabelSpec<'static> {
     (
         "sentiment",
         "how the customer feels".to_owned(),
@@ -36,13 +36,13 @@ pub(super) fn sentiment() -> Wanted<'static> {
     )
 }
 
-impl Helper<'_> {
+impl LlmClient<'_> {
     /// The labels, and who gave them. Whatever a customer tells the model to say, it is one of the values or nothing.
     pub(super) async fn labels<'w>(
         &self,
         customer: &CustomerId,
         text: Vec<String>,
-        wanted: &[Wanted<'w>],
+        wanted: &[LabelSpec<'w>],
     ) -> Result<(BTreeMap<&'w str, String>, String), Problem> {
         self.allow(customer)?;
         let lines: Vec<_> = wanted
@@ -111,8 +111,8 @@ impl Helper<'_> {
         let all = self.core.query(self.tenant, question).await?;
         let mut open = all.into_iter().rev().filter(|one| one.ended_at_ms.is_none());
         Ok(open.find(|one| match continues {
-            Continues::Thread(id) => one.conversation == id,
-            Continues::Last => one.channel == start.channel,
+            ContinueTarget::Thread(id) => one.conversation == id,
+            ContinueTarget::Last => one.channel == start.channel,
         }))
     }
 
@@ -200,18 +200,18 @@ impl Helper<'_> {
 }
 
 /// Labels new conversations with the tenant's language model.
-pub(crate) struct ModelLabeler;
+pub(crate) struct LlmLabeler;
 
 #[async_trait]
-impl Labeler for ModelLabeler {
+impl Labeler for LlmLabeler {
     async fn label(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
     ) -> Result<(), Problem> {
-        match Helper::of(core, tenant, assistant) {
+        match LlmClient::of(core, tenant, assistant) {
             Some(helper) => helper.label(start).await,
             None => Ok(()),
         }
@@ -219,13 +219,13 @@ impl Labeler for ModelLabeler {
 
     fn escalate(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
         classification: &mut Classification,
     ) {
-        if let Some(helper) = Helper::of(core, tenant, assistant) {
+        if let Some(helper) = LlmClient::of(core, tenant, assistant) {
             helper.raise(start, classification);
         }
     }

@@ -5,9 +5,9 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use engine::AppState;
-use engine::service::commands::documents_of;
-use policy::documents::{ChannelAccount, Document, EmailService};
-use routing::channels::{Fate, Sent};
+use engine::service::commands::list_resources;
+use policy::resources::{ChannelAccount, EmailService, Resource};
+use routing::channels::{DeliveryStatus, SentMessage};
 use routing::ids::TenantId;
 use runtime::cache::TtlCache;
 use runtime::metrics;
@@ -20,26 +20,26 @@ use crate::{is_hopeless, note_fate, receive};
 #[derive(Clone, Debug)]
 pub(crate) struct TenantMailbox {
     pub tenant: TenantId,
-    /// The name of its document.
+    /// The name of its resource.
     pub account: String,
     pub channel: String,
     pub said: EmailService,
 }
 
-pub(crate) type ByAddress = Arc<HashMap<String, TenantMailbox>>;
+pub(crate) type MailboxesByAddress = Arc<HashMap<String, TenantMailbox>>;
 
 /// A cache of all tenants' mailboxes.
 #[derive(Default)]
-pub struct MailboxCache(TtlCache<(), ByAddress>);
+pub struct MailboxCache(TtlCache<(), MailboxesByAddress>);
 
 impl MailboxCache {
     /// Returns the mailboxes by address, at most [`runtime::limits::CACHE_TTL`] out of date, or `None` if the cluster is unavailable.
-    pub(crate) async fn all(&self, state: &AppState) -> Option<ByAddress> {
+    pub(crate) async fn all(&self, state: &AppState) -> Option<MailboxesByAddress> {
         self.0.get_or_load((), Self::load(state)).await.ok()
     }
 
     /// Like [`Self::all`], but never omits `address` because of the cache. An unknown address bounces the email for good.
-    pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<ByAddress> {
+    pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<MailboxesByAddress> {
         let cached = self.all(state).await?;
         if cached.contains_key(address) {
             return Some(cached);
@@ -50,13 +50,13 @@ impl MailboxCache {
         Some(boxes)
     }
 
-    async fn load(state: &AppState) -> Result<ByAddress, Problem> {
+    async fn load(state: &AppState) -> Result<MailboxesByAddress, Problem> {
         let mut boxes = HashMap::new();
-        let mut tenants: Vec<TenantId> = state.backend.directory().tenants.keys().copied().collect();
+        let mut tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
         tenants.sort_unstable();
         for tenant in tenants {
-            for document in documents_of(&*state.backend, tenant, ChannelAccount::KIND).await? {
-                let said = document
+            for resource in list_resources(&*state.backend, tenant, ChannelAccount::KIND).await? {
+                let said = resource
                     .body
                     .as_deref()
                     .and_then(|said| serde_json::from_str::<ChannelAccount>(said).ok());
@@ -64,7 +64,7 @@ impl MailboxCache {
                     let address = mail.address.to_lowercase();
                     let one = TenantMailbox {
                         tenant,
-                        account: document.document.name,
+                        account: resource.resource.name,
                         channel: said,
                         said: mail,
                     };
@@ -73,7 +73,7 @@ impl MailboxCache {
                         Entry::Vacant(free) => _ = free.insert(one),
                         Entry::Occupied(taken) => tracing::warn!(
                             address = taken.key(), tenant = %taken.get().tenant, other = %tenant,
-                            "two documents have this address of a mailbox: the first one gets its mail"
+                            "two resources have this address of a mailbox: the first one gets its mail"
                         ),
                     }
                 }
@@ -84,7 +84,7 @@ impl MailboxCache {
 }
 
 /// The result of ingesting an email.
-pub(crate) enum Intake {
+pub(crate) enum IngestResult {
     /// The email is committed.
     Accepted,
     /// The email can never be accepted, for this reason.
@@ -94,7 +94,12 @@ pub(crate) enum Intake {
 }
 
 /// A mail to an address of a mailbox, from the envelope's `sender`.
-pub(crate) async fn take(state: &AppState, to: &TenantMailbox, (address, sender): (&str, &str), mail: &[u8]) -> Intake {
+pub(crate) async fn take(
+    state: &AppState,
+    to: &TenantMailbox,
+    (address, sender): (&str, &str),
+    mail: &[u8],
+) -> IngestResult {
     let TenantMailbox {
         tenant,
         account,
@@ -108,8 +113,8 @@ pub(crate) async fn take(state: &AppState, to: &TenantMailbox, (address, sender)
             taken.map(drop)
         }
         Some(ParsedEmail::Bounce(conversation, seq, why)) => {
-            let sent = Sent::Entry { conversation, seq };
-            note_fate(state, (*tenant, "mail"), sent, Fate::Failed(why)).await
+            let sent = SentMessage::Entry { conversation, seq };
+            note_fate(state, (*tenant, "mail"), sent, DeliveryStatus::Failed(why)).await
         }
         Some(ParsedEmail::Ignored) => {
             tracing::info!(%tenant, account, "a mail of our own, or a report that says nothing new, is not taken as a customer's");
@@ -117,21 +122,21 @@ pub(crate) async fn take(state: &AppState, to: &TenantMailbox, (address, sender)
         }
         None => {
             tracing::info!(%tenant, account, "a mail cannot be read, and nobody would see it");
-            return Intake::Rejected("this is no mail".to_owned());
+            return IngestResult::Rejected("this is no mail".to_owned());
         }
     };
     metrics::channel_received(said.is_ok());
     match said {
-        Ok(()) => Intake::Accepted,
+        Ok(()) => IngestResult::Accepted,
         Err(problem) => {
             let why = problem.detail.to_string();
             // The same would be said of it for ever.
             if is_hopeless(&problem) {
                 tracing::warn!(%tenant, account, why, "a mail is refused");
-                return Intake::Rejected(why);
+                return IngestResult::Rejected(why);
             }
             tracing::warn!(%tenant, account, why, "a mail was not taken, and comes again");
-            Intake::Retry(why)
+            IngestResult::Retry(why)
         }
     }
 }

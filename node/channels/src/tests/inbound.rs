@@ -1,36 +1,36 @@
 //! Messages from asynchronous channels are always accepted, and a channel that no agent takes is reported.
 
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, Rig, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
 
-use crate::email::inbound::{Intake, MailboxCache, TenantMailbox, take};
+use crate::email::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")
 }
 
-async fn put(rig: &Rig, rest: &str, body: Value) {
+async fn put(rig: &TestNode, rest: &str, body: Value) {
     rig.admin("PUT", &path(rest), Some(body)).await.ok();
 }
 
-async fn get(rig: &Rig, rest: &str) -> Value {
+async fn get(rig: &TestNode, rest: &str) -> Value {
     rig.admin("GET", &path(rest), None).await.ok()
 }
 
 /// Returns a tenant with an SMS account and a mailbox. Its only agent takes `web_chat` alone.
-async fn with_accounts() -> Rig {
+async fn with_accounts() -> TestNode {
     let rig = crate::tests::rig().await;
-    put(&rig, "documents/secret/key", json!({"value": "ours"})).await;
+    put(&rig, "resources/secret/key", json!({"value": "ours"})).await;
     let sms = json!({"channel": "sms", "http": {
         "secrets": {"key": "key"},
         "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
         "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
         "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
     }});
-    put(&rig, "documents/channel/texts", sms).await;
+    put(&rig, "resources/channel/texts", sms).await;
     put(
         &rig,
-        "documents/channel/mailbox",
+        "resources/channel/mailbox",
         json!({"channel": "email", "email": mailbox()}),
     )
     .await;
@@ -46,28 +46,28 @@ async fn a_new_mailbox_is_known_at_once() {
     let (rig, boxes) = (crate::tests::rig().await, MailboxCache::default());
     assert!(boxes.all(&rig.state).await.unwrap().is_empty());
     let account = json!({"channel": "email", "email": mailbox()});
-    put(&rig, "documents/channel/mailbox", account).await;
+    put(&rig, "resources/channel/mailbox", account).await;
     let known = boxes.including(&rig.state, "support@shop.example").await.unwrap();
     assert!(known.contains_key("support@shop.example"));
 }
 
 /// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.
-async fn both_are_queued(rig: &Rig, sender: &str) {
+async fn both_are_queued(rig: &TestNode, sender: &str) {
     let before = waiting(rig).await;
-    let url = format!("/v1/channels/{OURS}/texts?key=ours&id={sender}&from={sender}&text=hello");
-    let got = Rig::send(&rig.public, Rig::request("GET", &url, None, None)).await;
+    let url = format!("/v1/channels/{OWN_TENANT}/texts?key=ours&id={sender}&from={sender}&text=hello");
+    let got = TestNode::send(&rig.public, TestNode::request("GET", &url, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 
     // LMTP and IMAP both deliver through `take`.
     let to = TenantMailbox {
-        tenant: OURS,
+        tenant: OWN_TENANT,
         account: "mailbox".to_owned(),
         channel: "email".to_owned(),
         said: serde_json::from_value(mailbox()).unwrap(),
     };
     let from = format!("{sender}@home.example");
     let mail = format!("From: {from}\r\nMessage-ID: <{from}>\r\nSubject: Help\r\n\r\nHello\r\n");
-    if let Intake::Retry(why) | Intake::Rejected(why) =
+    if let IngestResult::Retry(why) | IngestResult::Rejected(why) =
         take(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
     {
         panic!("the email was refused: {why}");
@@ -75,13 +75,13 @@ async fn both_are_queued(rig: &Rig, sender: &str) {
     assert_eq!(waiting(rig).await, before + 2);
 }
 
-async fn waiting(rig: &Rig) -> usize {
+async fn waiting(rig: &TestNode) -> usize {
     let page = rig.get("/v1/conversations", &supervisor()).await.ok();
     let all = page["conversations"].as_array().unwrap();
     all.iter().filter(|one| one["phase"] == "waiting").count()
 }
 
-async fn chat_refusal(rig: &Rig) -> String {
+async fn chat_refusal(rig: &TestNode) -> String {
     let start = json!({"channel": "web_chat"});
     let got = rig.post("/v1/conversations", &customer("zoe"), start).await;
     got.problem().1.to_owned()

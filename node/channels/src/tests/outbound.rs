@@ -1,17 +1,17 @@
 //! Conversations that staff start on a channel, and replies that cannot be delivered.
 
-use routing::channels::{Fate, Reach, Route, Sent, provider_id};
+use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, provider_id};
 use routing::command::Command;
 use serde_json::{Value, json};
-use testing::{AIKO, Got, OURS, Rig, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
-async fn put(rig: &Rig, document: &str, body: Value) {
-    let path = format!("/v1/admin/tenants/{OURS}/documents/{document}");
+async fn put(rig: &TestNode, resource: &str, body: Value) {
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{resource}");
     rig.admin("PUT", &path, Some(body)).await.ok();
 }
 
-async fn delete(rig: &Rig, document: &str) {
-    let path = format!("/v1/admin/tenants/{OURS}/documents/{document}");
+async fn delete(rig: &TestNode, resource: &str) {
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{resource}");
     rig.admin("DELETE", &path, None).await.ok();
 }
 
@@ -20,7 +20,7 @@ fn mailbox(paused: bool) -> Value {
 }
 
 /// Adds the account `gateway`, which knows customers by their Japanese phone numbers.
-async fn add_gateway(rig: &Rig, channel: &str) {
+async fn add_gateway(rig: &TestNode, channel: &str) {
     put(rig, "secret/key", json!({"value": "ours"})).await;
     let gateway = json!({"channel": channel, "http": {
         "secrets": {"key": "key"}, "country": "81",
@@ -32,40 +32,44 @@ async fn add_gateway(rig: &Rig, channel: &str) {
     put(rig, "channel/gateway", gateway).await;
 }
 
-async fn gateway_calls(rig: &Rig, query: &str) {
-    let path = format!("/v1/channels/{OURS}/gateway?key=ours&{query}");
-    let got = Rig::send(&rig.public, Rig::request("GET", &path, None, None)).await;
+async fn gateway_calls(rig: &TestNode, query: &str) {
+    let path = format!("/v1/channels/{OWN_TENANT}/gateway?key=ours&{query}");
+    let got = TestNode::send(&rig.public, TestNode::request("GET", &path, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 }
 
-async fn start(rig: &Rig, channel: &str, customer: &str, mut body: Value) -> Got {
+async fn start(rig: &TestNode, channel: &str, customer: &str, mut body: Value) -> TestResponse {
     body["channel"] = json!(channel);
     body["customer"] = json!(customer);
     body["message"] = json!({"text": "It is ready."});
     rig.post("/v1/conversations", &agent("aiko"), body).await
 }
 
-fn id_of(started: Got) -> String {
+fn id_of(started: TestResponse) -> String {
     started.ok()["receipt"]["conversation"].as_str().unwrap().to_owned()
 }
 
 /// Returns `account address` if the entry is waiting to be sent.
-fn unsent(rig: &Rig, conversation: &str, seq: u64) -> Option<String> {
+fn unsent(rig: &TestNode, conversation: &str, seq: u64) -> Option<String> {
     let state = rig.node.state.read();
-    match state.tenant(OURS).unwrap().route(conversation.parse().unwrap(), seq) {
-        Route::Unsent(Reach { account, address }) => Some(format!("{account} {address}")),
-        Route::Settled | Route::Untracked => None,
+    match state
+        .tenant(OWN_TENANT)
+        .unwrap()
+        .route(conversation.parse().unwrap(), seq)
+    {
+        DeliveryState::Unsent(ChannelAddress { account, address }) => Some(format!("{account} {address}")),
+        DeliveryState::Settled | DeliveryState::Untracked => None,
     }
 }
 
-async fn contents(rig: &Rig, conversation: &str) -> Vec<Value> {
+async fn contents(rig: &TestNode, conversation: &str) -> Vec<Value> {
     let path = format!("/v1/conversations/{conversation}/entries");
     let page = rig.get(&path, &supervisor()).await.ok();
     let entries = page["entries"].as_array().unwrap().iter();
     entries.map(|entry| entry["content"].clone()).collect()
 }
 
-async fn add_address(rig: &Rig, customer: &str, channel: &str, address: &str) {
+async fn add_address(rig: &TestNode, customer: &str, channel: &str, address: &str) {
     let news = json!({"add_addresses": [{"channel": channel, "address": address}]});
     let path = format!("/v1/customers/{customer}");
     rig.call("PATCH", &path, &supervisor(), news).await.ok();
@@ -216,8 +220,8 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
 async fn a_reply_keeps_its_route_when_the_customer_changes_accounts() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;
-    let path = format!("/v1/admin/tenants/{OURS}/documents/channel/gateway");
-    let copy = rig.admin("GET", &path, None).await.ok()["document"].clone();
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/channel/gateway");
+    let copy = rig.admin("GET", &path, None).await.ok()["resource"].clone();
     put(&rig, "channel/second", copy).await;
     let to = json!({"to": {"account": "second", "address": "090-1234-5678"}});
     let id = id_of(start(&rig, "sms", "kai", to).await);
@@ -231,14 +235,14 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;
     let id = id_of(start(&rig, "sms", "guest", json!({"to": {"address": "090-1234-5678"}})).await);
-    let sent = Sent::Entry {
+    let sent = SentMessage::Entry {
         conversation: id.parse().unwrap(),
         seq: 1,
     };
-    let fate = Fate::Taken(Some(provider_id("gateway", "m1")));
-    rig.run(OURS, Command::Fate { sent, fate });
+    let fate = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
+    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, fate });
     assert_eq!(unsent(&rig, &id, 1), None);
-    let merge = json!({"other": "guest"});
+    let merge = json!({"merged_id": "guest"});
     rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();
 
     gateway_calls(&rig, "id=m1&to=819012345678&state=failed").await;

@@ -15,7 +15,7 @@ use engine::actors::sink::{Sink, Subscription};
 use engine::feedback::{self, SURVEY_INVITATION};
 use engine::http::caller::{Administrator, RequestKey};
 use engine::query::{self, is_full};
-use policy::documents::{Campaign, ChannelAccount, Document, Survey, SurveyDelay, id_of};
+use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -25,16 +25,16 @@ use serde_json::Value;
 use text::template::Template;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::token::Ticket;
-use crate::campaigns::{Recipient, write_to};
+use super::token::SurveyToken;
+use crate::campaigns::{CampaignRecipient, write_to};
 use crate::integrations;
 
 /// The longest delay before an invitation is tried again, except outside the campaign's hours.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The number of feed items after which the checkpoint is written even though no conversation has ended.
-const CHECKPOINT_EVERY: u64 = 1_000;
+const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
-const PAGE: usize = 100;
+const PAGE_SIZE: usize = 100;
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
 pub struct DelayedSurveys {
@@ -59,17 +59,17 @@ impl Sink for DelayedSurveys {
 
 async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
     let (tenant, name) = (subscription.tenant, subscription.resource.name.clone());
-    let Some(sender) = Sender::load(state, tenant, &name).await?.map(Arc::new) else {
+    let Some(sender) = InvitationSender::load(state, tenant, &name).await?.map(Arc::new) else {
         return Ok(());
     };
-    let Some(checkpoint) = state.ask(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
+    let Some(checkpoint) = state.query(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
         return Ok(());
     };
     let mut revision = checkpoint.revision;
     let mut noted: u64 = checkpoint.content.parse().unwrap_or(checkpoint.begins_after);
     let mut read = noted;
     while !subscription.is_stopping() {
-        let items = subscription.read_feed(read, PAGE).await?;
+        let items = subscription.read_feed(read, PAGE_SIZE).await?;
         if items.is_empty() {
             subscription.changed().await;
         }
@@ -83,9 +83,9 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
                 return Ok(());
             }
             read = item.number;
-            if end.is_some() || read >= noted + CHECKPOINT_EVERY {
+            if end.is_some() || read >= noted + CHECKPOINT_INTERVAL_ITEMS {
                 let command = Command::Checkpoint {
-                    document: id_of::<Survey>(&name),
+                    resource: id_of::<Survey>(&name),
                     expected: revision,
                     content: read.to_string().into(),
                 };
@@ -99,7 +99,12 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
 
 /// Waits for the survey's delay after `end`, which is item `number` of the feed, and sends the invitation. Later invitations wait
 /// while the campaign cannot send. Returns `false` if the subscription stops first.
-async fn invite_when_due(sender: &Arc<Sender>, subscription: &Subscription, end: &Entry, number: u64) -> bool {
+async fn invite_when_due(
+    sender: &Arc<InvitationSender>,
+    subscription: &Subscription,
+    end: &Entry,
+    number: u64,
+) -> bool {
     let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
     let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
     let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
@@ -139,8 +144,10 @@ async fn invite_when_due(sender: &Arc<Sender>, subscription: &Subscription, end:
 async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
     let (mut since_ms, mut after) = (None, 0);
     loop {
-        let (id, limit) = (id_of::<Survey>(name), PAGE);
-        let versions = state.ask(tenant, query::ResourceVersions { id, after, limit }).await?;
+        let (id, limit) = (id_of::<Survey>(name), PAGE_SIZE);
+        let versions = state
+            .query(tenant, query::ResourceVersions { id, after, limit })
+            .await?;
         for one in &versions {
             let said = one
                 .body
@@ -149,7 +156,7 @@ async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Res
             since_ms = said.and_then(|said| said.delayed).and(since_ms.or(Some(one.at_ms)));
             after = one.version;
         }
-        if !is_full(&versions, PAGE) {
+        if !is_full(&versions, PAGE_SIZE) {
             return Ok(since_ms.unwrap_or(Millis::MAX));
         }
     }
@@ -170,7 +177,7 @@ fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTree
     values
 }
 
-struct Sender {
+struct InvitationSender {
     campaign: Campaign,
     since_ms: Millis,
     state: AppState,
@@ -180,15 +187,15 @@ struct Sender {
     later: SurveyDelay,
 }
 
-impl Sender {
+impl InvitationSender {
     /// Returns `None` if the survey is gone or is asked in the chat.
     async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<Self>, Problem> {
-        let survey: Option<Survey> = state.document(tenant, name).await?;
+        let survey: Option<Survey> = state.resource(tenant, name).await?;
         let Some((later, survey)) = survey.and_then(|survey| Some((survey.delayed.clone()?, survey))) else {
             return Ok(None);
         };
         let mut campaign: Campaign = state
-            .document(tenant, &later.campaign)
+            .resource(tenant, &later.campaign)
             .await?
             .ok_or_else(Problem::internal)?;
         if !Template::parse(&campaign.text).is_ok_and(|template| template.uses("link")) {
@@ -213,9 +220,13 @@ impl Sender {
     }
 
     /// `None`: this customer is not asked, or cannot be reached.
-    async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Recipient>, Problem> {
+    async fn recipient(
+        &self,
+        conversation: ConversationId,
+        ended_at_ms: u64,
+    ) -> Result<Option<CampaignRecipient>, Problem> {
         let (state, tenant) = (&self.state, self.tenant);
-        let Some(view) = state.ask(tenant, query::Conversation(conversation)).await? else {
+        let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
         };
         // What was opened again has another end to come.
@@ -229,7 +240,7 @@ impl Sender {
             return Ok(None);
         }
         let account = &self.campaign.account;
-        let account: ChannelAccount = state.document(tenant, account).await?.ok_or_else(Problem::internal)?;
+        let account: ChannelAccount = state.resource(tenant, account).await?.ok_or_else(Problem::internal)?;
         let (customer, _) = integrations::customer(state, tenant, &view).await?;
         let is_email = registry::capabilities(&account).address_kind == AddressKind::Email;
         let by_mail = customer["email"].as_str().filter(|_| is_email);
@@ -238,12 +249,12 @@ impl Sender {
             return Ok(None);
         };
         let survey = self.name.clone();
-        let ticket = Ticket {
+        let ticket = SurveyToken {
             tenant,
             conversation,
             survey,
         };
-        let first_node = || state.backend.directory().nodes.values().next().cloned();
+        let first_node = || state.backend.metadata().nodes.values().next().cloned();
         let site = self.later.base_url.clone().or_else(first_node).unwrap_or_default();
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
         let mut values = template_values(&self.campaign, &customer, link);
@@ -253,7 +264,7 @@ impl Sender {
             return Ok(None);
         }
         values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
-        Ok(Some(Recipient {
+        Ok(Some(CampaignRecipient {
             address: address.to_owned(),
             values,
             time_zone: None,
@@ -261,14 +272,14 @@ impl Sender {
     }
 
     /// An error: it is tried again, and all behind it wait.
-    async fn send(&self, to: Recipient, number: u64) -> Result<(), Problem> {
+    async fn send(&self, to: CampaignRecipient, number: u64) -> Result<(), Problem> {
         let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
         let campaign = (self.later.campaign.clone(), self.campaign.clone());
         let sent = write_to(&self.state, &identity, campaign, key, to).await;
         let Err(problem) = sent else { return Ok(()) };
-        let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_unusable");
+        let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_misconfigured");
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
             return Err(problem);
         }

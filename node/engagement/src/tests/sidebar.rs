@@ -7,27 +7,27 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{Got, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{OWN_TENANT, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
 
-impl Rig {
-    async fn document(&self, kind: &str, name: &str, said: Value) -> Got {
-        let path = format!("/v1/admin/tenants/{OURS}/documents/{kind}/{name}");
+impl TestNode {
+    async fn resource(&self, kind: &str, name: &str, said: Value) -> TestResponse {
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{kind}/{name}");
         self.admin("PUT", &path, Some(said)).await
     }
 
     pub(super) async fn with_pigeons(&self) {
-        self.document("secret", "key", json!({"value": "ours"})).await.ok();
+        self.resource("secret", "key", json!({"value": "ours"})).await.ok();
         let pigeon = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"}, "country": "81",
             "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
             "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
             "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
         }});
-        self.document("channel", "pigeon", pigeon).await.ok();
+        self.resource("channel", "pigeon", pigeon).await.ok();
     }
 
     pub(super) async fn writes(&self, id: u32, from: &str, text: &str) {
-        let path = format!("/v1/channels/{OURS}/pigeon?key=ours&id={id}&from={from}&text={text}");
+        let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=ours&id={id}&from={from}&text={text}");
         let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
         assert_eq!(got.status, 200, "{got:?}");
     }
@@ -37,7 +37,7 @@ impl Rig {
 async fn a_driver_takes_part_by_a_channel() {
     let rig = crate::tests::rig().await;
     rig.with_pigeons().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let participants = format!("{path}/external-participants");
     let driver = json!({"name": "driver", "at": {"account": "pigeon", "address": "090-1234-5678"}});
@@ -104,15 +104,15 @@ async fn a_shop_shows_orders_and_takes_notes() {
             "notes": {"url": format!("'{address}/notes'"), "body": "{'to': answer.id, 'note': agent + ': ' + text}"},
         })
     };
-    rig.document("integration", "shop", system(&address)).await.ok();
-    rig.document("integration", "away", system("http://127.0.0.1:1"))
+    rig.resource("integration", "shop", system(&address)).await.ok();
+    rig.resource("integration", "away", system("http://127.0.0.1:1"))
         .await
         .ok();
     let wrong = json!({"lookup": {"url": "'x'", "cards": "anser.orders"}});
-    assert_eq!(rig.document("integration", "wrong", wrong).await.status, 422);
+    assert_eq!(rig.resource("integration", "wrong", wrong).await.status, 422);
 
-    let (id, _) = rig.anns_with_aiko().await;
-    let path = format!("/v1/conversations/{id}/system");
+    let (id, _) = rig.assigned_conversation().await;
+    let path = format!("/v1/conversations/{id}/integration");
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
     assert_eq!(shown, cards);
@@ -133,8 +133,8 @@ async fn a_shop_shows_orders_and_takes_notes() {
         "her number is known, and the address is her word"
     );
     let away = rig.get(&format!("{path}?name=away"), &agent("aiko")).await;
-    assert_eq!(away.problem(), (502, "system_away"));
-    let note = json!({"system": "shop", "text": "wants it on Monday"});
+    assert_eq!(away.problem(), (502, "integration_unavailable"));
+    let note = json!({"integration": "shop", "text": "wants it on Monday"});
     rig.post(&format!("{path}/notes"), &agent("aiko"), note.clone())
         .await
         .ok();
@@ -155,15 +155,15 @@ async fn a_shop_shows_orders_and_takes_notes() {
 async fn nobody_is_written_to_who_does_not_want_it() {
     let rig = crate::tests::rig().await;
     rig.with_pigeons().await;
-    rig.document("customer_field", "offers", json!({"type": "bool"}))
+    rig.resource("customer_field", "offers", json!({"type": "bool"}))
         .await
         .ok();
     let campaign = json!({
         "account": "pigeon", "text": "Good day, {{ name }}.", "consent_field": "offers", "time_zone": "UTC", "start_time": "00:00", "end_time": "23:59",
         "queue": QUEUE, "per_minute_max": 60000,
     });
-    rig.document("campaign", "october", campaign).await.ok();
-    let path = format!("/v1/admin/tenants/{OURS}/campaigns/october/messages");
+    rig.resource("campaign", "october", campaign).await.ok();
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/campaigns/october/messages");
     let send = async |values: Value| {
         let body = json!({"address": "090-1111-2222", "values": values});
         rig.admin("POST", &path, Some(body)).await
@@ -201,17 +201,17 @@ async fn a_text_message_is_counted_before_it_is_sent() {
         ("納期".to_owned(), 1, 68),
     ] {
         let counted = rig
-            .post("/v1/text-messages/parts", &agent("aiko"), json!({"text": text}))
+            .post("/v1/sms/segments", &agent("aiko"), json!({"text": text}))
             .await
             .ok();
-        assert_eq!(counted, json!({"parts": parts, "room": room}));
+        assert_eq!(counted, json!({"segments": parts, "remaining": room}));
     }
 }
 
 #[tokio::test]
 async fn a_conversation_is_mailed_to_its_customer() {
     let rig = crate::tests::rig().await;
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let note = json!({"body": {"text": "between us"}});
     rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
@@ -219,7 +219,7 @@ async fn a_conversation_is_mailed_to_its_customer() {
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "no_mailbox"));
     let mail = json!({"channel": "web_chat", "email": {"address": "support@shop.example", "name": "The shop", "smtp": "smtp://127.0.0.1:9"}});
-    rig.document("channel", "mail", mail).await.ok();
+    rig.resource("channel", "mail", mail).await.ok();
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "invalid_value"), "nobody knows where to");
     let to = json!({"address": "ann@example.org"});

@@ -4,32 +4,32 @@ use std::sync::atomic::Ordering;
 
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 const DAY_MS: u64 = 86_400_000;
 
 /// Ann's conversation, which aiko has answered and closed so long ago; and where its survey is answered.
-async fn served(ago_ms: u64) -> (Rig, String, String) {
+async fn served(ago_ms: u64) -> (TestNode, String, String) {
     let rig = crate::tests::rig().await;
     rig.node.began_ms.store(now_ms() - ago_ms, Ordering::Relaxed);
     let questions =
         json!([{"name": "recommend", "type": "nps"}, {"name": "why"}, {"name": "solved", "choices": ["yes"]}]);
-    let path = format!("/v1/admin/tenants/{OURS}/documents/survey/after");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/survey/after");
     rig.admin("PUT", &path, Some(json!({"questions": questions})))
         .await
         .ok();
-    let (id, _) = rig.anns_with_aiko().await;
+    let (id, _) = rig.assigned_conversation().await;
     let its = |what: &str| format!("/v1/conversations/{id}/{what}");
     rig.post(&its("messages"), &agent("aiko"), json!({"body": {"text": "Yes."}}))
         .await
         .ok();
     rig.post(&its("close"), &agent("aiko"), json!({})).await.ok();
     let asked = rig.get(&its("survey"), &customer("ann")).await.ok();
-    let path = format!("/v1/surveys/{}", asked["survey"]["ticket"].as_str().unwrap());
+    let path = format!("/v1/surveys/{}", asked["survey"]["token"].as_str().unwrap());
     (rig, id, path)
 }
 
-async fn report(rig: &Rig, by: &str) -> Value {
+async fn report(rig: &TestNode, by: &str) -> Value {
     let (from_ms, until_ms) = (now_ms() - DAY_MS, now_ms() + DAY_MS);
     let path = format!("/v1/reports/feedback?from_ms={from_ms}&until_ms={until_ms}&by={by}");
     rig.get(&path, &supervisor()).await.ok()
@@ -56,13 +56,13 @@ async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
         json!([hers["satisfaction"], hers["nps_answers"], hers["nps"]]),
         json!([1.0, 1, 100])
     );
-    let words = json!([told["words"][0]["words"], told["words"][1]["words"]]);
+    let words = json!([told["comments"][0]["comments"], told["comments"][1]["comments"]]);
     assert_eq!(words, json!([{"why": "quick"}, {"comment": "kind"}]));
 
-    rig.admin("DELETE", &format!("/v1/admin/tenants/{OURS}/customers/ann"), None)
+    rig.admin("DELETE", &format!("/v1/admin/tenants/{OWN_TENANT}/customers/ann"), None)
         .await
         .ok();
-    assert_eq!(report(&rig, "agent").await["words"], json!([]));
+    assert_eq!(report(&rig, "agent").await["comments"], json!([]));
     assert_eq!(rig.get(&survey, "").await.problem(), (404, "unknown_survey"));
 }
 

@@ -12,7 +12,7 @@ use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use routing::view::Presence;
 
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::{LeaderContext, SupervisorMessage};
 use crate::rpc::{WirePushKind, WirePushRef};
 
@@ -22,7 +22,7 @@ pub const ACTOR_TYPE: &str = "agent";
 /// How long the last connection may be gone before the lease begins to run: a page reload is no loss.
 const CONNECTION_GRACE: Duration = Duration::from_secs(1);
 /// The same for an agent whom a new leader finds signed in: time for every node to say who is connected.
-const REIGN_GRACE: Duration = Duration::from_secs(6);
+const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 
 /// Messages of the actor.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub struct Agent {
 
 /// State of the actor.
 #[derive(Default)]
-pub struct Connected {
+pub struct AgentState {
     nodes: BTreeMap<NodeId, u32>,
     graces: u64,
 }
@@ -74,7 +74,7 @@ impl Agent {
             .map_or(Presence::Offline, |a| a.presence.clone())
     }
 
-    fn start_grace(&self, grace: Duration, myself: &ActorRef<Posted<AgentMessage>>, state: &mut Connected) {
+    fn start_grace(&self, grace: Duration, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
         state.graces += 1;
         let (number, mailbox) = (state.graces, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
@@ -84,7 +84,7 @@ impl Agent {
         });
     }
 
-    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Posted<AgentMessage>>, state: &mut Connected) {
+    fn connections(&self, node: NodeId, count: u32, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
         let before = state.nodes.len();
         if count == 0 {
             state.nodes.remove(&node);
@@ -93,7 +93,7 @@ impl Agent {
         }
         if !state.nodes.is_empty() {
             state.graces += 1; // ends a grace that runs
-            if matches!(self.presence(), Presence::Suspect { .. }) {
+            if matches!(self.presence(), Presence::Disconnected { .. }) {
                 self.leader
                     .propose(self.tenant, Command::ConnectionsBack { agent: self.agent });
             }
@@ -102,13 +102,13 @@ impl Agent {
         }
     }
 
-    fn grace_over(&self, state: &Connected) {
+    fn grace_over(&self, state: &AgentState) {
         let is_hosted =
             (self.leader.state.read().tenant(self.tenant)).is_some_and(|tenant| tenant.is_hosted_bot(self.agent));
         match self.presence() {
             _ if is_hosted => {}
             Presence::Offline => {}
-            Presence::Suspect { .. } => {}
+            Presence::Disconnected { .. } => {}
             _ => self
                 .leader
                 .propose(self.tenant, Command::ConnectionsLost { agent: self.agent }),
@@ -123,14 +123,14 @@ impl Agent {
 }
 
 impl Actor for Agent {
-    type Msg = Posted<AgentMessage>;
-    type State = Connected;
+    type Msg = Envelope<AgentMessage>;
+    type State = AgentState;
     type Arguments = ();
 
-    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Connected, ActorProcessingErr> {
-        let mut state = Connected::default();
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<AgentState, ActorProcessingErr> {
+        let mut state = AgentState::default();
         // A new leader gives every signed-in agent a fresh lease.
-        self.start_grace(REIGN_GRACE, &myself, &mut state);
+        self.start_grace(NEW_TERM_GRACE, &myself, &mut state);
         Ok(state)
     }
 
@@ -138,7 +138,7 @@ impl Actor for Agent {
         &self,
         myself: ActorRef<Self::Msg>,
         message: Self::Msg,
-        state: &mut Connected,
+        state: &mut AgentState,
     ) -> Result<(), ActorProcessingErr> {
         fail::fail_point!("actors::agent");
         let (message, _handling) = message.open(ACTOR_TYPE);

@@ -11,10 +11,10 @@ use std::time::Instant;
 
 use futures::FutureExt;
 use parking_lot::Mutex;
-use routing::documents::DocumentId;
 use routing::event::{Event, TenantEvent};
 use routing::ids::{ConversationId, TenantId};
-use runtime::keyed_mutex::OneAtATime;
+use routing::resources::ResourceId;
+use runtime::keyed_mutex::KeyedMutex;
 use runtime::metrics;
 use runtime::workers::RestartPolicy;
 use tokio::sync::broadcast::error::RecvError;
@@ -37,17 +37,17 @@ pub struct Consumer {
     leader: Arc<LeaderContext>,
     supervisor: Mailbox<SupervisorMessage>,
     sinks: Sinks,
-    directory_changes: watch::Receiver<()>,
+    metadata_changes: watch::Receiver<()>,
     batches: broadcast::Sender<Arc<EventBatch>>,
     /// Tenants with a running subscription. Events of other tenants never reach the consumer, except changes to resources.
     subscribed: Mutex<BTreeSet<TenantId>>,
     /// Makes a subscription wait for its predecessor, which may still be finishing a delivery.
-    exclusive: OneAtATime<(TenantId, DocumentId)>,
+    exclusive: KeyedMutex<(TenantId, ResourceId)>,
 }
 
 /// The subscriptions of one tenant.
-struct Subscriptions {
-    running: HashMap<DocumentId, Running>,
+struct TenantSubscriptions {
+    running: HashMap<ResourceId, Running>,
     changes: broadcast::Sender<Changes>,
 }
 
@@ -58,7 +58,7 @@ struct Running {
     _stop: DropGuard,
 }
 
-type Tenants = HashMap<TenantId, Subscriptions>;
+type Tenants = HashMap<TenantId, TenantSubscriptions>;
 
 impl Consumer {
     /// Starts the consumer as a worker that stops with the term.
@@ -71,10 +71,10 @@ impl Consumer {
             leader,
             supervisor,
             sinks: shard.sinks.clone(),
-            directory_changes: shard.directory_changes.clone(),
+            metadata_changes: shard.metadata_changes.clone(),
             batches: broadcast::Sender::new(BATCHES_MAX),
             subscribed: Mutex::default(),
-            exclusive: OneAtATime::new(),
+            exclusive: KeyedMutex::new(),
         });
         let worker = consumer.clone();
         consumer
@@ -88,7 +88,7 @@ impl Consumer {
     pub fn offer(&self, batches: &[Arc<EventBatch>]) {
         let subscribed = self.subscribed.lock();
         let is_relevant =
-            |one: &TenantEvent| matches!(one.event, Event::Document(_)) || subscribed.contains(&one.tenant);
+            |one: &TenantEvent| matches!(one.event, Event::Resource(_)) || subscribed.contains(&one.tenant);
         for batch in batches.iter().filter(|batch| batch.events.iter().any(is_relevant)) {
             // There is no receiver while the consumer restarts, and it then reads the state.
             let _ = self.batches.send(batch.clone());
@@ -99,7 +99,7 @@ impl Consumer {
         // Subscribe before reading the state, so that no change falls between the two.
         let mut batches = self.batches.subscribe();
         let mut tenants = Tenants::new();
-        let mut directory_changes = self.directory_changes.clone();
+        let mut metadata_changes = self.metadata_changes.clone();
         self.resynchronize(&mut tenants).await;
         loop {
             tokio::select! {
@@ -114,7 +114,7 @@ impl Consumer {
                     }
                 }
                 // The directory records which agents are disabled.
-                Ok(()) = directory_changes.changed() => {
+                Ok(()) = metadata_changes.changed() => {
                     for tenant in tenants.keys() {
                         self.notify(*tenant, Changes::default(), &tenants);
                     }
@@ -146,7 +146,7 @@ impl Consumer {
         let mut reconfigured = BTreeSet::new();
         let mut changed: HashMap<TenantId, Changes> = HashMap::new();
         for TenantEvent { tenant, event } in &batch.events {
-            if matches!(event, Event::Document(_)) {
+            if matches!(event, Event::Resource(_)) {
                 reconfigured.insert(*tenant);
             }
             let changes = changed.entry(*tenant).or_default();
@@ -177,7 +177,7 @@ impl Consumer {
         }
         // Before any subscription reads the state, so that it is notified of every later event.
         self.subscribed.lock().insert(tenant);
-        let subscriptions = tenants.entry(tenant).or_insert_with(|| Subscriptions {
+        let subscriptions = tenants.entry(tenant).or_insert_with(|| TenantSubscriptions {
             running: HashMap::new(),
             changes: broadcast::Sender::new(CHANGES_MAX),
         });
@@ -215,15 +215,15 @@ impl Consumer {
     }
 
     /// Returns each resource that needs a subscription, with its sink and the versions that the subscription depends on.
-    fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, DocumentId, Vec<u64>)> {
+    fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, ResourceId, Vec<u64>)> {
         let state = self.leader.state.read();
         let mut found = Vec::new();
         let Some(tenant) = state.tenant(tenant) else {
             return found;
         };
         for sink in self.sinks.iter() {
-            for (resource, version) in tenant.documents(sink.kind(), "") {
-                let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.documents(kind, ""));
+            for (resource, version) in tenant.resources(sink.kind(), "") {
+                let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.resources(kind, ""));
                 let versions = dependencies.map(|(_, version)| version).chain([version]).collect();
                 found.push((sink.clone(), resource.clone(), versions));
             }

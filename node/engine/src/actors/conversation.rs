@@ -12,12 +12,12 @@ use std::time::Duration;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, Reader};
-use routing::documents::DocumentId;
 use routing::ids::{ConversationId, TenantId};
+use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::effect::Effect;
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::{LeaderContext, SupervisorMessage};
 use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
@@ -47,7 +47,7 @@ pub enum ConversationMessage {
     /// A side effect to run.
     Effect(Effect),
     /// The running effect for this destination has ended.
-    EffectDone(Arc<DocumentId>),
+    EffectDone(Arc<ResourceId>),
     /// No effect has arrived for a while.
     LingerOver,
 }
@@ -68,7 +68,7 @@ pub struct ConversationState {
     nodes: BTreeMap<NodeId, Listeners>,
     absences: u64,
     /// For each destination with a running effect, the effects that wait behind it.
-    effects: BTreeMap<Arc<DocumentId>, VecDeque<Effect>>,
+    effects: BTreeMap<Arc<ResourceId>, VecDeque<Effect>>,
     linger: Option<AbortOnDropHandle<()>>,
 }
 
@@ -100,7 +100,7 @@ impl Conversation {
         &self,
         node: NodeId,
         listeners: Listeners,
-        myself: &ActorRef<Posted<ConversationMessage>>,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
         state: &mut ConversationState,
     ) {
         let before = state.customers();
@@ -120,10 +120,10 @@ impl Conversation {
         } else if before > 0 {
             Self::start_grace(myself, state);
         }
-        self.say_when_idle(state);
+        self.report_if_idle(state);
     }
 
-    fn start_grace(myself: &ActorRef<Posted<ConversationMessage>>, state: &mut ConversationState) {
+    fn start_grace(myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.absences += 1;
         let (absence, mailbox) = (state.absences, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
@@ -133,7 +133,7 @@ impl Conversation {
         });
     }
 
-    fn customer_is_back(&self) {
+    fn customer_reconnected(&self) {
         let away = self
             .leader
             .state
@@ -151,7 +151,7 @@ impl Conversation {
         }
     }
 
-    fn enqueue(effect: Effect, myself: &ActorRef<Posted<ConversationMessage>>, state: &mut ConversationState) {
+    fn enqueue(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.linger = None;
         match state.effects.get_mut(&effect.destination) {
             Some(queue) if queue.len() < QUEUED_EFFECTS_MAX => queue.push_back(effect),
@@ -164,7 +164,7 @@ impl Conversation {
     }
 
     /// The task outlives a failure of the actor: canceling a delivery would leave its outcome unknown.
-    fn start_effect(effect: Effect, myself: &ActorRef<Posted<ConversationMessage>>) {
+    fn start_effect(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>) {
         // A new `Mailbox` has its own count, so the report is never rejected as overflow.
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
         let Effect { destination, work } = effect;
@@ -175,8 +175,8 @@ impl Conversation {
     }
 
     fn effect_done(
-        destination: &DocumentId,
-        myself: &ActorRef<Posted<ConversationMessage>>,
+        destination: &ResourceId,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
         state: &mut ConversationState,
     ) {
         if let Some(next) = state.effects.get_mut(destination).and_then(VecDeque::pop_front) {
@@ -194,7 +194,7 @@ impl Conversation {
     }
 
     /// Nobody listens and nothing is driven: the supervisor may end this actor.
-    fn say_when_idle(&self, state: &ConversationState) {
+    fn report_if_idle(&self, state: &ConversationState) {
         let has_effects = !state.effects.is_empty() || state.linger.is_some();
         if !has_effects && state.nodes.is_empty() && !self.customer_seen.load(Ordering::Relaxed) {
             // A full mailbox only delays the end.
@@ -206,7 +206,7 @@ impl Conversation {
 }
 
 impl Actor for Conversation {
-    type Msg = Posted<ConversationMessage>;
+    type Msg = Envelope<ConversationMessage>;
     type State = ConversationState;
     type Arguments = ();
 
@@ -236,7 +236,7 @@ impl Actor for Conversation {
             ConversationMessage::EffectDone(destination) => Self::effect_done(&destination, &myself, state),
             ConversationMessage::LingerOver => {
                 state.linger = None;
-                self.say_when_idle(state);
+                self.report_if_idle(state);
             }
             ConversationMessage::Typing(who, typing) => {
                 let what = WirePushKind::Typing(self.conversation, who, typing);
@@ -251,7 +251,7 @@ impl Actor for Conversation {
             }
             ConversationMessage::CustomerCame(coming) => {
                 if coming == state.absences && state.customers() > 0 {
-                    self.customer_is_back();
+                    self.customer_reconnected();
                 }
             }
             ConversationMessage::CustomerGraceOver(absence) => {
@@ -263,7 +263,7 @@ impl Actor for Conversation {
                             conversation: self.conversation,
                         },
                     );
-                    self.say_when_idle(state);
+                    self.report_if_idle(state);
                 }
             }
         }

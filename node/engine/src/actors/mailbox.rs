@@ -10,9 +10,9 @@ use runtime::limits::MAILBOX_MAX;
 
 /// A place in a mailbox, free again when dropped.
 #[derive(Debug)]
-struct Place(Arc<AtomicUsize>);
+struct MailboxSlot(Arc<AtomicUsize>);
 
-impl Drop for Place {
+impl Drop for MailboxSlot {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -20,31 +20,31 @@ impl Drop for Place {
 
 /// A message and its place.
 #[derive(Debug)]
-pub struct Posted<M> {
+pub struct Envelope<M> {
     message: M,
     posted_at: Instant,
-    _place: Place,
+    _place: MailboxSlot,
 }
 
-impl<M> Posted<M> {
+impl<M> Envelope<M> {
     /// Takes the message out: its place is free, and how long it waited is noted. Hold the second until the message is
     /// handled.
-    pub fn open(self, actor_type: &'static str) -> (M, Handling) {
+    pub fn open(self, actor_type: &'static str) -> (M, HandlingTimer) {
         let began_at = Instant::now();
         runtime::metrics::actor_mailbox_wait(actor_type, began_at.duration_since(self.posted_at));
-        (self.message, Handling { actor_type, began_at })
+        (self.message, HandlingTimer { actor_type, began_at })
     }
 }
 
 /// A message that is being handled; notes how long that took when it is dropped.
 #[must_use = "what is not held measures nothing"]
 #[derive(Debug)]
-pub struct Handling {
+pub struct HandlingTimer {
     actor_type: &'static str,
     began_at: Instant,
 }
 
-impl Drop for Handling {
+impl Drop for HandlingTimer {
     fn drop(&mut self) {
         runtime::metrics::actor_message_duration(self.actor_type, self.began_at.elapsed());
     }
@@ -52,7 +52,7 @@ impl Drop for Handling {
 
 /// A way into an actor. A cheap clone.
 pub struct Mailbox<M: Send + 'static> {
-    actor: ActorRef<Posted<M>>,
+    actor: ActorRef<Envelope<M>>,
     actor_type: &'static str,
     depth: Arc<AtomicUsize>,
     limit: usize,
@@ -71,7 +71,7 @@ impl<M: Send + 'static> Clone for Mailbox<M> {
 
 /// Why a message was not taken; it was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotPosted {
+pub enum PostError {
     /// The mailbox is at its bound.
     #[error("the mailbox is full")]
     Full,
@@ -82,7 +82,7 @@ pub enum NotPosted {
 
 impl<M: Send + 'static> Mailbox<M> {
     /// The way into `actor`.
-    pub fn new(actor: ActorRef<Posted<M>>, actor_type: &'static str) -> Self {
+    pub fn new(actor: ActorRef<Envelope<M>>, actor_type: &'static str) -> Self {
         Self {
             actor,
             actor_type,
@@ -92,20 +92,20 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 
     /// Sends a message, unless the mailbox is full.
-    pub fn post(&self, message: M) -> Result<(), NotPosted> {
+    pub fn post(&self, message: M) -> Result<(), PostError> {
         let waiting = self.depth.fetch_add(1, Ordering::Relaxed);
-        let place = Place(self.depth.clone());
+        let place = MailboxSlot(self.depth.clone());
         if waiting >= self.limit {
             runtime::metrics::actor_mailbox_rejected(self.actor_type);
-            return Err(NotPosted::Full);
+            return Err(PostError::Full);
         }
         self.actor
-            .cast(Posted {
+            .cast(Envelope {
                 message,
                 posted_at: Instant::now(),
                 _place: place,
             })
-            .map_err(|_| NotPosted::Ended)
+            .map_err(|_| PostError::Ended)
     }
 
     /// Messages that wait.
@@ -114,7 +114,7 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 
     /// The actor itself.
-    pub fn actor(&self) -> &ActorRef<Posted<M>> {
+    pub fn actor(&self) -> &ActorRef<Envelope<M>> {
         &self.actor
     }
 }

@@ -10,7 +10,7 @@ use cluster::shards::Lane;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, WaitEstimate};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
-use routing::queue_manager::{Decision, DecisionId, QueueManager as Decider, Settled, WhyNot};
+use routing::queue_manager::{Decision, DecisionId, DecisionOutcome, QueueManager as Decider, WaitDiagnosis};
 use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::limits::DECISIONS_IN_FLIGHT;
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::applied_events::EventBatch;
-use super::mailbox::{Mailbox, Posted};
+use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::LeaderContext;
 use crate::query::WaitStatus;
 
@@ -30,9 +30,9 @@ const DECISION_DEADLINE: Duration = Duration::from_secs(5);
 /// How long the read barrier may take that tells what became of an unknown decision, before it is tried again.
 const BARRIER_DEADLINE: Duration = Duration::from_secs(2);
 /// Between two reports of the queues' figures.
-const FIGURES_EVERY: Duration = Duration::from_secs(2);
+const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 /// Every so many of them, the KPIs are reported too: they take a look at every conversation.
-const KPIS_EVERY: u32 = 5;
+const KPI_INTERVAL: u32 = 5;
 
 /// Messages of the actor.
 #[derive(Debug)]
@@ -40,13 +40,13 @@ pub enum QueueManagerMessage {
     /// What the log recorded.
     Events(Arc<EventBatch>),
     /// What became of a decision.
-    Settled(DecisionId, Settled),
+    Settled(DecisionId, DecisionOutcome),
     /// A deadline has come.
     Wake,
     /// Report the figures.
     Figures,
     /// Why it waits still, or why not for that agent.
-    Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WhyNot>>),
+    Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WaitDiagnosis>>),
     /// Where it stands in its queue.
     Waiting(ConversationId, oneshot::Sender<Option<WaitStatus>>),
     /// Whether somebody serves the queue, and how long who came now would wait.
@@ -66,7 +66,7 @@ pub struct QueueManager {
 }
 
 /// State of the actor.
-pub struct Deciding {
+pub struct QueueManagerState {
     decider: Decider,
     started_at_index: u64,
     in_flight: usize,
@@ -81,7 +81,7 @@ pub struct Deciding {
     reports: u32,
 }
 
-impl Drop for Deciding {
+impl Drop for QueueManagerState {
     fn drop(&mut self) {
         self.figures.abort();
         if let Some((_, wake)) = &self.wake {
@@ -98,7 +98,7 @@ impl QueueManager {
     }
 
     /// Proposes what should be proposed now, and sleeps until the next deadline.
-    fn pump(&self, myself: &ActorRef<Posted<QueueManagerMessage>>, state: &mut Deciding) {
+    fn pump(&self, myself: &ActorRef<Envelope<QueueManagerMessage>>, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
         let room = DECISIONS_IN_FLIGHT.saturating_sub(state.in_flight);
         if room > 0 {
@@ -116,7 +116,7 @@ impl QueueManager {
         self.sleep_until_next(now_ms, myself, state);
     }
 
-    fn propose(&self, decision: Decision, myself: &ActorRef<Posted<QueueManagerMessage>>) {
+    fn propose(&self, decision: Decision, myself: &ActorRef<Envelope<QueueManagerMessage>>) {
         let (leader, tenant, myself) = (self.leader.clone(), self.tenant, myself.clone());
         let mut settling = Box::pin(async move {
             let kind = match &decision.command {
@@ -128,16 +128,16 @@ impl QueueManager {
                 .try_propose(tenant, Lane::Decision, &decision.command, DECISION_DEADLINE)
                 .await
             {
-                Ok(Ok(_)) => Settled::Applied,
-                Ok(Err(rejection)) => Settled::Rejected(rejection),
-                Err(ProposeError::OutcomeUnknown) => Settled::Unknown,
+                Ok(Ok(_)) => DecisionOutcome::Applied,
+                Ok(Err(rejection)) => DecisionOutcome::Rejected(rejection),
+                Err(ProposeError::OutcomeUnknown) => DecisionOutcome::Unknown,
                 Err(_) => {
                     // Certainly not proposed; a moment, so that a shard without a leader is not hammered.
                     tokio::time::sleep(Duration::from_millis(50)).await;
-                    Settled::NotProposed
+                    DecisionOutcome::NotProposed
                 }
             };
-            if let Settled::Rejected(why) = &settled
+            if let DecisionOutcome::Rejected(why) = &settled
                 && matches!(why, Rejection::TooLarge { .. } | Rejection::Invalid { .. })
             {
                 // Others are races that were lost; this one would be lost for ever.
@@ -146,10 +146,10 @@ impl QueueManager {
             runtime::metrics::assign_decision(
                 kind,
                 match &settled {
-                    Settled::Applied => "applied",
-                    Settled::Rejected(_) => "rejected",
-                    Settled::NotProposed => "not_proposed",
-                    Settled::Unknown => "unknown",
+                    DecisionOutcome::Applied => "applied",
+                    DecisionOutcome::Rejected(_) => "rejected",
+                    DecisionOutcome::NotProposed => "not_proposed",
+                    DecisionOutcome::Unknown => "unknown",
                 },
             );
             // Settlements are as many as decisions in flight, which are bounded: they go in past the mailbox's count.
@@ -162,9 +162,9 @@ impl QueueManager {
         }
     }
 
-    fn settled(&self, id: DecisionId, settled: Settled, state: &mut Deciding) {
+    fn settled(&self, id: DecisionId, settled: DecisionOutcome, state: &mut QueueManagerState) {
         state.in_flight = state.in_flight.saturating_sub(1);
-        if settled == Settled::Unknown {
+        if settled == DecisionOutcome::Unknown {
             state.unknown.push(id);
             self.begin_barrier(state);
         } else {
@@ -173,13 +173,13 @@ impl QueueManager {
     }
 
     /// A read barrier tells what became of unknown decisions; its mark comes back through the feed, behind every event.
-    fn begin_barrier(&self, state: &mut Deciding) {
+    fn begin_barrier(&self, state: &mut QueueManagerState) {
         if state.barrier_runs || state.unknown.is_empty() {
             return;
         }
         state.barrier_runs = true;
         for id in state.unknown.drain(..) {
-            state.decider.settle(id, Settled::Unknown);
+            state.decider.settle(id, DecisionOutcome::Unknown);
         }
         let (leader, tenant) = (self.leader.clone(), self.tenant);
         tokio::spawn(async move {
@@ -193,7 +193,7 @@ impl QueueManager {
         });
     }
 
-    fn events(&self, batch: &EventBatch, state: &mut Deciding) {
+    fn events(&self, batch: &EventBatch, state: &mut QueueManagerState) {
         if batch.mark == Some(self.tenant) {
             state.decider.barrier_passed();
             state.barrier_runs = false;
@@ -206,7 +206,12 @@ impl QueueManager {
         }
     }
 
-    fn sleep_until_next(&self, now_ms: u64, myself: &ActorRef<Posted<QueueManagerMessage>>, state: &mut Deciding) {
+    fn sleep_until_next(
+        &self,
+        now_ms: u64,
+        myself: &ActorRef<Envelope<QueueManagerMessage>>,
+        state: &mut QueueManagerState,
+    ) {
         let next = state.decider.next_wakeup();
         if let Some((at_ms, task)) = &state.wake {
             if Some(*at_ms) == next && !task.is_finished() {
@@ -225,9 +230,9 @@ impl QueueManager {
         state.wake = Some((at_ms, task));
     }
 
-    fn report(&self, state: &mut Deciding) {
+    fn report(&self, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
-        let with_kpis = state.reports.is_multiple_of(KPIS_EVERY);
+        let with_kpis = state.reports.is_multiple_of(KPI_INTERVAL);
         state.reports = state.reports.wrapping_add(1);
         let (names, kpis): (BTreeMap<QueueId, String>, _) = {
             let shared = self.leader.state.read();
@@ -267,11 +272,11 @@ fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitStatus> 
 }
 
 impl Actor for QueueManager {
-    type Msg = Posted<QueueManagerMessage>;
-    type State = Deciding;
+    type Msg = Envelope<QueueManagerMessage>;
+    type State = QueueManagerState;
     type Arguments = ();
 
-    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<Deciding, ActorProcessingErr> {
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<QueueManagerState, ActorProcessingErr> {
         let (started_at_index, decider) = {
             // Both under the lock: every later event is still to come.
             let shared = self.leader.state.read();
@@ -283,10 +288,10 @@ impl Actor for QueueManager {
         let figures = tokio::spawn(async move {
             loop {
                 let _ = mailbox.post(QueueManagerMessage::Figures);
-                tokio::time::sleep(FIGURES_EVERY).await;
+                tokio::time::sleep(METRICS_INTERVAL).await;
             }
         });
-        let mut state = Deciding {
+        let mut state = QueueManagerState {
             decider,
             started_at_index,
             in_flight: 0,
@@ -305,7 +310,7 @@ impl Actor for QueueManager {
         &self,
         myself: ActorRef<Self::Msg>,
         message: Self::Msg,
-        state: &mut Deciding,
+        state: &mut QueueManagerState,
     ) -> Result<(), ActorProcessingErr> {
         fail::fail_point!("actors::queue_manager");
         let (message, _handling) = message.open(ACTOR_TYPE);

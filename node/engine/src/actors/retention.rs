@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::shards::Lane;
-use policy::documents::RetentionRule;
+use policy::resources::RetentionRule;
 use routing::command::Command;
 use routing::ids::{ConversationId, Millis, TenantId};
 use runtime::error::EngineError;
@@ -25,11 +25,11 @@ const STEP_MS: Millis = 3_600_000;
 const DAY_MS: Millis = 24 * STEP_MS;
 
 /// Looks at once and from time to time until the leadership ends.
-pub async fn keep(leader: Arc<LeaderContext>) {
+pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let mut due = without_keys(&leader);
         let lacks_keys = !due.is_empty();
-        match too_old(&leader) {
+        match expired(&leader) {
             Ok(old) => due.extend(old),
             Err(error) => tracing::warn!(shard = %leader.shard, %error, "it is not known yet what is kept no longer"),
         }
@@ -53,12 +53,12 @@ fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
     let state = leader.state.read();
     let without = state.tenants().filter(|(_, tenant)| !tenant.keys().any());
     without
-        .map(|(id, _)| (id, Command::BeginKeys { seed: rand::random() }))
+        .map(|(id, _)| (id, Command::InitializeKeys { seed: rand::random() }))
         .collect()
 }
 
 /// What rules keep no longer, and is not forgotten yet.
-fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
+fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
     let (now_ms, tenants) = {
         let state = leader.state.read();
         let tenants = state.tenants().map(|(id, tenant)| (id, tenant.keys().clone()));
@@ -67,10 +67,10 @@ fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
     let mut old = Vec::new();
     for (tenant, keys) in tenants {
         let rules = Replica::new(&leader.state, &*leader.shards.rows(), leader.shard, tenant)?.retention_rules()?;
-        for document in rules {
-            let said = document.body.as_deref().map(serde_json::from_str::<RetentionRule>);
+        for resource in rules {
+            let said = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>);
             let Some(Ok(said)) = said else { continue };
-            let rule = said.number(&document.document.name);
+            let rule = said.number(&resource.resource.name);
             let before_ms = now_ms.saturating_sub(Millis::from(said.retention_days) * DAY_MS) / STEP_MS * STEP_MS;
             // The newest that there can be among them.
             let Some(newest_ms) = before_ms.checked_sub(1) else {
@@ -78,7 +78,7 @@ fn too_old(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
             };
             let newest = rule.keeps(ConversationId(u128::from(newest_ms) << 80));
             if keys.any() && !keys.forgot(newest) {
-                old.push((tenant, Command::ForgetBefore { rule, before_ms }));
+                old.push((tenant, Command::PurgeBefore { rule, before_ms }));
             }
         }
     }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use routing::event::{CloseOutcome, Event, OfferOutcome, TenantEvent, UnassignReason};
 use routing::ids::{QueueId, TenantId};
 use routing::limits::PRIORITY_MAX;
-use routing::queue_manager::QueueFigures;
+use routing::queue_manager::QueueMetrics;
 use routing::report::Ratio;
 use routing::settings::QueueSettings;
 use routing::state::State;
@@ -19,12 +19,12 @@ use crate::reports::LiveReport;
 
 /// Names for labels, and targets, of the queues of a shard.
 #[derive(Default)]
-pub struct Measures {
+pub struct EventMetrics {
     tenants: HashMap<TenantId, String>,
     queues: HashMap<(TenantId, QueueId), Arc<QueueSettings>>,
 }
 
-impl Measures {
+impl EventMetrics {
     /// Learns the names that a state has now.
     pub fn of(state: &State) -> Self {
         let mut measures = Self::default();
@@ -105,7 +105,7 @@ fn answered(tenant: &str, queue: &QueueSettings, waited_ms: u64) {
 }
 
 /// The gauges of one queue.
-pub fn report_queue(tenant: &str, queue: &str, figures: &QueueFigures, now_ms: u64) {
+pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u64) {
     for (priority, depth) in (0u8..).zip(figures.depth) {
         metrics::queue_depth(tenant, queue, priority, u64::from(depth));
     }
@@ -119,7 +119,7 @@ pub fn report_queue(tenant: &str, queue: &str, figures: &QueueFigures, now_ms: u
         ("available", agents.available),
         ("away", agents.away),
         ("draining", agents.draining),
-        ("disconnected", agents.suspect),
+        ("disconnected", agents.disconnected),
         ("offline", agents.offline),
     ] {
         metrics::queue_agents(tenant, queue, state, u64::from(count));
@@ -166,11 +166,11 @@ pub fn report_kpis(tenant: &str, live: &LiveReport) {
 
 /// Actors of all shards together, by type: (how many, messages in their mailboxes).
 #[derive(Clone, Default)]
-pub struct ActorFigures(Arc<Mutex<BTreeMap<&'static str, ByShard>>>);
+pub struct ActorMetrics(Arc<Mutex<BTreeMap<&'static str, ByShard>>>);
 
 type ByShard = BTreeMap<ShardId, (usize, usize)>;
 
-impl ActorFigures {
+impl ActorMetrics {
     /// Replaces one shard's figures and reports the sums.
     pub fn report(&self, shard: ShardId, actor_type: &'static str, count: usize, depth: usize) {
         let mut types = self.0.lock();
@@ -187,7 +187,7 @@ fn outcome_label(outcome: CloseOutcome) -> &'static str {
         CloseOutcome::Abandoned => "abandoned",
         CloseOutcome::ShortAbandoned => "short_abandoned",
         CloseOutcome::Offline => "offline",
-        CloseOutcome::Cancelled => "canceled",
+        CloseOutcome::Canceled => "canceled",
         CloseOutcome::SilentAbandoned => "silent_abandoned",
     }
 }

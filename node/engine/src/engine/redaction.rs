@@ -1,7 +1,7 @@
 //! What a tenant has hidden of what people write, before it is a command of the log ([`Redactor`]). Every way in leads through here.
 //!
 //! No other node is asked for a message. One that has a replica of the tenant sees there whether the masks are still those that it knows;
-//! another reads them again after [`KEPT`]. Who changes them is answered when every node that can be reached has them.
+//! another reads them again after [`CACHE_TTL`]. Who changes them is answered when every node that can be reached has them.
 //!
 //! Who repeats a command under its key after the masks have changed may be told `key_reused`: it says something else by then. Nothing is done
 //! twice.
@@ -16,45 +16,45 @@ use cluster::transport::NodeId;
 use foldhash::HashMap;
 use futures::future::join_all;
 use parking_lot::RwLock;
-use policy::documents::{Document, RedactionRule, Redactor};
+use policy::resources::{RedactionRule, Redactor, Resource};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
-use routing::customers::{Known as Told, Verdict};
+use routing::customers::{ContactUpdate, FeedbackKind};
 use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 
 use super::Engine;
 use crate::feedback::SURVEY_INVITATION;
-use crate::rpc::MASKS;
-use crate::service::commands::documents_of;
+use crate::rpc::REDACTION_RULES;
+use crate::service::commands::list_resources;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
-const KEPT: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// For a node to read them when they were changed.
-const TELLING: Duration = Duration::from_secs(2);
+const BROADCAST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many there are, and the version of the newest: after each change it is another.
-type Mark = (usize, u64);
+type RulesVersion = (usize, u64);
 
 /// Those that this node has read, also of tenants who have none.
 #[derive(Default)]
-pub(super) struct KnownMasks(RwLock<HashMap<TenantId, Known>>);
+pub(super) struct RedactionCache(RwLock<HashMap<TenantId, Known>>);
 
 struct Known {
-    masks: Arc<Redactor>,
-    mark: Mark,
+    redaction_rules: Arc<Redactor>,
+    mark: RulesVersion,
     asked: Instant,
-    /// The version of all documents at which this node's replica last had that mark.
+    /// The version of all resources at which this node's replica last had that mark.
     held_at: AtomicU64,
 }
 
 impl Known {
-    fn holds_in(&self, tenant: &Tenant) -> bool {
-        let version = tenant.documents_version();
+    fn is_valid_for(&self, tenant: &Tenant) -> bool {
+        let version = tenant.resources_version();
         if self.held_at.load(Ordering::Relaxed) == version {
             return true;
         }
-        let holds = self.mark == mark(tenant.documents(RedactionRule::KIND, "").map(|(_, version)| version));
+        let holds = self.mark == mark(tenant.resources(RedactionRule::KIND, "").map(|(_, version)| version));
         if holds {
             self.held_at.store(version, Ordering::Relaxed);
         }
@@ -62,13 +62,13 @@ impl Known {
     }
 }
 
-fn mark(versions: impl Iterator<Item = u64>) -> Mark {
+fn mark(versions: impl Iterator<Item = u64>) -> RulesVersion {
     versions.fold((0, 0), |(count, newest), version| (count + 1, newest.max(version)))
 }
 
 /// What people have written in it. Where somebody wants to be called back is none of that: a long number there is a telephone's. Nor is what
 /// a signed token says.
-fn written(command: &mut Command) -> Vec<&mut String> {
+fn user_text(command: &mut Command) -> Vec<&mut String> {
     let text = |value| match value {
         &mut Value::Text(ref mut text) => Some(text),
         _ => None,
@@ -79,17 +79,17 @@ fn written(command: &mut Command) -> Vec<&mut String> {
         | Command::PostWhisper { body, .. }
         | Command::Mention { body, .. } => vec![&mut body.text],
         Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
-        Command::Receive { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
+        Command::ReceiveMessage { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
             let texts = attributes.values_mut().filter_map(text);
             texts.chain([&mut body.text]).collect()
         }
         Command::StartConversation {
             attributes, message, ..
-        } => written_at_start(attributes, message.as_mut()),
-        Command::StartOutbound(start) => written_at_start(&mut start.attributes, start.message.as_mut()),
+        } => initial_user_text(attributes, message.as_mut()),
+        Command::StartOutbound(start) => initial_user_text(&mut start.attributes, start.message.as_mut()),
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
-        Command::LearnOfCustomers { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
-        Command::Turn(turn) => {
+        Command::UpdateContacts { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
+        Command::ApplyTurn(turn) => {
             let bodies = turn
                 .owner
                 .iter_mut()
@@ -104,7 +104,7 @@ fn written(command: &mut Command) -> Vec<&mut String> {
     }
 }
 
-fn written_at_start<'a>(
+fn initial_user_text<'a>(
     attributes: &'a mut std::collections::BTreeMap<String, Value>,
     message: Option<&'a mut routing::command::Body>,
 ) -> Vec<&'a mut String> {
@@ -116,9 +116,9 @@ fn written_at_start<'a>(
 }
 
 /// To a survey.
-fn answers(told: &mut Told) -> Vec<&mut String> {
-    if let Told::Feedback(feedback) = told
-        && let Verdict::Opinion { words, .. } = &mut feedback.verdict
+fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
+    if let ContactUpdate::Feedback(feedback) = told
+        && let FeedbackKind::Survey { words, .. } = &mut feedback.verdict
     {
         return words.values_mut().collect();
     }
@@ -126,87 +126,90 @@ fn answers(told: &mut Told) -> Vec<&mut String> {
 }
 
 /// Whether it changes masks.
-pub(super) fn are_set(command: &Command) -> bool {
-    let Command::ChangeDocuments { changes, .. } = command else {
+pub(super) fn changes_rules(command: &Command) -> bool {
+    let Command::ChangeResources { changes, .. } = command else {
         return false;
     };
-    changes.iter().any(|change| change.document.kind == RedactionRule::KIND)
+    changes.iter().any(|change| change.resource.kind == RedactionRule::KIND)
 }
 
 impl Engine {
     /// Hides what the tenant wants hidden.
-    pub(super) async fn mask(
+    pub(super) async fn redact(
         &self,
         tenant: TenantId,
         shard: ShardId,
         command: &mut Command,
     ) -> Result<(), EngineError> {
-        let written = written(command);
+        let written = user_text(command);
         if !written.is_empty() {
-            let masks = match self.known_masks(tenant, shard) {
-                Some(masks) => masks,
-                None => Box::pin(self.read_masks(tenant)).await?,
+            let redaction_rules = match self.cached_redaction_rules(tenant, shard) {
+                Some(redaction_rules) => redaction_rules,
+                None => Box::pin(self.load_redaction_rules(tenant)).await?,
             };
-            written.into_iter().for_each(|text| masks.hide(text));
+            written.into_iter().for_each(|text| redaction_rules.hide(text));
         }
         Ok(())
     }
 
-    fn known_masks(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
+    fn cached_redaction_rules(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
         let state = self.inner.replicas.state(shard);
         let state = state.filter(|_| self.inner.shards.is_here(shard));
         let state = state.as_ref().map(|state| state.read());
-        let all = self.inner.masks.0.read();
+        let all = self.inner.redaction_rules.0.read();
         let known = all.get(&tenant)?;
         let holds = match state.as_ref().and_then(|state| state.tenant(tenant)) {
-            Some(here) => known.holds_in(here),
-            None => known.asked.elapsed() < KEPT,
+            Some(here) => known.is_valid_for(here),
+            None => known.asked.elapsed() < CACHE_TTL,
         };
-        holds.then(|| known.masks.clone())
+        holds.then(|| known.redaction_rules.clone())
     }
 
     /// Reads them behind a barrier: this node's replica may be behind when it begins.
-    async fn read_masks(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
+    async fn load_redaction_rules(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
-        let documents = documents_of(self, tenant, RedactionRule::KIND).await?;
-        let mark = mark(documents.iter().map(|document| document.version));
-        let said = documents.iter().filter_map(|document| document.body.as_deref());
-        let masks: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
-        let masks = Arc::new(masks.map_err(|error| EngineError::Internal(error.to_string()))?);
-        let mut known = self.inner.masks.0.write();
+        let resources = list_resources(self, tenant, RedactionRule::KIND).await?;
+        let mark = mark(resources.iter().map(|resource| resource.version));
+        let said = resources.iter().filter_map(|resource| resource.body.as_deref());
+        let redaction_rules: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
+        let redaction_rules = Arc::new(redaction_rules.map_err(|error| EngineError::Internal(error.to_string()))?);
+        let mut known = self.inner.redaction_rules.0.write();
         if known.get(&tenant).is_none_or(|known| known.asked <= asked) {
-            let masks = masks.clone();
+            let redaction_rules = redaction_rules.clone();
             let held_at = u64::MAX.into();
             known.insert(
                 tenant,
                 Known {
-                    masks,
+                    redaction_rules,
                     mark,
                     asked,
                     held_at,
                 },
             );
         }
-        Ok(masks)
+        Ok(redaction_rules)
     }
 
     /// They have changed.
-    pub(super) async fn learn_masks(&self, tenant: TenantId) {
-        self.inner.masks.0.write().remove(&tenant);
-        if let Err(error) = self.read_masks(tenant).await {
+    pub(super) async fn refresh_redaction_rules(&self, tenant: TenantId) {
+        self.inner.redaction_rules.0.write().remove(&tenant);
+        if let Err(error) = self.load_redaction_rules(tenant).await {
             tracing::debug!(%tenant, %error, "its masks are read with the next message");
         }
     }
 
     /// Has every node read them, this one too: its own replica may be behind.
-    pub(super) async fn tell_of_masks(&self, tenant: TenantId) {
+    pub(super) async fn broadcast_redaction_rules(&self, tenant: TenantId) {
         let tell = async |node| {
-            let told = self.inner.shards.call(node, MASKS, codec::encode(&tenant), TELLING);
+            let told = self
+                .inner
+                .shards
+                .call(node, REDACTION_RULES, codec::encode(&tenant), BROADCAST_TIMEOUT);
             if let Err(error) = told.await {
                 tracing::warn!(%tenant, %node, %error, "this node has the new masks when it has caught up");
             }
         };
-        let directory = self.directory();
+        let directory = self.metadata();
         join_all(directory.nodes.keys().map(|node| tell(NodeId(*node)))).await;
     }
 }
@@ -241,12 +244,12 @@ mod tests {
             schedule: None,
             callback: Some("d".to_owned()),
         };
-        assert_eq!(written(&mut start), ["a", "c"]);
+        assert_eq!(user_text(&mut start), ["a", "c"]);
         let mut rated = Command::Rate {
             conversation,
             rating: 5,
             comment: Some("e".to_owned()),
         };
-        assert_eq!(written(&mut rated), ["e"]);
+        assert_eq!(user_text(&mut rated), ["e"]);
     }
 }

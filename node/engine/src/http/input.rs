@@ -7,7 +7,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
-use policy::document::{self, Fault, NoNames, json_tree};
+use policy::schema_reader::{self, NoNames, ValidationError, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::JSON_WHOLE_MAX;
 use runtime::limits::{BODY_DEADLINE, REQUEST_MAX_BYTES};
@@ -18,10 +18,10 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 /// Of all that is wrong with a body, so much is told.
-const FAULTS_TOLD_MAX: usize = 20;
+const FIELD_ERRORS_MAX: usize = 20;
 
 /// The JSON body of a request, of at most `MOST` bytes. An empty one is read as `{}`, but for PUT: nothing is replaced by nothing by mistake.
-pub struct Given<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
+pub struct JsonBody<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
 
 /// Reads a moment in the query, Unix milliseconds.
 ///
@@ -50,7 +50,7 @@ pub fn optional_integer<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64
 }
 
 /// The JSON body of a request as it is, for a type that is known only when it is looked at.
-pub struct Tree(pub Item);
+pub struct RawJsonBody(pub Item);
 
 /// The version that `If-Match` names.
 ///
@@ -68,29 +68,29 @@ pub fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
 }
 
 /// The parameters in the path.
-pub struct At<T>(pub T);
+pub struct PathParams<T>(pub T);
 
 /// The parameters in the query.
-pub struct Asked<T>(pub T);
+pub struct QueryParams<T>(pub T);
 
-impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize> FromRequest<S> for Given<T, MOST> {
+impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize> FromRequest<S> for JsonBody<T, MOST> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
-        parse(&json_of(request, MOST).await?).map(Self)
+        parse(&read_json(request, MOST).await?).map(Self)
     }
 }
 
-impl<S: Send + Sync> FromRequest<S> for Tree {
+impl<S: Send + Sync> FromRequest<S> for RawJsonBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
-        tree_of(&json_of(request, REQUEST_MAX_BYTES).await?).map(Self)
+        parse_tree(&read_json(request, REQUEST_MAX_BYTES).await?).map(Self)
     }
 }
 
 /// The body of a request, of at most `most` bytes, that says that it is JSON.
-async fn json_of(request: Request, most: usize) -> Result<Bytes, Problem> {
+async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
     let declared = request
         .headers()
         .get(header::CONTENT_LENGTH)
@@ -157,11 +157,11 @@ fn is_json(headers: &HeaderMap) -> bool {
 /// Reads JSON by the schema of its type, which is what the API's description says; everything that is wrong is told, with its place.
 pub fn parse<T: ToSchema + DeserializeOwned + 'static>(bytes: &[u8]) -> Result<T, Problem> {
     let mut faults = Vec::new();
-    let read = document::read(&tree_of(bytes)?, &NoNames, &mut faults);
+    let read = schema_reader::read(&parse_tree(bytes)?, &NoNames, &mut faults);
     read.ok_or_else(|| faults.into_iter().collect())
 }
 
-fn tree_of(bytes: &[u8]) -> Result<Item, Problem> {
+fn parse_tree(bytes: &[u8]) -> Result<Item, Problem> {
     json_tree(bytes).map_err(|error| {
         let text = error.to_string();
         let text: String = text
@@ -175,11 +175,11 @@ fn tree_of(bytes: &[u8]) -> Result<Item, Problem> {
     })
 }
 
-impl FromIterator<Fault> for Problem {
+impl FromIterator<ValidationError> for Problem {
     /// The first says what it is; all are in its list.
-    fn from_iter<I: IntoIterator<Item = Fault>>(faults: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = ValidationError>>(faults: I) -> Self {
         let mut problem: Option<Self> = None;
-        for fault in faults.into_iter().take(FAULTS_TOLD_MAX) {
+        for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {
             let detail = match fault.right.as_str() {
                 "" => fault.wrong,
                 right => format!("{}: {right}", fault.wrong),
@@ -197,8 +197,8 @@ impl FromIterator<Fault> for Problem {
 }
 
 /// serde's errors are texts; their beginnings are fixed by `serde::de::Error`. A test holds each of them.
-fn code_of(text: &str) -> &'static str {
-    const BEGINNINGS: [(&str, &str); 7] = [
+fn error_code(text: &str) -> &'static str {
+    const SERDE_ERROR_PREFIXES: [(&str, &str); 7] = [
         ("unknown field", "unknown_field"),
         ("missing field", "missing_field"),
         ("duplicate field", "duplicate_field"),
@@ -207,7 +207,7 @@ fn code_of(text: &str) -> &'static str {
         ("unknown variant", "unknown_value"),
         ("invalid value", "invalid_value"),
     ];
-    for (beginning, code) in BEGINNINGS {
+    for (beginning, code) in SERDE_ERROR_PREFIXES {
         if text.starts_with(beginning) {
             return code;
         }
@@ -219,7 +219,7 @@ fn code_of(text: &str) -> &'static str {
     }
 }
 
-impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for At<T> {
+impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for PathParams<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
@@ -238,7 +238,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for At<T> {
     }
 }
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Asked<T> {
+impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
@@ -251,9 +251,13 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Asked<T> {
                     .unwrap_or(&text);
                 let fault = text
                     .rsplit(": ")
-                    .find(|part| code_of(part) != "invalid_value")
+                    .find(|part| error_code(part) != "invalid_value")
                     .unwrap_or(text);
-                let code = match code_of(if code_of(text) == "invalid_value" { fault } else { text }) {
+                let code = match error_code(if error_code(text) == "invalid_value" {
+                    fault
+                } else {
+                    text
+                }) {
                     "unknown_field" => "unknown_parameter",
                     "bad_id" => "bad_id",
                     _ if text.contains(" id: it is written `") => "bad_id",

@@ -9,7 +9,7 @@ use routing::command::{Explanation, WaitEstimate};
 use routing::ids::{AgentId, Channel, ConversationId, QueueId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::Classification;
-use routing::state::Prospect;
+use routing::state::AdmissionPreview;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::replica::Replica;
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor::SupervisorMessage;
-use crate::engine::why::explained;
+use crate::engine::why::explain_routing;
 use crate::replicas::Replicas;
 use crate::store::state_machine::SharedState;
 
@@ -38,7 +38,7 @@ impl Leader<'_> {
         read(&replica)
     }
 
-    async fn ask_manager<T>(
+    async fn query_queue_manager<T>(
         &self,
         ask: impl FnOnce(oneshot::Sender<T>) -> QueueManagerMessage,
     ) -> Result<T, EngineError> {
@@ -79,12 +79,12 @@ impl Explain {
     pub(super) async fn execute(self, leader: &Leader<'_>) -> Result<RoutingExplanation, EngineError> {
         let Self { conversation, agent } = self;
         let ask = |reply| QueueManagerMessage::Why(conversation, agent, reply);
-        let waiting = leader.ask_manager(ask).await?;
+        let waiting = leader.query_queue_manager(ask).await?;
         leader.read(|replica| {
             let view = replica.conversation(conversation)?;
             let view = view.ok_or(EngineError::Rejected(Rejection::UnknownConversation(conversation)))?;
             let now_ms = replica.state.read().at_ms();
-            replica.with_tenant(|tenant| explained(tenant, now_ms, &view, agent, waiting.as_ref()))
+            replica.with_tenant(|tenant| explain_routing(tenant, now_ms, &view, agent, waiting.as_ref()))
         })
     }
 }
@@ -118,7 +118,7 @@ impl From<WaitStatus> for Waiting {
 impl QueuePosition {
     pub(super) async fn execute(self, leader: &Leader<'_>) -> Result<Option<WaitStatus>, EngineError> {
         let ask = |reply| QueueManagerMessage::Waiting(self.conversation, reply);
-        leader.ask_manager(ask).await
+        leader.query_queue_manager(ask).await
     }
 }
 
@@ -137,7 +137,7 @@ pub struct Availability {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueAvailability {
     /// The queue that would accept the conversation, and its business hours.
-    pub prospect: Prospect,
+    pub prospect: AdmissionPreview,
     /// Whether an eligible agent is online.
     pub staffed: bool,
     /// The estimated wait, or `None` if the queue is not staffed or has too little history.
@@ -159,7 +159,7 @@ impl Availability {
         let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
             Some(queue) => {
                 let ask = |reply| QueueManagerMessage::Newcomer(queue, Some((channel, classification)), reply);
-                leader.ask_manager(ask).await?
+                leader.query_queue_manager(ask).await?
             }
             None => (false, None),
         };
@@ -205,7 +205,7 @@ impl QueueCapacity {
             return Ok(None);
         };
         let ask = |reply| QueueManagerMessage::Room(queue, reply);
-        let free = leader.ask_manager(ask).await?;
+        let free = leader.query_queue_manager(ask).await?;
         Ok(Some(SpareCapacity { free, ..capacity }))
     }
 }

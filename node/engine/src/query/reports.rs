@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::replica::Replica;
 use crate::feedback::{self, FeedbackPage, Position};
-use crate::reports::wallboard::{Board, board};
-use crate::reports::{self, LiveReport, ReportLine, ReportQuestion};
+use crate::reports::wallboard::{WallboardSnapshot, build_wallboard};
+use crate::reports::{self, LiveReport, ReportLine, ReportQuery};
 
 /// Returns the metrics of a period.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report(pub ReportQuestion);
+pub struct Report(pub ReportQuery);
 
 impl Report {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ReportLine>, EngineError> {
@@ -39,9 +39,9 @@ pub struct Wallboard {
 }
 
 impl Wallboard {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<Board>, EngineError> {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<WallboardSnapshot>, EngineError> {
         let at_ms = replica.state.read().at_ms().max(self.now_ms);
-        replica.with_tenant(|tenant| Box::new(board(tenant, at_ms)))
+        replica.with_tenant(|tenant| Box::new(build_wallboard(tenant, at_ms)))
     }
 }
 
@@ -57,7 +57,7 @@ pub struct Feedback {
 impl Feedback {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<FeedbackPage, EngineError> {
         feedback::page(
-            (replica.rows, &replica.opener),
+            (replica.rows, &replica.decryptor),
             (replica.shard, replica.tenant),
             (self.from, self.until),
             |id| replica.conversation(id),

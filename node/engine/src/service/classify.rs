@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use policy::documents::RetentionRule;
-use policy::rules::{Classified, ClassifyError, Wishes, split_draw};
-use routing::documents::DocumentVersion;
+use policy::resources::RetentionRule;
+use policy::rules::{Classified, ClassifyError, RoutingOverrides, split_draw};
 use routing::ids::TenantId;
 use routing::keys::RuleNumber;
+use routing::resources::ResourceVersion;
 use routing::settings::Classification;
 use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::{Core, Start};
-use crate::metadata::DirectoryState;
+use super::commands::{CommandExecutor, Start};
+use crate::metadata::ClusterMetadata;
 use crate::query;
 
 /// A hook that labels a new conversation before the rules run. A feature installs it as an `Arc<dyn Labeler>`.
@@ -28,18 +28,18 @@ pub trait Labeler: Send + Sync {
     /// The cluster is unavailable. A failing model is not an error.
     async fn label(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
     ) -> Result<(), Problem>;
 
     /// Raises the priority that the rules chose, if the labels call for it.
     fn escalate(
         &self,
-        core: &dyn Core,
+        core: &dyn CommandExecutor,
         tenant: TenantId,
-        assistant: &DocumentVersion,
+        assistant: &ResourceVersion,
         start: &mut Start,
         classification: &mut Classification,
     );
@@ -50,7 +50,7 @@ pub async fn classify(
     state: &AppState,
     tenant: TenantId,
     start: &mut Start,
-    wishes: &Wishes,
+    wishes: &RoutingOverrides,
 ) -> Result<Classification, Problem> {
     let (core, classifier) = (&*state.backend, &state.classifier);
     let query::RuleSet {
@@ -73,7 +73,7 @@ pub async fn classify(
             };
             Problem::unprocessable(code, error.to_string())
         })?;
-    let mut classification = report(classified, tenant, &core.directory());
+    let mut classification = report(classified, tenant, &core.metadata());
     if let Some((assistant, labeler)) = labeler {
         labeler.escalate(core, tenant, assistant, start, &mut classification);
     }
@@ -81,7 +81,7 @@ pub async fn classify(
     let queue = classification.queues.first();
     let kept_by = retention.iter().find_map(|rule| {
         let said: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
-        let number = said.number(&rule.document.name);
+        let number = said.number(&rule.resource.name);
         (number != RuleNumber::default() && said.fits(queue, &start.channel)).then_some(number)
     });
     start.conversation = kept_by.unwrap_or_default().keeps(start.conversation);
@@ -89,7 +89,7 @@ pub async fn classify(
 }
 
 /// Gives the classification; the rules that failed are counted and told to the log, by the tenant's name in `directory`.
-fn report(classified: Classified, tenant: TenantId, directory: &DirectoryState) -> Classification {
+fn report(classified: Classified, tenant: TenantId, directory: &ClusterMetadata) -> Classification {
     log_failed_rules(&classified, tenant);
     if !classified.failed.is_empty() {
         let place = directory.tenants.get(&tenant);

@@ -8,32 +8,32 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use policy::rules::Situation;
-use protocol::access::{Action, Identity, Who, had_last, permit, permit_keep_age, permit_on};
+use policy::rules::RuleContext;
+use protocol::access::{Action, Identity, IdentityKind, had_last, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use protocol::limits::PAGE_MAX;
 use routing::channels::OutboundStart;
 use routing::command::{Command, IdempotencyKey};
-use routing::documents::DocumentVersion;
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, TenantId};
 use routing::rejection::Rejection;
+use routing::resources::ResourceVersion;
 use routing::settings::{AgentSettings, Classification};
 use runtime::clock;
 use runtime::error::EngineError;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
-use self::on_conversation::{OnConversation, epoch_of};
-use super::access_log::Looks;
+use self::on_conversation::{OnConversation, current_epoch};
+use super::access_log::AccessLogDedup;
 use super::redact_errors;
 use crate::http::caller::RequestKey;
 use crate::query::{self, AnyOutput, AnyQuery, Query, SearchScope, is_full};
 
 /// Carries out commands and answers queries: a node's engine, or what tests put in its place.
 #[async_trait]
-pub trait Core: Send + Sync + 'static {
+pub trait CommandExecutor: Send + Sync + 'static {
     /// [`crate::engine::Engine::command`].
     async fn command(
         &self,
@@ -44,18 +44,18 @@ pub trait Core: Send + Sync + 'static {
     /// [`crate::engine::Engine::query_any`]. Callers use the typed `query` method of the trait object.
     async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError>;
     /// An agent, as far as this node knows.
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
     /// How an agent is called, as far as this node knows.
     fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        Some(self.settings_of(tenant, agent)?.name.clone())
+        Some(self.agent_settings(tenant, agent)?.name.clone())
     }
     /// What staff has looked at lately; `None`: nobody keeps that, and each look is noted.
-    fn looks(&self) -> Option<&Looks> {
+    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
         None
     }
 }
 
-impl dyn Core {
+impl dyn CommandExecutor {
     /// Runs a query and returns its output.
     ///
     /// # Errors
@@ -66,7 +66,7 @@ impl dyn Core {
 }
 
 /// A request, with what is known already.
-pub struct Asked {
+pub struct CommandRequest {
     /// What.
     pub frame: ClientFrame,
     /// Of the idempotency key; the frame has its number.
@@ -94,12 +94,12 @@ pub struct Start {
     /// Where the customer can be called back.
     pub callback: Option<String>,
     /// A message by a channel begins one only where there is none that it continues.
-    pub unless: Option<Continues>,
+    pub unless: Option<ContinueTarget>,
 }
 
 /// Which of the customer's open conversations.
 #[derive(Clone, Copy, Debug)]
-pub enum Continues {
+pub enum ContinueTarget {
     /// This one.
     Thread(ConversationId),
     /// The last by the same channel.
@@ -131,8 +131,8 @@ impl Start {
     }
 
     /// What rules look at.
-    pub fn situation(&self) -> Situation<'_> {
-        Situation {
+    pub fn situation(&self) -> RuleContext<'_> {
+        RuleContext {
             attributes: &self.attributes,
             tags: &self.tags,
             channel: &self.channel,
@@ -156,7 +156,7 @@ impl Start {
     }
 
     /// Returns the command for a conversation that staff start, whose messages are sent to `to`.
-    pub fn outbound_command(self, classification: Classification, to: routing::channels::Reach) -> Command {
+    pub fn outbound_command(self, classification: Classification, to: routing::channels::ChannelAddress) -> Command {
         Command::StartOutbound(Box::new(OutboundStart {
             to,
             conversation: self.conversation,
@@ -174,7 +174,7 @@ impl Start {
 
 /// Asks for a conversation's view, and whether the caller may do this to it.
 pub async fn view(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
     action: Action,
@@ -186,12 +186,16 @@ pub async fn view(
     Ok(view)
 }
 
-/// All documents of a kind, by name.
-pub async fn documents_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Result<Vec<DocumentVersion>, EngineError> {
-    let mut all: Vec<DocumentVersion> = Vec::new();
+/// All resources of a kind, by name.
+pub async fn list_resources(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    kind: &str,
+) -> Result<Vec<ResourceVersion>, EngineError> {
+    let mut all: Vec<ResourceVersion> = Vec::new();
     loop {
         let (kind, limit) = (kind.to_owned(), PAGE_MAX);
-        let after = all.last().map_or_else(String::new, |last| last.document.name.clone());
+        let after = all.last().map_or_else(String::new, |last| last.resource.name.clone());
         let found = core.query(tenant, query::Resources { kind, after, limit }).await?;
         let is_last = !is_full(&found, limit);
         all.extend(found);
@@ -202,50 +206,56 @@ pub async fn documents_of(core: &dyn Core, tenant: TenantId, kind: &str) -> Resu
 }
 
 /// The view of a conversation for somebody who is about to read what was said in it. When it is not theirs, the audit log has that first.
-pub async fn to_read(
-    core: &dyn Core,
+pub async fn authorize_read(
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
     let view = match view(core, identity, conversation, Action::Read).await {
-        Err(problem) if problem.status == 404 => earlier(core, identity, conversation).await?.ok_or(problem)?,
+        Err(problem) if problem.status == 404 => {
+            is_related_history(core, identity, conversation).await?.ok_or(problem)?
+        }
         seen => seen?,
     };
-    note_look(core, identity, &view).await?;
+    audit_view(core, identity, &view).await?;
     Ok(view)
 }
 
 /// The same for whoever wants to hear what comes: what is over and was an agent's has nothing more to say.
-pub async fn to_follow(
-    core: &dyn Core,
+pub async fn authorize_follow(
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
     let view = view(core, identity, conversation, Action::Read).await?;
-    note_look(core, identity, &view).await?;
+    audit_view(core, identity, &view).await?;
     Ok(view)
 }
 
 /// Somebody is about to be shown what was said in a conversation: when it is not theirs, the audit log has that first.
-pub async fn note_look(core: &dyn Core, identity: &Identity, view: &ConversationView) -> Result<(), Problem> {
+pub async fn audit_view(
+    core: &dyn CommandExecutor,
+    identity: &Identity,
+    view: &ConversationView,
+) -> Result<(), Problem> {
     if identity.is_theirs(view) {
         return Ok(());
     }
-    let (conversation, by, looks) = (view.conversation, identity.principal(), core.looks());
+    let (conversation, by, access_log_dedup) = (view.conversation, identity.principal(), core.access_log_dedup());
     let look = (identity.tenant, by.clone(), conversation);
-    if looks.is_some_and(|looks| looks.has(&look)) {
+    if access_log_dedup.is_some_and(|access_log_dedup| access_log_dedup.has(&look)) {
         return Ok(());
     }
-    note(core, identity, Command::Look { conversation, by }).await?;
-    if let Some(looks) = looks {
-        looks.noted(look);
+    note(core, identity, Command::RecordView { conversation, by }).await?;
+    if let Some(access_log_dedup) = access_log_dedup {
+        access_log_dedup.insert(look);
     }
     Ok(())
 }
 
 /// What is closed, and was an agent's last or was begun by a customer whom they serve now: so that nobody has to say anything twice.
-async fn earlier(
-    core: &dyn Core,
+async fn is_related_history(
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<Option<ConversationView>, Problem> {
@@ -253,16 +263,21 @@ async fn earlier(
         Some(view) if view.phase == Phase::Closed => view,
         _ => return Ok(None),
     };
-    let Some(reach) = reach_of(core, identity).await? else {
+    let Some(reach) = search_scope(core, identity).await? else {
         return Ok(None);
     };
-    let is_theirs =
-        reach.customers.contains(&view.customer) || was_last(core, identity.tenant, &view, reach.agent).await?;
+    let is_theirs = reach.customers.contains(&view.customer)
+        || was_last_assignee(core, identity.tenant, &view, reach.agent).await?;
     Ok(Some(view).filter(|_| is_theirs))
 }
 
 /// Whether a closed conversation was an agent's when it ended.
-async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, agent: AgentId) -> Result<bool, Problem> {
+async fn was_last_assignee(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    view: &ConversationView,
+    agent: AgentId,
+) -> Result<bool, Problem> {
     let (mut after, mut had) = (0, None);
     loop {
         let question = query::Entries {
@@ -280,7 +295,7 @@ async fn was_last(core: &dyn Core, tenant: TenantId, view: &ConversationView, ag
 }
 
 /// What an agent may read beside what they may see; `None`: who oversees the tenant needs none, and customers have none.
-pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
+pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
     let (tenant, after) = (identity.tenant, u64::MAX);
     let Some(agent) = identity.agent().filter(|_| !identity.oversees()) else {
         return Ok(None);
@@ -308,7 +323,7 @@ pub async fn reach_of(core: &dyn Core, identity: &Identity) -> Result<Option<Sea
 ///
 /// # Errors
 /// The command was rejected, or its outcome is unknown.
-pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Result<(), Problem> {
+pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Command) -> Result<(), Problem> {
     let RequestKey { instance, number } = RequestKey::own();
     let key = identity.key(instance, number);
     core.command(identity.tenant, Some(key), command).await?;
@@ -316,7 +331,11 @@ pub async fn note(core: &dyn Core, identity: &Identity, command: Command) -> Res
 }
 
 /// Checks and carries out. Beginnings are classified first, and come as [`Start::command`] to [`submit`].
-pub async fn carry_out(core: &dyn Core, identity: &Identity, mut asked: Asked) -> Result<Receipt, Problem> {
+pub async fn execute(
+    core: &dyn CommandExecutor,
+    identity: &Identity,
+    mut asked: CommandRequest,
+) -> Result<Receipt, Problem> {
     let key = (asked.frame.number_mut()).map(|number| identity.key(asked.instance, *number));
     let command = match asked.frame.conversation() {
         Some(conversation) => on_conversation(core, identity, conversation, asked).await?,
@@ -327,7 +346,7 @@ pub async fn carry_out(core: &dyn Core, identity: &Identity, mut asked: Asked) -
 
 /// Has a command carried out. A refusal tells its giver no more than they may know.
 pub fn submit(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     key: Option<IdempotencyKey>,
     command: Command,
@@ -367,21 +386,21 @@ fn of_agent(identity: &Identity, frame: ClientFrame) -> Result<Command, Problem>
             agent,
             presence: presence.into(),
         }),
-        _ => Err(no_command()),
+        _ => Err(not_a_command()),
     }
 }
 
-fn no_command() -> Problem {
+fn not_a_command() -> Problem {
     Problem::bad_request("invalid_frame", "this is not a command")
 }
 
 async fn on_conversation(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     identity: &Identity,
     conversation: ConversationId,
-    Asked { frame, known, .. }: Asked,
+    CommandRequest { frame, known, .. }: CommandRequest,
 ) -> Result<Command, Problem> {
-    let (action, given) = needs(&frame);
+    let (action, given) = required_action(&frame);
     permit(identity, action)?;
     // Fenced by agent and epoch, or by the agent's own part: the state checks.
     let fenced = (given.is_some() || by_own_name(&frame)) && identity.agent().is_some();
@@ -389,7 +408,7 @@ async fn on_conversation(
         _ if fenced => None,
         Some(view) if permit_on(identity, action, &view).is_ok() => Some(view),
         // What the connection knows may be old; a plain agent's acts that lack only an epoch are left to the state.
-        _ if matches!(identity.who, Who::Agent { .. }) && by_author(&frame) => {
+        _ if matches!(identity.who, IdentityKind::Agent { .. }) && by_author(&frame) => {
             match Box::pin(self::view(core, identity, conversation, Action::Read)).await {
                 Ok(view) => Some(Arc::new(view)),
                 // Perhaps the repeat of what a participant said before they left.
@@ -405,14 +424,14 @@ async fn on_conversation(
         identity,
         conversation,
         given,
-        epoch: view.as_ref().map_or(given, |view| epoch_of(identity, given, view)),
+        epoch: view.as_ref().map_or(given, |view| current_epoch(identity, given, view)),
         view,
     };
     request.command(frame)
 }
 
 /// What a frame does, and the epoch that it names.
-fn needs(frame: &ClientFrame) -> (Action, Option<Epoch>) {
+fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     match frame {
         ClientFrame::Message { epoch, .. } => (Action::PostMessage, *epoch),
         ClientFrame::Note { .. } => (Action::PostNote, None),
@@ -434,10 +453,10 @@ fn needs(frame: &ClientFrame) -> (Action, Option<Epoch>) {
         ClientFrame::Remove { epoch, .. } => (Action::RemoveParticipant, *epoch),
         ClientFrame::CompleteTransfer { epoch, .. } => (Action::CompleteTransfer, *epoch),
         ClientFrame::Whisper { .. } => (Action::Whisper, None),
-        ClientFrame::Schedule { epoch, .. } => (Action::Schedule, *epoch),
-        ClientFrame::CancelSchedule { .. } => (Action::CancelSchedule, None),
+        ClientFrame::Snooze { epoch, .. } => (Action::Schedule, *epoch),
+        ClientFrame::Unsnooze { .. } => (Action::CancelSchedule, None),
         ClientFrame::Callback { .. } => (Action::RequestCallback, None),
-        ClientFrame::WantPerson { .. } => (Action::WantPerson, None),
+        ClientFrame::RequestHuman { .. } => (Action::WantPerson, None),
         ClientFrame::Rate { .. } => (Action::Rate, None),
         _ => (Action::Read, None),
     }
@@ -456,7 +475,7 @@ fn by_author(frame: &ClientFrame) -> bool {
             | ClientFrame::Invite { .. }
             | ClientFrame::Remove { .. }
             | ClientFrame::CompleteTransfer { .. }
-            | ClientFrame::Schedule { .. }
+            | ClientFrame::Snooze { .. }
     )
 }
 
@@ -467,6 +486,6 @@ fn by_own_name(frame: &ClientFrame) -> bool {
         ClientFrame::AnswerInvitation { .. }
             | ClientFrame::Leave { .. }
             | ClientFrame::Whisper { .. }
-            | ClientFrame::CancelSchedule { .. }
+            | ClientFrame::Unsnooze { .. }
     )
 }

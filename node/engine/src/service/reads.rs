@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use policy::documents::{ChannelAccount, Secret};
 use policy::lint::{Agents, Finding, lint_channels};
+use policy::resources::{ChannelAccount, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
 use routing::event::{Entry, EntryKind};
@@ -13,18 +13,18 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::documents_of;
+use super::commands::list_resources;
 use crate::query::{self, is_full};
 
-/// What these documents of the kind `secret` say, by their names.
-pub async fn secrets_of(
+/// What these resources of the kind `secret` say, by their names.
+pub async fn load_secrets(
     state: &AppState,
     tenant: TenantId,
     names: impl Iterator<Item = &str>,
 ) -> Result<HashMap<String, Secret>, Problem> {
     let mut secrets = HashMap::new();
     for name in names {
-        if let Some(found) = state.document(tenant, name).await? {
+        if let Some(found) = state.resource(tenant, name).await? {
             secrets.insert(name.to_owned(), found);
         }
     }
@@ -33,7 +33,7 @@ pub async fn secrets_of(
 
 /// What is set in a tenant: what decides routing, and its agents.
 pub async fn routing_config(state: &AppState, tenant: TenantId) -> Result<(Policy, Agents), Problem> {
-    let query::TenantSettings { policy, agents } = state.ask(tenant, query::Settings).await?;
+    let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     let agents = agents.into_iter().map(|(id, agent)| (id, AgentSettings::clone(&agent)));
     Ok((*policy, agents.collect()))
 }
@@ -45,9 +45,9 @@ pub async fn channel_findings(
     policy: &Policy,
     agents: &Agents,
 ) -> Result<Vec<Finding>, Problem> {
-    let documents = documents_of(&*state.backend, tenant, ChannelAccount::KIND).await?;
-    let accounts: Vec<_> = (documents.into_iter())
-        .filter_map(|one| Some((one.document.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
+    let resources = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts: Vec<_> = (resources.into_iter())
+        .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
         .collect();
     Ok(lint_channels(policy, agents, &accounts))
 }
@@ -66,12 +66,12 @@ pub async fn visible_entries(
             after,
             limit,
         };
-        let found = state.ask(identity.tenant, question).await?;
+        let found = state.query(identity.tenant, question).await?;
         let full = is_full(&found, limit);
         let last = found.last().map(|entry| entry.seq);
         let entries: Vec<_> = found
             .iter()
-            .filter_map(|entry| TranscriptEntry::of(entry, identity.eyes()))
+            .filter_map(|entry| TranscriptEntry::of(entry, identity.viewer()))
             .map(|entry| entry.named(|agent| state.backend.agent_name(identity.tenant, agent)))
             .collect();
         match last {
@@ -95,7 +95,7 @@ pub async fn lifecycle_entries(
             after,
             limit: ENTRIES_PAGE_MAX,
         };
-        let page = state.ask(tenant, question).await?;
+        let page = state.query(tenant, question).await?;
         let last = page.last().map(|entry| entry.seq);
         let whole = !is_full(&page, ENTRIES_PAGE_MAX);
         let said = |entry: &Entry| {

@@ -3,7 +3,7 @@
 
 use std::future::Future;
 
-use protocol::access::{Identity, Who};
+use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
 use routing::event::AgentItemKind;
 use routing::ids::{AgentId, ConversationId};
@@ -24,7 +24,7 @@ pub async fn refusal<F>(
 where
     F: Future<Output = Result<AnyOutput, EngineError>>,
 {
-    let (Who::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
+    let (IdentityKind::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
         return error;
     };
     if !matches!(error, EngineError::Rejected(_)) {
@@ -33,7 +33,7 @@ where
     let output = ask(query::Conversation(conversation).into()).await;
     let hears = match output.and_then(query::Conversation::unwrap_output) {
         Ok(Some(view)) if identity.may_see(&view) => Ok(true),
-        Ok(Some(_)) => was_told(*agent, conversation, ask).await,
+        Ok(Some(_)) => was_notified(*agent, conversation, ask).await,
         Ok(None) => Ok(false),
         Err(error) => Err(error),
     };
@@ -45,7 +45,7 @@ where
 }
 
 /// Whether the agent's own stream tells of the conversation, as far back as it is kept.
-async fn was_told<F>(
+async fn was_notified<F>(
     agent: AgentId,
     conversation: ConversationId,
     ask: impl Fn(AnyQuery) -> F,
@@ -99,7 +99,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::OverrideConversation { conversation, .. }
         | Command::Transfer { conversation, .. }
         | Command::Pull { conversation, .. }
-        | Command::AssignByHand { conversation, .. }
+        | Command::AssignManually { conversation, .. }
         | Command::AcceptOffer { conversation, .. }
         | Command::DeclineOffer { conversation, .. }
         | Command::FinishWrapUp { conversation, .. }
@@ -118,12 +118,12 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RequestCallback { conversation, .. }
         | Command::Rate { conversation, .. }
         | Command::BeginFile { conversation, .. }
-        | Command::Look { conversation, .. }
+        | Command::RecordView { conversation, .. }
         | Command::Mention { conversation, .. }
-        | Command::WantPerson { conversation }
-        | Command::Receive { conversation, .. }
+        | Command::RequestHuman { conversation }
+        | Command::ReceiveMessage { conversation, .. }
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
-        Command::Turn(turn) => Some(turn.conversation),
+        Command::ApplyTurn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
         | Command::StartOutbound(_)
         | Command::PutTenant { .. }
@@ -147,18 +147,18 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RemoveCalendar { .. }
         | Command::ExtendCalendar { .. }
         | Command::ExtendDays { .. }
-        | Command::ChangeDocuments { .. }
+        | Command::ChangeResources { .. }
         | Command::Checkpoint { .. }
-        | Command::LearnOfCustomers { .. }
+        | Command::UpdateContacts { .. }
         | Command::Identify { .. }
         | Command::AppendFile { .. }
         | Command::FinishFile { .. }
         | Command::RemoveFile { .. }
-        | Command::BeginKeys { .. }
-        | Command::Forget { .. }
-        | Command::ForgetBefore { .. }
-        | Command::NoteChange { .. }
-        | Command::SeeMentions { .. }
-        | Command::Fate { .. } => None,
+        | Command::InitializeKeys { .. }
+        | Command::Erase { .. }
+        | Command::PurgeBefore { .. }
+        | Command::RecordChange { .. }
+        | Command::MarkMentionsSeen { .. }
+        | Command::UpdateDelivery { .. } => None,
     }
 }

@@ -12,14 +12,14 @@ use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, 
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use routing::command::Command;
-use routing::customers::{Feedback, Known, Verdict};
+use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::{
     AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
 };
 use routing::feed::FeedItem;
 use routing::files::parts;
 use routing::ids::TenantId;
-use routing::keys::Place;
+use routing::keys::KeyPath;
 use routing::rejection::Rejection;
 use routing::state::State;
 use serde::Serialize;
@@ -27,9 +27,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::codec;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DOCUMENTS, ENTRIES, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
-    Sealer, address_key, conversation_key, document_key, entry_key, fact_key, feed_key, feedback_key, file_key,
-    part_key, plain, presence_key, report_key, visit_key,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
+    RESOURCES, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
+    presence_key, report_key, resource_key, visit_key,
 };
 use crate::actors::applied_events::EventFeed;
 
@@ -37,27 +37,27 @@ use crate::actors::applied_events::EventFeed;
 pub type SharedState = Arc<RwLock<State>>;
 
 /// One replica of a shard of conversations.
-pub struct ShardHost {
+pub struct ShardStateMachine {
     state: SharedState,
     feed: EventFeed,
     rights: RightsVersion,
-    sealer: Sealer,
+    encryptor: Encryptor,
 }
 
-impl ShardHost {
+impl ShardStateMachine {
     /// A host whose readers share `state` and whose events go to `feed`; `rights` grow with each change of an agent.
     pub fn new(state: SharedState, feed: EventFeed, rights: RightsVersion) -> Self {
-        let sealer = Sealer::default();
+        let encryptor = Encryptor::default();
         Self {
             state,
             feed,
             rights,
-            sealer,
+            encryptor,
         }
     }
 }
 
-impl StateMachine for ShardHost {
+impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut decoded = Vec::with_capacity(batch.commands.len());
         for bytes in batch.commands {
@@ -82,7 +82,7 @@ impl StateMachine for ShardHost {
                 runtime::metrics::tenant_commands(tenant.name(), count);
             }
         }
-        let rows = rows(&events, batch.index, &state, &mut self.sealer);
+        let rows = rows(&events, batch.index, &state, &mut self.encryptor);
         // Under the lock: who reads the state at an index finds every later event still to come.
         self.feed.publish(batch.index, events);
         drop(state);
@@ -108,7 +108,7 @@ impl StateMachine for ShardHost {
 
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
         *self.state.write() = State::read(from)?;
-        self.sealer.keys_changed();
+        self.encryptor.keys_changed();
         self.rights.grow();
         Ok(())
     }
@@ -119,15 +119,15 @@ impl StateMachine for ShardHost {
 }
 
 /// All rows that the events of an index leave behind. The state has applied it.
-pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Sealer) -> Vec<Row> {
+pub fn rows(events: &[TenantEvent], index: u64, state: &State, encryptor: &mut Encryptor) -> Vec<Row> {
     if events.iter().any(|told| told.event == Event::KeysChanged) {
-        sealer.keys_changed();
+        encryptor.keys_changed();
     }
-    let mut writing = Writing {
+    let mut writing = RowWriter {
         // A message has two: itself, and its item of the feed.
         rows: Vec::with_capacity(2 * events.len()),
         state,
-        sealer,
+        encryptor,
     };
     writing.events(events, index);
     writing.customers(events, index);
@@ -136,20 +136,20 @@ pub fn rows(events: &[TenantEvent], index: u64, state: &State, sealer: &mut Seal
     writing.rows
 }
 
-struct Writing<'a> {
+struct RowWriter<'a> {
     rows: Vec<Row>,
     state: &'a State,
-    sealer: &'a mut Sealer,
+    encryptor: &'a mut Encryptor,
 }
 
-impl Writing<'_> {
+impl RowWriter<'_> {
     fn put(&mut self, table: u8, key: Vec<u8>, value: Option<Bytes>) {
         self.rows.push(Row { table, key, value });
     }
 
-    fn seal<T: Serialize>(&mut self, tenant: TenantId, place: Place, value: &T) -> Option<Bytes> {
+    fn encrypt<T: Serialize>(&mut self, tenant: TenantId, place: KeyPath, value: &T) -> Option<Bytes> {
         let keys = self.state.tenant(tenant)?.keys();
-        self.sealer.seal(tenant, keys, place, value)
+        self.encryptor.encrypt(tenant, keys, place, value)
     }
 
     /// Entries, the last view of what is closed, and whatever else is read later.
@@ -159,7 +159,7 @@ impl Writing<'_> {
             let tenant = *tenant;
             match event {
                 Event::Entry(entry) => {
-                    let sealed = self.seal(tenant, Place::conversation(entry.conversation), entry);
+                    let sealed = self.encrypt(tenant, KeyPath::conversation(entry.conversation), entry);
                     // No row of a run can be removed.
                     if sealed.is_some() {
                         self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
@@ -168,7 +168,7 @@ impl Writing<'_> {
                 // The last word is that of the archive: a note after the end, for one, changes no view before it.
                 Event::Archived { view, .. } => self.closed(tenant, view),
                 Event::Conversation(view) if view.phase == Phase::Closed => self.closed(tenant, view),
-                Event::Forgotten { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
+                Event::Erased { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
                 Event::Agent(AgentItem {
                     agent,
                     agent_seq,
@@ -183,9 +183,9 @@ impl Writing<'_> {
                     self.put(REPORTS, row, Some(plain(&(key, figures))));
                     reported += 1;
                 }
-                Event::Document(version) => {
-                    let key = document_key(tenant, &version.document, version.version);
-                    self.put(DOCUMENTS, key, Some(plain(version)));
+                Event::Resource(version) => {
+                    let key = resource_key(tenant, &version.resource, version.version);
+                    self.put(RESOURCES, key, Some(plain(version)));
                 }
                 Event::FilePart {
                     file,
@@ -193,11 +193,11 @@ impl Writing<'_> {
                     offset,
                     content,
                 } => {
-                    let sealed = self.seal(tenant, Place::conversation(*conversation), content);
+                    let sealed = self.encrypt(tenant, KeyPath::conversation(*conversation), content);
                     self.put(FILE_PARTS, part_key(tenant, *file, *offset), sealed);
                 }
                 Event::File(head) => {
-                    let sealed = self.seal(tenant, Place::conversation(head.conversation), head);
+                    let sealed = self.encrypt(tenant, KeyPath::conversation(head.conversation), head);
                     self.put(FILES, file_key(tenant, head.file), sealed);
                 }
                 Event::FileRemoved { file, bytes } => {
@@ -216,15 +216,15 @@ impl Writing<'_> {
     }
 
     fn closed(&mut self, tenant: TenantId, view: &ConversationView) {
-        let place = Place::conversation(view.conversation);
-        let mut sealed = self.seal(tenant, place, view);
+        let place = KeyPath::conversation(view.conversation);
+        let mut sealed = self.encrypt(tenant, place, view);
         if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
             // Whom it could go to is the one long thing that matters no more.
             let short = ConversationView {
                 selectors: Vec::new(),
                 ..view.clone()
             };
-            sealed = self.seal(tenant, place, &short);
+            sealed = self.encrypt(tenant, place, &short);
         }
         self.put(CLOSED, conversation_key(tenant, view.conversation), sealed);
     }
@@ -241,22 +241,22 @@ impl Writing<'_> {
                     customer, conversation, ..
                 } => {
                     let number = number(customer);
-                    let sealed = self.seal(tenant, Place::customer(number), customer);
+                    let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
-                Event::Customer(fact) if !matches!(fact.known, Known::Feedback(_)) => {
+                Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => {
                     // Whoever reads one of two that are the same finds the other.
                     let other = match &fact.known {
-                        Known::Other { other, .. } => Some(other),
+                        ContactUpdate::Merge { other, .. } => Some(other),
                         _ => None,
                     };
                     for customer in [&fact.customer].into_iter().chain(other) {
                         let number = number(customer);
-                        let sealed = self.seal(tenant, Place::customer(number), fact);
+                        let sealed = self.encrypt(tenant, KeyPath::customer(number), fact);
                         self.put(CUSTOMERS, fact_key(tenant, number, index, place), sealed);
                     }
-                    if let Known::Address { channel, address, .. } = &fact.known {
-                        let sealed = self.seal(tenant, Place::customer(number(&fact.customer)), fact);
+                    if let ContactUpdate::Address { channel, address, .. } = &fact.known {
+                        let sealed = self.encrypt(tenant, KeyPath::customer(number(&fact.customer)), fact);
                         self.put(ADDRESSES, address_key(tenant, channel, address, index, place), sealed);
                     }
                 }
@@ -285,7 +285,7 @@ impl Writing<'_> {
                     ..
                 } => {
                     let (seq, comment) = entries.next().unwrap_or_default();
-                    let verdict = Verdict::Opinion {
+                    let verdict = FeedbackKind::Survey {
                         survey: None,
                         rating: Some(rating),
                         nps: None,
@@ -301,12 +301,12 @@ impl Writing<'_> {
                     )
                 }
                 Event::Customer(fact) => {
-                    let Known::Feedback(feedback) = &fact.known else {
+                    let ContactUpdate::Feedback(feedback) = &fact.known else {
                         continue;
                     };
                     let (kind, name) = match &feedback.verdict {
-                        Verdict::Opinion { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
-                        Verdict::Order { id, .. } => (1, id.as_str()),
+                        FeedbackKind::Survey { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
+                        FeedbackKind::Order { id, .. } => (1, id.as_str()),
                     };
                     // Above every seq, and with a number after it.
                     (
@@ -316,7 +316,7 @@ impl Writing<'_> {
                 }
                 _ => continue,
             };
-            let sealed = self.seal(*tenant, Place::conversation(feedback.conversation), &feedback);
+            let sealed = self.encrypt(*tenant, KeyPath::conversation(feedback.conversation), &feedback);
             self.put(FEEDBACK, feedback_key(*tenant, (feedback.conversation, number)), sealed);
         }
     }
@@ -362,7 +362,7 @@ mod tests {
         use routing::settings::AgentSettings;
 
         let rights = RightsVersion::default();
-        let mut host = ShardHost::new(SharedState::default(), EventFeed::default(), rights.clone());
+        let mut host = ShardStateMachine::new(SharedState::default(), EventFeed::default(), rights.clone());
         let (agent, settings) = (AgentId(1), AgentSettings::default());
         let commands = [
             (Command::PutTenant { name: "t".into() }, false),
@@ -406,7 +406,7 @@ mod tests {
         let customer = CustomerId("c".repeat(limits::CUSTOMER_MAX_BYTES));
         let commands = [
             Command::PutTenant { name: "t".to_owned() },
-            Command::BeginKeys { seed: [7; 16] },
+            Command::InitializeKeys { seed: [7; 16] },
             Command::PutQueue {
                 queue,
                 settings: QueueSettings::named("q"),
@@ -443,7 +443,7 @@ mod tests {
                 resolved: None,
             },
         ];
-        let mut host = ShardHost::new(SharedState::default(), EventFeed::default(), RightsVersion::default());
+        let mut host = ShardStateMachine::new(SharedState::default(), EventFeed::default(), RightsVersion::default());
         let mut largest = 0;
         for (index, command) in (1..).zip(commands) {
             let version = routing::command::VERSION;

@@ -22,10 +22,10 @@ use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
 use foldhash::HashMap;
-use routing::documents::DocumentId;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
-use routing::keys::{CustomerNumber, Keys, Place, Seed};
-use runtime::limits::ROW_KEYS_READY_MAX;
+use routing::keys::{CustomerNumber, KeyPath, Keys, Seed};
+use routing::resources::ResourceId;
+use runtime::limits::CIPHER_CACHE_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -40,8 +40,8 @@ pub const PRESENCES: u8 = 3;
 pub const REPORTS: u8 = 4;
 /// The table of feeds: (tenant, number) → when, and what it refers to. A table of runs.
 pub const FEED: u8 = RUN_TABLES_FROM + 1;
-/// The table of documents: (tenant, document, version) → what it said from then on.
-pub const DOCUMENTS: u8 = 5;
+/// The table of resources: (tenant, resource, version) → what it said from then on.
+pub const RESOURCES: u8 = 5;
 /// The table of customers: (tenant, their number, fact or visit, …) → what was told of them, or who began that conversation.
 pub const CUSTOMERS: u8 = 6;
 /// The table of addresses: (tenant, number of channel and address, index, place) → whose it is from then on, or is no longer.
@@ -92,10 +92,10 @@ pub fn feed_key(tenant: TenantId, number: u64) -> Vec<u8> {
     key
 }
 
-/// Key of a version of a document.
-pub fn document_key(tenant: TenantId, document: &DocumentId, version: u64) -> Vec<u8> {
+/// Key of a version of a resource.
+pub fn resource_key(tenant: TenantId, resource: &ResourceId, version: u64) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
-    for part in [&document.kind, &document.name] {
+    for part in [&resource.kind, &resource.name] {
         // No control character is in them.
         key.extend_from_slice(part.as_bytes());
         key.push(0);
@@ -178,10 +178,10 @@ pub fn entry_key(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Ve
 /// What a plain row begins with.
 const PLAIN: [u8; 6] = [0, 2, 0, 0, 0, 0];
 /// What a sealed one begins with.
-const SEALED: [u8; 2] = [0, 3];
-const SEALED_HEAD_BYTES: usize = 18;
+const ENCRYPTED: [u8; 2] = [0, 3];
+const ENCRYPTED_HEADER_BYTES: usize = 18;
 /// Most sealed rows are shorter.
-const SEALED_USUAL_BYTES: usize = 512;
+const ENCRYPTED_TYPICAL_BYTES: usize = 512;
 /// So much longer is what is sealed.
 pub const TAG_BYTES: usize = 16;
 
@@ -196,7 +196,7 @@ impl Cipher {
     }
 
     /// Seals what is behind `head`; `about` has to be the same to open it.
-    pub fn seal(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
+    pub fn encrypt(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
         let sealed = self
             .0
             .encrypt_in_place_detached(&Nonce::default(), about, &mut bytes[head..]);
@@ -205,7 +205,7 @@ impl Cipher {
         bytes.into()
     }
 
-    /// Opens what [`Self::seal`] has made.
+    /// Opens what [`Self::encrypt`] has made.
     ///
     /// # Errors
     /// `InvalidData`: it is not that.
@@ -222,31 +222,31 @@ impl Cipher {
 
 /// Seals rows, with the keys that were used lately at hand. They are boxed: each has 700 bytes, and half of a table's places are empty.
 #[derive(Default)]
-pub struct Sealer(HashMap<(TenantId, Place), Box<Cipher>>);
+pub struct Encryptor(HashMap<(TenantId, KeyPath), Box<Cipher>>);
 
-impl Sealer {
+impl Encryptor {
     /// Some are forgotten, or there are the first.
     pub fn keys_changed(&mut self) {
         self.0.clear();
     }
 
     /// A row of people; `None`: its key is forgotten, and it has to go.
-    pub fn seal<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: Place, value: &T) -> Option<Bytes> {
+    pub fn encrypt<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath, value: &T) -> Option<Bytes> {
         if !keys.any() {
             return Some(plain(value));
         }
-        if self.0.len() >= ROW_KEYS_READY_MAX && !self.0.contains_key(&(tenant, place)) {
+        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, place)) {
             self.0.clear();
         }
         let cipher = match self.0.entry((tenant, place)) {
             Entry::Occupied(ready) => ready.into_mut(),
             Entry::Vacant(room) => room.insert(Box::new(Cipher::new(&keys.key(place)?))),
         };
-        let mut row = Vec::with_capacity(SEALED_USUAL_BYTES);
-        row.extend_from_slice(&SEALED);
+        let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES);
+        row.extend_from_slice(&ENCRYPTED);
         row.extend_from_slice(&place.0.to_be_bytes());
         codec::encode_into(&mut row, value);
-        Some(cipher.seal(&[], row, SEALED_HEAD_BYTES))
+        Some(cipher.encrypt(&[], row, ENCRYPTED_HEADER_BYTES))
     }
 }
 
@@ -256,13 +256,13 @@ pub fn plain<T: Serialize>(value: &T) -> Bytes {
 }
 
 /// Opens a tenant's rows, as its keys are at one moment.
-pub struct Opener {
+pub struct Decryptor {
     keys: Arc<Keys>,
     /// Rows of one conversation come one after another.
-    last: RefCell<Option<(Place, Cipher)>>,
+    last: RefCell<Option<(KeyPath, Cipher)>>,
 }
 
-impl Opener {
+impl Decryptor {
     /// With these keys.
     pub fn new(keys: Arc<Keys>) -> Self {
         let last = RefCell::default();
@@ -278,7 +278,7 @@ impl Opener {
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub fn open_of<T: DeserializeOwned>(&self, conversation: ConversationId, row: &[u8]) -> io::Result<Option<T>> {
+    pub fn decrypt_for<T: DeserializeOwned>(&self, conversation: ConversationId, row: &[u8]) -> io::Result<Option<T>> {
         match self.keys.forgot(conversation) {
             true => Ok(None),
             false => self.open(row),
@@ -290,12 +290,12 @@ impl Opener {
     /// # Errors
     /// It is of an unknown format, or damaged.
     pub fn open<T: DeserializeOwned>(&self, row: &[u8]) -> io::Result<Option<T>> {
-        let Some(sealed) = row.strip_prefix(&SEALED) else {
-            return open_plain(row).map(Some);
+        let Some(sealed) = row.strip_prefix(&ENCRYPTED) else {
+            return read_plain(row).map(Some);
         };
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, "a sealed row without a key");
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
-        let place = Place(u128::from_be_bytes(*place));
+        let place = KeyPath(u128::from_be_bytes(*place));
         let mut last = self.last.borrow_mut();
         if last.as_ref().is_none_or(|(known, _)| *known != place) {
             *last = self.keys.key(place).map(|key| (place, Cipher::new(&key)));
@@ -312,7 +312,7 @@ impl Opener {
 ///
 /// # Errors
 /// It is of an unknown format, or damaged.
-pub fn open_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
+pub fn read_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
     let value = row
         .strip_prefix(&PLAIN)
         .ok_or_else(|| io::Error::other("a row of an unknown format"))?;
@@ -333,31 +333,31 @@ pub struct FileRef {
 #[cfg(test)]
 mod tests {
     use routing::command::{COMMAND_SCHEMA, Command, Envelope, Principal};
-    use routing::report::{Figures, RowKey, Subject};
+    use routing::report::{Metrics, RowKey, Subject};
     use routing::state::State;
 
     use super::*;
 
     #[test]
     fn rows_open_again_and_refuse_what_they_are_not() {
-        let opener = Opener::new(Arc::default());
+        let decryptor = Decryptor::new(Arc::default());
         let said = "good day".to_owned();
-        assert_eq!(opener.open::<String>(&plain(&said)).unwrap(), Some(said));
+        assert_eq!(decryptor.open::<String>(&plain(&said)).unwrap(), Some(said));
         for row in [&[9, 9, 9][..], &[0, 9, 0, 0, 0, 0, 1], &[0, 3, 1]] {
-            assert!(opener.open::<String>(row).is_err());
+            assert!(decryptor.open::<String>(row).is_err());
         }
     }
 
     #[test]
     fn what_is_older_than_the_keys_is_forgotten_too() {
         let (tenant, conversation) = (TenantId(1), ConversationId(7));
-        let forget = Command::Forget {
+        let forget = Command::Erase {
             conversations: vec![conversation],
             customers: Vec::new(),
             by: Principal::Admin("root".to_owned()),
         };
         let (name, seed) = ("shop".to_owned(), [7; 16]);
-        let commands = [Command::PutTenant { name }, Command::BeginKeys { seed }, forget];
+        let commands = [Command::PutTenant { name }, Command::InitializeKeys { seed }, forget];
         let mut state = State::new();
         for (index, command) in (1..).zip(commands) {
             let envelope = Envelope {
@@ -368,10 +368,15 @@ mod tests {
             };
             state.apply(index, index, &envelope, &mut Vec::new()).expect("allowed");
         }
-        let opener = Opener::new(state.tenant(tenant).expect("it is there").keys().clone());
+        let decryptor = Decryptor::new(state.tenant(tenant).expect("it is there").keys().clone());
         let row = plain(&"good day".to_owned());
-        assert_eq!(opener.open_of::<String>(conversation, &row).unwrap(), None);
-        assert!(opener.open_of::<String>(ConversationId(8), &row).unwrap().is_some());
+        assert_eq!(decryptor.decrypt_for::<String>(conversation, &row).unwrap(), None);
+        assert!(
+            decryptor
+                .decrypt_for::<String>(ConversationId(8), &row)
+                .unwrap()
+                .is_some()
+        );
     }
 
     #[test]
@@ -385,9 +390,9 @@ mod tests {
                 quarter_ms: 900_000,
                 subject: Subject::Time { agent: AgentId(1) },
             },
-            Figures::default(),
+            Metrics::default(),
         );
-        assert_eq!(open_plain::<(RowKey, Figures)>(&plain(&row)).unwrap(), row);
+        assert_eq!(read_plain::<(RowKey, Metrics)>(&plain(&row)).unwrap(), row);
     }
 
     #[test]

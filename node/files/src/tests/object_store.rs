@@ -15,13 +15,13 @@ use routing::command::{Command, Principal};
 use routing::files::Blob;
 use routing::ids::FileId;
 use runtime::config::{FileSettings, Secret, settings};
-use testing::{OURS, Rig, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::files::bytes;
-use crate::Files;
-use crate::orphans::LeftBehind;
+use crate::FileService;
+use crate::orphans::OrphanedUploads;
 use testing::uploads::{PNG, send};
 
 /// Objects by path, as long as it is not away.
@@ -98,14 +98,14 @@ async fn clamd() -> String {
     at
 }
 
-async fn rig(files: &FileSettings) -> (Rig, String) {
-    let rig = Rig::new(vec![Arc::new(crate::FilesFeature::new(files).unwrap())]).await;
-    let (id, _) = rig.anns_with_aiko().await;
+async fn rig(files: &FileSettings) -> (TestNode, String) {
+    let rig = TestNode::new(vec![Arc::new(crate::FilesFeature::new(files).unwrap())]).await;
+    let (id, _) = rig.assigned_conversation().await;
     (rig, format!("/v1/conversations/{id}/files"))
 }
 
 /// A file of ann's, and where it is then.
-async fn sent(rig: &Rig, path: &str, content: &[u8]) -> String {
+async fn sent(rig: &TestNode, path: &str, content: &[u8]) -> String {
     let sent = send(rig, "POST", path, &customer("ann"), &[], content).await;
     assert_eq!(sent.status(), 201);
     sent.headers()["location"].to_str().unwrap().to_owned()
@@ -117,7 +117,7 @@ async fn a_file_in_the_store_is_had_as_any_other() {
     let (rig, path) = rig(&files).await;
     let whole: Vec<u8> = (0..200_000_u32).map(|n| (n * 7 / 3) as u8 | 0x80).collect();
     let file = sent(&rig, &path, &whole).await;
-    let object = format!("/files/ours/{OURS}/{}", file.rsplit('/').next().unwrap());
+    let object = format!("/files/ours/{OWN_TENANT}/{}", file.rsplit('/').next().unwrap());
     let sealed = store.objects.lock()[&object].clone();
     assert_eq!(sealed.len(), whole.len() + 4 * TAG_BYTES, "four parts, each sealed");
     assert!(!sealed.windows(16).any(|some| some == &whole[..16]));
@@ -134,7 +134,7 @@ async fn a_file_in_the_store_is_had_as_any_other() {
 
     store.is_away.store(true, Ordering::Relaxed);
     let away = rig.get(&file, &agent("aiko")).await;
-    assert_eq!(away.problem(), (503, "file_store_away"));
+    assert_eq!(away.problem(), (503, "file_store_unavailable"));
     assert_eq!(away.header("retry-after"), Some("1"));
     let removed = send(&rig, "DELETE", &file, &supervisor(), &[], b"").await;
     assert_eq!(removed.status(), 503);
@@ -191,7 +191,7 @@ async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
         if !clamd_fail_open {
             assert_eq!(answer.headers()["retry-after"], "1");
             let told = String::from_utf8(bytes(answer).await).unwrap();
-            assert!(told.contains("scanner_away"), "{told}");
+            assert!(told.contains("scanner_unavailable"), "{told}");
         }
     }
 }
@@ -200,10 +200,10 @@ async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
 async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
     let (store, settings) = store().await;
     let (rig, path) = rig(&settings).await;
-    let files = Files::new(&settings).unwrap();
+    let files = FileService::new(&settings).unwrap();
     let conversation = path.split('/').nth(3).unwrap().parse().unwrap();
     let content = Blob(PNG.into());
-    let mut left_behind = LeftBehind::default();
+    let mut left_behind = OrphanedUploads::default();
     for (id, is_finished) in [(1, true), (2, false)] {
         let (file, bytes, by) = (FileId(id), PNG.len() as u64, Principal::Admin("ops".to_owned()));
         let begin = Command::BeginFile {
@@ -214,10 +214,10 @@ async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
             bytes,
         };
         let (offset, content) = (0, content.clone());
-        rig.run(OURS, begin);
-        rig.run(OURS, Command::AppendFile { file, offset, content });
+        rig.run(OWN_TENANT, begin);
+        rig.run(OWN_TENANT, Command::AppendFile { file, offset, content });
         let whose = FileRef {
-            tenant: OURS,
+            tenant: OWN_TENANT,
             conversation,
             file,
         };
@@ -234,10 +234,10 @@ async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
             },
             false => Command::RemoveFile { file, bytes },
         };
-        rig.run(OURS, end);
+        rig.run(OWN_TENANT, end);
         left_behind.look(&*rig.node, &files, vec![]).await;
     }
     let objects = store.objects.lock();
     let kept: Vec<_> = objects.keys().collect();
-    assert_eq!(kept, [&format!("/files/ours/{OURS}/{}", FileId(1))]);
+    assert_eq!(kept, [&format!("/files/ours/{OWN_TENANT}/{}", FileId(1))]);
 }

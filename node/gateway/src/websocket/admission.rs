@@ -9,25 +9,25 @@ use parking_lot::Mutex;
 use routing::command::Principal;
 use routing::ids::TenantId;
 
-use crate::listener::Visitor;
+use crate::listener::ClientInfo;
 
 /// Counts connections. A cheap clone.
 #[derive(Clone, Default)]
-pub(super) struct Admission {
+pub(super) struct ConnectionAdmission {
     principals: Arc<Mutex<HashMap<(TenantId, Principal), u64>>>,
 }
 
 /// A place among the connections of a principal; given back when dropped.
-pub(super) struct Place {
-    admission: Admission,
-    visitor: Option<Visitor>,
+pub(super) struct AdmissionPermit {
+    admission: ConnectionAdmission,
+    visitor: Option<ClientInfo>,
     principal: Option<(TenantId, Principal)>,
 }
 
-impl Admission {
+impl ConnectionAdmission {
     /// For one who has not greeted yet.
-    pub(super) fn place(&self, visitor: Option<Visitor>) -> Place {
-        Place {
+    pub(super) fn place(&self, visitor: Option<ClientInfo>) -> AdmissionPermit {
+        AdmissionPermit {
             admission: self.clone(),
             visitor,
             principal: None,
@@ -35,7 +35,7 @@ impl Admission {
     }
 }
 
-impl Place {
+impl AdmissionPermit {
     /// After the greeting.
     pub(super) fn greeted(
         &mut self,
@@ -58,7 +58,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         let Some(principal) = self.principal.take() else { return };
         if let Entry::Occupied(mut count) = self.admission.principals.lock().entry(principal) {
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn places_are_counted_and_given_back() {
-        let admission = Admission::default();
+        let admission = ConnectionAdmission::default();
         let greeted = |tenant| {
             let mut place = admission.place(None);
             let agent = Principal::Agent(AgentId(1));

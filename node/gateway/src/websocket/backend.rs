@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use engine::query::{AnyOutput, AnyQuery, Query};
 use engine::service::auth::SignedBy;
-use engine::service::commands::{Core, Start};
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use protocol::access::Identity;
@@ -29,18 +29,18 @@ pub struct Caller {
 }
 
 /// Ends what was begun when dropped.
-pub type Guard = Box<dyn Send + Sync>;
+pub type SubscriptionGuard = Box<dyn Send + Sync>;
 
 /// A node, as a connection sees it.
 #[async_trait]
-pub trait Backend: Core {
+pub trait GatewayBackend: CommandExecutor {
     /// Checks a token.
     async fn identify(&self, token: &str) -> Result<Caller, Problem>;
     /// Grows when agents or keys have changed, whoever's. Costs nothing.
-    fn rights_version(&self) -> u64;
+    fn permissions_version(&self) -> u64;
     /// Whether what the caller may do rests on what it did when their token was checked, as far as this node knows. If not, the token
     /// is checked again.
-    fn is_as_before(&self, caller: &Caller) -> bool;
+    fn is_authorization_current(&self, caller: &Caller) -> bool;
     /// What the tenant's rules make of a new conversation.
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem>;
     /// [`engine::Engine::query_both_any`].
@@ -54,21 +54,21 @@ pub trait Backend: Core {
             self.query_any(tenant, second).await?,
         ])
     }
-    /// [`engine::subscriptions::Hub::follow_conversation`].
+    /// [`engine::subscriptions::Subscriptions::follow_conversation`].
     fn follow_conversation(
         &self,
         tenant: TenantId,
         conversation: ConversationId,
         listen_as: ListenAs,
         to: Inbox,
-    ) -> Guard;
-    /// [`engine::subscriptions::Hub::follow_agent`].
-    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard;
-    /// [`engine::subscriptions::Hub::watch_drain`].
-    fn watch_drain(&self, to: Inbox) -> Guard;
-    /// [`engine::subscriptions::Hub::typing`].
+    ) -> SubscriptionGuard;
+    /// [`engine::subscriptions::Subscriptions::follow_agent`].
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard;
+    /// [`engine::subscriptions::Subscriptions::watch_drain`].
+    fn watch_drain(&self, to: Inbox) -> SubscriptionGuard;
+    /// [`engine::subscriptions::Subscriptions::typing`].
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
-    /// [`engine::subscriptions::Hub::signal`].
+    /// [`engine::subscriptions::Subscriptions::signal`].
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str);
     /// This node takes no new connections.
     fn draining(&self) -> bool;
@@ -84,7 +84,7 @@ pub trait Backend: Core {
     fn now_ms(&self) -> Millis;
 }
 
-impl dyn Backend {
+impl dyn GatewayBackend {
     /// Runs a query and returns its output.
     ///
     /// # Errors

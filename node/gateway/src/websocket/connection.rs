@@ -1,6 +1,6 @@
 //! One greeted connection, without its socket: commands in order, what is followed, what is sent.
 //!
-//! All that waits is a future in `jobs`; its result comes back as a [`Done`]. Commands about one conversation are a lane:
+//! All that waits is a future in `jobs`; its result comes back as a [`JobResult`]. Commands about one conversation are a lane:
 //! the next starts when the one before is answered. [`crate::websocket::socket`] drives this and moves the bytes.
 
 mod agent_snapshot;
@@ -17,13 +17,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use engine::query::{AgentStream, WaitStatus};
-use engine::service::commands::{self, Asked, Start};
+use engine::service::commands::{self, CommandRequest, Start};
 use engine::subscriptions::inbox::{Inbox, Pushed};
 use foldhash::HashMap;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use protocol::access::{Action, Identity, Who};
+use protocol::access::{Action, Identity, IdentityKind};
 use protocol::frames::{Ack, ClientFrame, FromClient, Resume, ServerFrame, Targets, Text};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
@@ -31,16 +31,16 @@ use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use self::permissions::Rights;
+use self::permissions::PermissionState;
 use self::subscriptions::{AgentFollowed, Followed};
-use super::backend::{Backend, Caller, Guard};
-use super::outbound::Outbound;
+use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
+use super::outbound::OutboundQueue;
 
 /// A lane: commands about one conversation, or (`None`) about none.
 type Lane = Option<ConversationId>;
 
 /// What came of a job.
-pub(super) enum Done {
+pub(super) enum JobResult {
     Command {
         id: u64,
         lane: Lane,
@@ -92,11 +92,11 @@ pub(super) struct PageRead {
 
 /// A greeted connection.
 pub struct Connection {
-    backend: Arc<dyn Backend>,
+    backend: Arc<dyn GatewayBackend>,
     caller: Arc<Caller>,
     instance: u64,
     pushes: Inbox,
-    pub(super) jobs: FuturesUnordered<BoxFuture<'static, Done>>,
+    pub jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
     conversations: HashMap<ConversationId, Followed>,
@@ -107,14 +107,14 @@ pub struct Connection {
     reads: usize,
     rounds: u64,
     agent: Option<AgentFollowed>,
-    rights: Rights,
-    _drain: Guard,
+    rights: PermissionState,
+    _drain: SubscriptionGuard,
 }
 
 impl Connection {
     /// Begins to follow what its caller follows by themselves.
-    pub(super) fn new(
-        backend: Arc<dyn Backend>,
+    pub fn new(
+        backend: Arc<dyn GatewayBackend>,
         (caller, token): (Arc<Caller>, String),
         instance: u64,
         resume: Resume,
@@ -135,7 +135,7 @@ impl Connection {
             reads: 0,
             rounds: 0,
             agent: None,
-            rights: Rights::of(token),
+            rights: PermissionState::of(token),
             _drain: drain,
         };
         connection.begin(resume);
@@ -144,7 +144,7 @@ impl Connection {
 
     /// Waits for a job or a push, and gives all there are of both: an acknowledgement and its entry go out in one write. May be dropped at
     /// any point.
-    pub(super) fn news(&mut self) -> impl Future<Output = (Vec<Done>, Pushed)> {
+    pub fn news(&mut self) -> impl Future<Output = (Vec<JobResult>, Pushed)> {
         std::future::poll_fn(|context| {
             let mut done = Vec::new();
             while let Poll::Ready(Some(one)) = self.jobs.poll_next_unpin(context) {
@@ -159,7 +159,7 @@ impl Connection {
     }
 
     /// Whether it takes another frame now; otherwise the socket is not read.
-    pub(super) fn takes_more(&self) -> bool {
+    pub(super) fn can_accept_frame(&self) -> bool {
         self.commands < COMMANDS_IN_FLIGHT_MAX
     }
 
@@ -168,7 +168,7 @@ impl Connection {
     }
 
     /// A frame came.
-    pub(super) fn frame(&mut self, FromClient { id, frame }: FromClient, out: &mut Outbound) {
+    pub fn frame(&mut self, FromClient { id, frame }: FromClient, out: &mut OutboundQueue) {
         match frame {
             ClientFrame::Ping {} => out.push(&ServerFrame::Pong {
                 id,
@@ -209,14 +209,14 @@ impl Connection {
                     Some(waiting) => waiting.push_back((id, frame)),
                     None => {
                         self.lanes.insert(lane, VecDeque::new());
-                        self.carry_out(id, lane, frame);
+                        self.execute(id, lane, frame);
                     }
                 }
             }
         }
     }
 
-    pub(super) fn role(&self) -> &'static str {
+    pub fn role(&self) -> &'static str {
         role_of(&self.caller)
     }
 
@@ -227,12 +227,12 @@ impl Connection {
         }
     }
 
-    fn carry_out(&mut self, id: u64, lane: Lane, frame: ClientFrame) {
+    fn execute(&mut self, id: u64, lane: Lane, frame: ClientFrame) {
         let known = lane
             .and_then(|id| self.conversations.get(&id))
             .and_then(|followed| followed.view.clone());
         let started = matches!(frame, ClientFrame::Start { .. });
-        let asked = Asked {
+        let asked = CommandRequest {
             frame,
             instance: self.instance,
             known,
@@ -241,9 +241,9 @@ impl Connection {
         self.jobs.push(Box::pin(async move {
             let result = match started {
                 true => Box::pin(start(&*backend, &caller.identity, asked)).await,
-                false => commands::carry_out(&*backend, &caller.identity, asked).await,
+                false => commands::execute(&*backend, &caller.identity, asked).await,
             };
-            Done::Command {
+            JobResult::Command {
                 id,
                 lane,
                 started,
@@ -253,35 +253,35 @@ impl Connection {
     }
 
     /// A job is done.
-    pub(super) fn done(&mut self, done: Done, out: &mut Outbound) {
+    pub fn done(&mut self, done: JobResult, out: &mut OutboundQueue) {
         match done {
-            Done::Command {
+            JobResult::Command {
                 id,
                 lane,
                 started,
                 result,
             } => self.command_done(id, lane, started, result, out),
-            Done::Follow {
+            JobResult::Follow {
                 id,
                 cursor,
                 conversation,
                 result,
             } => self.follow_checked(id, cursor, conversation, result, out),
-            Done::Read {
+            JobResult::Read {
                 conversation,
                 round,
                 result,
             } => out.of_read(|out| self.read_done(conversation, round, result, out)),
-            Done::Checked { conversation, view } => self.checked(conversation, view.as_deref()),
-            Done::Waiting {
+            JobResult::Checked { conversation, view } => self.checked(conversation, view.as_deref()),
+            JobResult::Waiting {
                 conversation,
                 round,
                 place,
-            } => self.waiting_told(conversation, round, place, out),
-            Done::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
-            Done::Identified(result) => self.identified(result, out),
-            Done::Mine(result) => self.mine_done(result),
-            Done::Targets { id, result } => match result {
+            } => self.wait_status_done(conversation, round, place, out),
+            JobResult::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
+            JobResult::Identified(result) => self.identified(result, out),
+            JobResult::Mine(result) => self.open_conversations_done(result),
+            JobResult::Targets { id, result } => match result {
                 Ok(targets) => out.push(&ServerFrame::Targets { id, targets }),
                 Err(problem) => fail(id, problem, out),
             },
@@ -294,7 +294,7 @@ impl Connection {
         lane: Lane,
         started: bool,
         result: Result<Receipt, Problem>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         self.commands -= 1;
         match result {
@@ -319,12 +319,12 @@ impl Connection {
             }
         }
         match self.lanes.get_mut(&lane).and_then(VecDeque::pop_front) {
-            Some((id, frame)) => self.carry_out(id, lane, frame),
+            Some((id, frame)) => self.execute(id, lane, frame),
             None => drop(self.lanes.remove(&lane)),
         }
     }
 
-    fn typing(&mut self, id: u64, conversation: ConversationId, typing: bool, out: &mut Outbound) {
+    fn typing(&mut self, id: u64, conversation: ConversationId, typing: bool, out: &mut OutboundQueue) {
         let identity = &self.caller.identity;
         let seen = self
             .conversations
@@ -345,19 +345,19 @@ impl Connection {
 /// `customer`, `agent`, `supervisor`: labels of metrics, and the word in the welcome.
 pub(super) fn role_of(caller: &Caller) -> &'static str {
     match &caller.identity.who {
-        Who::Customer(_) => "customer",
-        Who::Agent { .. } => "agent",
-        Who::Supervisor { .. } => "supervisor",
-        Who::Admin(_) => "admin",
+        IdentityKind::Customer(_) => "customer",
+        IdentityKind::Agent { .. } => "agent",
+        IdentityKind::Supervisor { .. } => "supervisor",
+        IdentityKind::Admin(_) => "admin",
     }
 }
 
 /// Tells a problem.
-pub(super) fn fail(id: u64, problem: Problem, out: &mut Outbound) {
+pub(super) fn fail(id: u64, problem: Problem, out: &mut OutboundQueue) {
     out.push(&problem.frame(Some(id)));
 }
 
-async fn start(backend: &dyn Backend, identity: &Identity, asked: Asked) -> Result<Receipt, Problem> {
+async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: CommandRequest) -> Result<Receipt, Problem> {
     let ClientFrame::Start {
         number,
         channel,
@@ -369,7 +369,7 @@ async fn start(backend: &dyn Backend, identity: &Identity, asked: Asked) -> Resu
     else {
         return Err(Problem::internal());
     };
-    let Who::Customer(customer) = &identity.who else {
+    let IdentityKind::Customer(customer) = &identity.who else {
         return Err(Problem::forbidden("conversations are started by customers"));
     };
     let mut start = Start {
@@ -396,4 +396,4 @@ fn too_long(frame: &ClientFrame) -> Option<Problem> {
 }
 
 /// Between a failed read and the next try.
-const READ_AGAIN: Duration = Duration::from_millis(150);
+const READ_RETRY_DELAY: Duration = Duration::from_millis(150);

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use engine::http::caller::{identify, verify};
 use engine::query::{AnyOutput, AnyQuery};
-use engine::service::access_log::Looks;
-use engine::service::backend::{self, Authority};
+use engine::service::access_log::AccessLogDedup;
+use engine::service::backend::{self, Authenticator};
 use engine::service::classify::classify;
-use engine::service::commands::{Core, Start};
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::{AppState, Engine};
 use futures::future::BoxFuture;
-use policy::rules::Wishes;
-use protocol::access::Who;
+use policy::rules::RoutingOverrides;
+use protocol::access::IdentityKind;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -22,7 +22,7 @@ use routing::settings::{AgentSettings, Classification};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
-use super::backend::{Backend, Caller, Guard};
+use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 
 /// A node, as its gateway sees it.
 pub struct NodeBackend {
@@ -35,8 +35,8 @@ pub struct NodeBackend {
 }
 
 /// Whose token it is, by the same rules as for REST.
-pub async fn caller_of(
-    authority: &dyn Authority,
+pub async fn authenticate_caller(
+    authority: &dyn Authenticator,
     engine: &dyn backend::Backend,
     token: &str,
 ) -> Result<Caller, Problem> {
@@ -46,8 +46,8 @@ pub async fn caller_of(
     let (signed_by, origin) = (verified.signed_by.clone(), verified.origin.clone());
     let identity = identify(engine, verified).await?;
     let name = match &identity.who {
-        Who::Agent { settings, .. } | Who::Supervisor { settings, .. } => settings.name.clone(),
-        Who::Customer(_) | Who::Admin(_) => subject,
+        IdentityKind::Agent { settings, .. } | IdentityKind::Supervisor { settings, .. } => settings.name.clone(),
+        IdentityKind::Customer(_) | IdentityKind::Admin(_) => subject,
     };
     Ok(Caller {
         identity,
@@ -59,7 +59,7 @@ pub async fn caller_of(
 }
 
 #[async_trait]
-impl Core for NodeBackend {
+impl CommandExecutor for NodeBackend {
     // Written out: an `async fn` would keep room for the command beside the engine's future, and copy both.
     fn command<'a: 'b, 'b>(
         &'a self,
@@ -74,46 +74,46 @@ impl Core for NodeBackend {
         self.engine.query_any(tenant, query).await
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        self.engine.settings_here(tenant, agent)
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.engine.local_agent_settings(tenant, agent)
     }
 
-    fn looks(&self) -> Option<&Looks> {
-        Some(self.engine.looks())
+    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
+        Some(self.engine.access_log_dedup())
     }
 }
 
 #[async_trait]
-impl Backend for NodeBackend {
+impl GatewayBackend for NodeBackend {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        caller_of(&*self.state.authority, &self.engine, token).await
+        authenticate_caller(&*self.state.authority, &self.engine, token).await
     }
 
-    fn rights_version(&self) -> u64 {
-        self.engine.rights_version()
+    fn permissions_version(&self) -> u64 {
+        self.engine.permissions_version()
     }
 
-    fn is_as_before(
+    fn is_authorization_current(
         &self,
         Caller {
             identity, signed_by, ..
         }: &Caller,
     ) -> bool {
-        let directory = self.engine.directory();
+        let directory = self.engine.metadata();
         let key = directory.keys.get(&signed_by.kid);
         let agent_is = match &identity.who {
-            Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
-                let now = self.engine.settings_here(identity.tenant, *agent);
+            IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
+                let now = self.engine.local_agent_settings(identity.tenant, *agent);
                 let may = !directory.is_disabled(identity.tenant, *agent);
                 may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
             }
-            Who::Customer(_) | Who::Admin(_) => true,
+            IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
         };
         agent_is && key.is_some_and(|(tenant, key)| *tenant == identity.tenant && signed_by.is(key))
     }
 
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem> {
-        classify(&self.state, tenant, start, &Wishes::default()).await
+        classify(&self.state, tenant, start, &RoutingOverrides::default()).await
     }
 
     async fn query_both_any(&self, tenant: TenantId, queries: [AnyQuery; 2]) -> Result<[AnyOutput; 2], EngineError> {
@@ -126,28 +126,28 @@ impl Backend for NodeBackend {
         conversation: ConversationId,
         listen_as: ListenAs,
         to: Inbox,
-    ) -> Guard {
+    ) -> SubscriptionGuard {
         Box::new(
             self.engine
-                .hub()
+                .subscriptions()
                 .follow_conversation(tenant, conversation, listen_as, to),
         )
     }
 
-    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Guard {
-        Box::new(self.engine.hub().follow_agent(tenant, agent, to))
+    fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {
+        Box::new(self.engine.subscriptions().follow_agent(tenant, agent, to))
     }
 
-    fn watch_drain(&self, to: Inbox) -> Guard {
-        Box::new(self.engine.hub().watch_drain(to))
+    fn watch_drain(&self, to: Inbox) -> SubscriptionGuard {
+        Box::new(self.engine.subscriptions().watch_drain(to))
     }
 
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool) {
-        self.engine.hub().typing(tenant, conversation, who, typing);
+        self.engine.subscriptions().typing(tenant, conversation, who, typing);
     }
 
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
-        self.engine.hub().signal(tenant, conversation, who, signal);
+        self.engine.subscriptions().signal(tenant, conversation, who, signal);
     }
 
     fn draining(&self) -> bool {
@@ -159,7 +159,7 @@ impl Backend for NodeBackend {
     }
 
     fn nodes(&self) -> Vec<String> {
-        let directory = self.engine.directory();
+        let directory = self.engine.metadata();
         let up = directory
             .nodes
             .iter()
@@ -168,7 +168,7 @@ impl Backend for NodeBackend {
     }
 
     fn all_nodes(&self) -> Vec<String> {
-        self.engine.directory().nodes.values().cloned().collect()
+        self.engine.metadata().nodes.values().cloned().collect()
     }
 
     fn now_ms(&self) -> Millis {

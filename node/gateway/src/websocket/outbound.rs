@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use axum::body::Bytes;
 use axum::extract::ws::{Message, Utf8Bytes};
 use protocol::frames::ServerFrame;
-use runtime::limits::{PUSHES_PENDING_MAX, READ_ROOM_BYTES};
+use runtime::limits::{PUSHES_PENDING_MAX, READ_BUFFER_BYTES};
 
 /// Frames that wait to be written.
 #[derive(Debug)]
-pub struct Outbound {
+pub struct OutboundQueue {
     /// Each with whether it was read for the client.
     frames: VecDeque<(Utf8Bytes, bool)>,
     bytes: usize,
@@ -21,8 +21,8 @@ pub struct Outbound {
     given_up: Option<&'static str>,
 }
 
-impl Outbound {
-    pub(super) fn new(bytes_max: usize) -> Self {
+impl OutboundQueue {
+    pub fn new(bytes_max: usize) -> Self {
         Self {
             frames: VecDeque::new(),
             bytes: 0,
@@ -34,7 +34,7 @@ impl Outbound {
         }
     }
 
-    pub(super) fn push(&mut self, frame: &ServerFrame) {
+    pub fn push(&mut self, frame: &ServerFrame) {
         let text = Utf8Bytes::from(frame.to_text());
         self.bytes += text.len();
         if !self.is_read {
@@ -56,7 +56,7 @@ impl Outbound {
         self.ping = true;
     }
 
-    pub(super) fn pop(&mut self) -> Option<Message> {
+    pub fn pop(&mut self) -> Option<Message> {
         if std::mem::take(&mut self.ping) {
             return Some(Message::Ping(Bytes::new()));
         }
@@ -68,17 +68,17 @@ impl Outbound {
         Some(Message::Text(text))
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.frames.is_empty() && !self.ping
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Room for a page of a transcript.
     pub(super) fn has_room(&self) -> bool {
-        self.bytes < READ_ROOM_BYTES
+        self.bytes < READ_BUFFER_BYTES
     }
 
     /// More waits than a reader who keeps up would leave.
@@ -87,11 +87,11 @@ impl Outbound {
     }
 
     /// The connection cannot do what it is for: it ends, and the client comes back with its cursors.
-    pub(super) fn give_up(&mut self, why: &'static str) {
+    pub fn abort(&mut self, why: &'static str) {
         self.given_up = Some(why);
     }
 
-    pub(super) fn given_up(&self) -> Option<&'static str> {
+    pub(super) fn abort_reason(&self) -> Option<&'static str> {
         self.given_up
     }
 }

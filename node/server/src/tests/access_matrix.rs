@@ -10,10 +10,10 @@ mod cast;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::metadata::DirectoryState;
+use engine::metadata::ClusterMetadata;
 use protocol::frames::ClientFrame;
 use serde_json::{Value, json};
-use testing::{AIKO, API_KEY, BERT, Got, Kept, QUEUE, Rig, agent, customer};
+use testing::{AIKO, API_KEY, BERT, QUEUE, StoredState, TestNode, TestResponse, agent, customer};
 
 use self::cast::{Line, PHASES, people, scene, strangers};
 use super::authorization::body_for;
@@ -57,10 +57,10 @@ POST invitation/decline   .                   -         -      -          +     
 POST participants/remove  remove              -         +      -          -      -
 POST join                 join                -         -      -          -      +
 POST leave                leave               -         -      -          +      -
-POST schedule             schedule            +         +      -          -      +
-POST schedule/cancel      cancel_schedule     +         -      -          -      +
+POST snooze               snooze              +         +      -          -      +
+POST unsnooze             unsnooze            +         -      -          -      +
 POST callback             callback            +         -      -          -      +
-POST person               want_person         +         -      -          -      -
+POST handoff              request_human       +         -      -          -      -
 POST rating               rate                +         -      -          -      -
 GET survey                .                   +         -      -          -      -
 ";
@@ -79,7 +79,7 @@ PATCH /v1/customers/{customer}  .    -         +      +
 GET /v1/customers/{customer}/conversations  .  -  +   +
 POST /v1/customers/{customer}/merge    .  -    +      +
 POST /v1/customers/{customer}/unmerge  .  -    +      +
-GET /v1/documents/{kind}  .          -         +      +
+GET /v1/resources/{kind}  .          -         +      +
 GET /v1/me                .          +         +      +
 POST /v1/me/identify      .          +         -      -
 POST /v1/me/orders        .          +         -      -
@@ -93,7 +93,7 @@ GET /v1/search            .          -         +      +
 GET /v1/reports           .          -         -      +
 GET /v1/policy            .          -         -      +
 GET /v1/policy/versions   .          -         -      +
-GET /v1/reports/board     .          -         -      +
+GET /v1/reports/wallboard     .          -         -      +
 GET /v1/reports/day       .          -         -      +
 GET /v1/reports/feedback  .          -         -      +
 POST /v1/reports/replay   .          -         -      +
@@ -106,10 +106,10 @@ const OPEN: [&str; 13] = [
     "GET /readyz",
     "GET /openapi.json",
     "GET /metrics",
-    "GET /v1/surveys/{ticket}",
-    "POST /v1/surveys/{ticket}",
+    "GET /v1/surveys/{token}",
+    "POST /v1/surveys/{token}",
     "GET /v1/login",
-    "GET /v1/login/back",
+    "GET /v1/login/callback",
     "POST /v1/login/renew",
     "GET /v1/channels/{tenant}/{channel}",
     "POST /v1/channels/{tenant}/{channel}",
@@ -129,9 +129,9 @@ const OF_FILES: [&str; 5] = [
 /// For staff who may see the conversation, and, for a note, write one; `api/tests/beside.rs` tries them.
 const BESIDE: [&str; 4] = [
     "POST /v1/conversations/{conversation}/transcript",
-    "GET /v1/conversations/{conversation}/system",
-    "POST /v1/conversations/{conversation}/system/notes",
-    "POST /v1/text-messages/parts",
+    "GET /v1/conversations/{conversation}/integration",
+    "POST /v1/conversations/{conversation}/integration/notes",
+    "POST /v1/sms/segments",
 ];
 
 /// Articles are for everybody with a token, translations for staff; `api/tests/help.rs` tries them.
@@ -145,10 +145,10 @@ const HELP: [&str; 3] = [
 const OF_CALLS: [&str; 6] = [
     "GET /v1/conversations/{conversation}/call",
     "POST /v1/conversations/{conversation}/softphone",
-    "GET /v1/telephones/{tenant}/{telephone}/calls",
-    "POST /v1/telephones/{tenant}/{telephone}/calls",
-    "GET /v1/telephones/{tenant}/{telephone}/changes",
-    "POST /v1/telephones/{tenant}/{telephone}/files",
+    "GET /v1/voice-lines/{tenant}/{line}/calls",
+    "POST /v1/voice-lines/{tenant}/{line}/calls",
+    "GET /v1/voice-lines/{tenant}/{line}/changes",
+    "POST /v1/voice-lines/{tenant}/{line}/files",
 ];
 
 /// For supervisors; `api/tests/forgetting.rs` tries them.
@@ -266,8 +266,8 @@ struct Outcome {
     text: String,
 }
 
-impl From<Got> for Outcome {
-    fn from(got: Got) -> Self {
+impl From<TestResponse> for Outcome {
+    fn from(got: TestResponse) -> Self {
         let done = got.status.is_success();
         assert!(done || got.status.as_u16() < 500, "{got:?}");
         let text = got.text;
@@ -275,7 +275,7 @@ impl From<Got> for Outcome {
     }
 }
 
-async fn by_rest(rig: &Rig, token: &str, route: &str, conversation: &str, epoch: Option<u64>) -> Outcome {
+async fn by_rest(rig: &TestNode, token: &str, route: &str, conversation: &str, epoch: Option<u64>) -> Outcome {
     let route = whole(route);
     let (method, path) = route.split_once(' ').unwrap();
     let body = (method != "GET").then(|| {
@@ -286,7 +286,7 @@ async fn by_rest(rig: &Rig, token: &str, route: &str, conversation: &str, epoch:
         body.to_string()
     });
     let path = path.replace("{conversation}", conversation);
-    Rig::send(&rig.public, Rig::request(method, &path, Some(token), body))
+    TestNode::send(&rig.public, TestNode::request(method, &path, Some(token), body))
         .await
         .into()
 }
@@ -303,7 +303,7 @@ fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> Value {
         "join" => json!({"role": "monitor"}),
         "remove" => json!({"agent": BERT}),
         "complete_transfer" => json!({"to": BERT}),
-        "schedule" => json!({"schedule": {"at_ms": 90_000}}),
+        "snooze" => json!({"schedule": {"at_ms": 90_000}}),
         "callback" => json!({"contact": "+81 3 1234 5678"}),
         "rate" => json!({"rating": 5}),
         "start" => json!({"message": {"text": "x"}}),
@@ -327,7 +327,7 @@ fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> Value {
             "invite",
             "remove",
             "complete_transfer",
-            "schedule",
+            "snooze",
         ]
         .contains(&kind),
     );
@@ -349,13 +349,13 @@ const MISSING: &str = "conv_00000000000000000000000000000099";
 
 /// One person tries one thing in one phase, with the epoch and without.
 struct Tries<'a> {
-    rig: &'a Rig,
+    rig: &'a TestNode,
     conversation: &'a str,
     epoch: u64,
     token: &'a str,
     line: Line,
-    kept: &'a Kept,
-    before: (u64, DirectoryState),
+    kept: &'a StoredState,
+    before: (u64, ClusterMetadata),
 }
 
 impl Tries<'_> {
@@ -395,7 +395,7 @@ impl Tries<'_> {
                     "{who}: {thing} was refused and changed something"
                 );
                 if changed {
-                    self.rig.node.put_back(self.kept);
+                    self.rig.node.restore_state(self.kept);
                 }
             }
         }
@@ -409,7 +409,7 @@ async fn everybody_at_every_conversation() {
     let mut done: BTreeMap<(usize, &str), [bool; 2]> = BTreeMap::new();
     for phase in PHASES {
         let (rig, conversation, epoch) = scene(phase).await;
-        let kept = rig.node.keep();
+        let kept = rig.node.save_state();
         for (who, token, sees) in people() {
             let line = Line::open(&rig, &token).await;
             let mut tries = Tries {
@@ -469,7 +469,7 @@ async fn everybody_at_every_conversation() {
 #[tokio::test]
 async fn everybody_at_everything_else() {
     let (rig, _, _) = scene("assigned").await;
-    let (kept, before) = (rig.node.keep(), rig.node.rows_hash());
+    let (kept, before) = (rig.node.save_state(), rig.node.rows_hash());
     let people = [
         ("customer", customer("bob")),
         ("agent", agent("dan")),
@@ -486,7 +486,7 @@ async fn everybody_at_everything_else() {
                     "/v1/conversations" if *who == "customer" => json!({"channel": "web_chat"}),
                     "/v1/conversations" => json!({"channel": "web_chat", "customer": "eve"}),
                     "/v1/me/identify" => json!({"visitor": customer("eve")}),
-                    "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"other": "eve"}),
+                    "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"merged_id": "eve"}),
                     "/v1/me/orders" => json!({"id": "A7", "total": 9, "currency": "EUR"}),
                     "/v1/reports/replay" => json!({"from_ms": 0, "until_ms": 900_000, "policies": [{}]}),
                     "/v1/me/mentions/seen" => json!({"until": 1}),
@@ -500,11 +500,11 @@ async fn everybody_at_everything_else() {
                 };
                 let send = |token: &str| {
                     let body = body.as_ref().map(Value::to_string);
-                    Rig::request(method, &format!("{path}{asked}"), Some(token), body)
+                    TestNode::request(method, &format!("{path}{asked}"), Some(token), body)
                 };
-                let got = Rig::send(&rig.public, send(token)).await;
+                let got = TestNode::send(&rig.public, send(token)).await;
                 for nobody in ["", API_KEY] {
-                    assert_eq!(Rig::send(&rig.public, send(nobody)).await.status, 401, "{route}");
+                    assert_eq!(TestNode::send(&rig.public, send(nobody)).await.status, 401, "{route}");
                 }
                 outcomes.push((route, got.status.is_success(), got.status == 403, got.text));
             }
@@ -520,7 +520,7 @@ async fn everybody_at_everything_else() {
             }
             if rig.node.rows_hash() != before {
                 assert!(row.may[who], "{who}: {:?} changed something", row.route);
-                rig.node.put_back(&kept);
+                rig.node.restore_state(&kept);
             }
         }
     }
@@ -531,7 +531,7 @@ async fn everybody_at_everything_else() {
 async fn administration_is_for_api_keys_alone() {
     let (rig, conversation, _) = scene("assigned").await;
     let before = rig.node.rows_hash();
-    let tenant = testing::OURS.to_string();
+    let tenant = testing::OWN_TENANT.to_string();
     for route in routes().iter().filter(|route| route.contains(FOR_API_KEYS)) {
         let (method, path) = route.split_once(' ').unwrap();
         let path = path
@@ -542,9 +542,9 @@ async fn administration_is_for_api_keys_alone() {
         let path = path.replace(['{', '}'], "");
         let others = [customer("ann"), agent("aiko"), testing::supervisor(), String::new()];
         for token in others {
-            let request = || Rig::request(method, &path, Some(&token), None);
-            assert_eq!(Rig::send(&rig.admin, request()).await.status, 401, "{route}");
-            let on_public = Rig::send(&rig.public, request()).await;
+            let request = || TestNode::request(method, &path, Some(&token), None);
+            assert_eq!(TestNode::send(&rig.admin, request()).await.status, 401, "{route}");
+            let on_public = TestNode::send(&rig.public, request()).await;
             assert_eq!(on_public.problem(), (404, "unknown_route"), "{route}");
         }
     }

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, Rig, THEIRS, customer, supervisor};
+use testing::{API_KEY, OTHER_TENANT, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
 
 fn of_ours(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}{rest}")
 }
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn nothing_without_an_api_key() {
             continue;
         }
         let path = path
-            .replace("{tenant}", &OURS.to_string())
+            .replace("{tenant}", &OWN_TENANT.to_string())
             .replace("{queue}", &QUEUE.to_string());
         let path = path.replace("{conversation}", "conv_00000000000000000000000000000001");
         let path = path
@@ -32,8 +32,8 @@ async fn nothing_without_an_api_key() {
             tried += 1;
             let method = method.to_uppercase();
             for token in [None, Some(supervisor()), Some(format!("{API_KEY}x"))] {
-                let request = Rig::request(&method, &path, token.as_deref(), None);
-                let got = Rig::send(&rig.admin, request).await;
+                let request = TestNode::request(&method, &path, token.as_deref(), None);
+                let got = TestNode::send(&rig.admin, request).await;
                 let code = if token.is_none() {
                     "unauthenticated"
                 } else {
@@ -51,7 +51,7 @@ async fn nothing_without_an_api_key() {
         .body(Body::empty())
         .unwrap();
     assert_eq!(
-        Rig::send(&rig.admin, by_header).await.ok()["tenants"]
+        TestNode::send(&rig.admin, by_header).await.ok()["tenants"]
             .as_array()
             .unwrap()
             .len(),
@@ -246,20 +246,27 @@ async fn tenants_and_their_keys() {
 #[tokio::test]
 async fn conversations_are_those_of_the_tenant_in_the_path() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     let path = |tenant, rest: &str| format!("/v1/admin/tenants/{tenant}/conversations/{id}{rest}");
     assert_eq!(
-        rig.admin("GET", &path(THEIRS, ""), None).await.problem(),
+        rig.admin("GET", &path(OTHER_TENANT, ""), None).await.problem(),
         (404, "unknown_conversation")
     );
     let change = Some(json!({"change": {"priority": 1}}));
-    let got = rig.admin("POST", &path(THEIRS, "/override"), change.clone()).await;
+    let got = rig
+        .admin("POST", &path(OTHER_TENANT, "/override"), change.clone())
+        .await;
     assert_eq!(got.problem(), (404, "unknown_conversation"));
-    rig.admin("POST", &path(OURS, "/override"), change).await.ok();
-    assert_eq!(rig.admin("GET", &path(OURS, ""), None).await.ok()["priority"], 1);
-    rig.admin("GET", &path(OURS, "/why"), None).await.ok();
-    rig.admin("POST", &path(OURS, "/close"), Some(json!({}))).await.ok();
-    assert_eq!(rig.admin("GET", &path(OURS, ""), None).await.ok()["phase"], "closed");
+    rig.admin("POST", &path(OWN_TENANT, "/override"), change).await.ok();
+    assert_eq!(rig.admin("GET", &path(OWN_TENANT, ""), None).await.ok()["priority"], 1);
+    rig.admin("GET", &path(OWN_TENANT, "/why"), None).await.ok();
+    rig.admin("POST", &path(OWN_TENANT, "/close"), Some(json!({})))
+        .await
+        .ok();
+    assert_eq!(
+        rig.admin("GET", &path(OWN_TENANT, ""), None).await.ok()["phase"],
+        "closed"
+    );
 }
 
 #[tokio::test]
@@ -280,7 +287,7 @@ async fn the_cluster() {
     assert_eq!(as_configured["shards"], 6);
     assert_eq!(
         rig.admin("POST", path, init(vec![node(2)], 4)).await.problem(),
-        (422, "not_among_nodes")
+        (422, "node_not_listed")
     );
     for (nodes, shards, pointer) in [
         (vec![], 4, "/nodes"),
@@ -329,7 +336,7 @@ async fn the_cluster() {
 async fn health() {
     let rig = crate::tests::rig().await;
     for router in [&rig.public, &rig.admin] {
-        let get = |path: &str| Rig::send(router, Rig::request("GET", path, None, None));
+        let get = |path: &str| TestNode::send(router, TestNode::request("GET", path, None, None));
         rig.ready.store(true, Ordering::Relaxed);
         assert_eq!(get("/livez").await.ok()["status"], "ok");
         assert_eq!(get("/readyz").await.ok()["status"], "ok");
@@ -341,8 +348,8 @@ async fn health() {
         );
         assert_eq!(get("/livez").await.ok()["status"], "ok");
     }
-    let text = Rig::send(&rig.admin, Rig::request("GET", "/metrics", None, None)).await;
+    let text = TestNode::send(&rig.admin, TestNode::request("GET", "/metrics", None, None)).await;
     assert_eq!(text.text, "kaiwa_ready 1\n");
-    let public = Rig::send(&rig.public, Rig::request("GET", "/metrics", None, None)).await;
+    let public = TestNode::send(&rig.public, TestNode::request("GET", "/metrics", None, None)).await;
     assert_eq!(public.problem(), (404, "unknown_route"));
 }

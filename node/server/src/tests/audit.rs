@@ -2,19 +2,23 @@
 
 use routing::audit::AuditVerifier;
 use serde_json::{Value, json};
-use testing::{AIKO, OURS, QUEUE, Rig, SUE, THEIRS, agent, customer, supervisor};
+use testing::{AIKO, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, supervisor};
 
 /// The records after a number, which are right; without their hashes.
-async fn records(rig: &Rig, after: u64) -> Vec<Value> {
+async fn records(rig: &TestNode, after: u64) -> Vec<Value> {
     let got = rig
-        .admin("GET", &format!("/v1/admin/tenants/{OURS}/audit?after={after}"), None)
+        .admin(
+            "GET",
+            &format!("/v1/admin/tenants/{OWN_TENANT}/audit?after={after}"),
+            None,
+        )
         .await;
     assert_eq!(got.header("content-type"), Some("application/jsonl"), "{got:?}");
     let mut verifier = AuditVerifier::default();
     let read = |line: &str| {
         verifier.read(line).unwrap();
         let mut record: Value = serde_json::from_str(line).unwrap();
-        for name in ["number", "at_ms", "before", "hash"] {
+        for name in ["number", "at_ms", "prev_hash", "hash"] {
             assert!(record.as_object_mut().unwrap().remove(name).is_some(), "{line}");
         }
         record
@@ -25,10 +29,10 @@ async fn records(rig: &Rig, after: u64) -> Vec<Value> {
 #[tokio::test]
 async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
     let rig = crate::tests::rig().await;
-    let waiting = rig.anns().await;
+    let waiting = rig.waiting_conversation().await;
     let before = records(&rig, 0).await.len() as u64;
     let path = |id: &str, what: &str| format!("/v1/conversations/{id}/{what}");
-    let look = |by: &str, id: &str| json!({ "by": by, "did": "look", "conversation": id });
+    let look = |by: &str, id: &str| json!({ "by": by, "action": "view", "conversation": id });
 
     // It waits in aiko's queue, and is not aiko's yet; bert does not see it.
     rig.get(&path(&waiting, "entries"), &customer("ann")).await.ok();
@@ -54,11 +58,11 @@ async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
 async fn whoever_changes_settings_is_in_it() {
     let rig = crate::tests::rig().await;
     let before = records(&rig, 0).await;
-    assert_eq!(before[0]["did"], "put_tenant");
+    assert_eq!(before[0]["action"], "put_tenant");
     let last = before.len() as u64;
-    let tenant = format!("/v1/admin/tenants/{OURS}");
+    let tenant = format!("/v1/admin/tenants/{OWN_TENANT}");
     let hello = json!({ "text": "my secret words" });
-    rig.admin("PUT", &format!("{tenant}/documents/canned_response/hello"), Some(hello))
+    rig.admin("PUT", &format!("{tenant}/resources/canned_response/hello"), Some(hello))
         .await
         .ok();
     rig.admin(
@@ -72,8 +76,8 @@ async fn whoever_changes_settings_is_in_it() {
     assert!(refused.status.is_client_error(), "{refused:?}");
     let now = records(&rig, last).await;
     let expected = [
-        json!({ "by": "admin ops", "did": "change_documents", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
-        json!({ "by": "admin ops", "did": "put_skill", "skill": "billing", "policy_version": now[1]["policy_version"] }),
+        json!({ "by": "admin ops", "action": "change_resources", "kind": "canned_response", "name": "hello", "version": 1, "removed": false }),
+        json!({ "by": "admin ops", "action": "put_skill", "skill": "billing", "policy_version": now[1]["policy_version"] }),
     ];
     assert_eq!(now, expected);
 
@@ -84,7 +88,7 @@ async fn whoever_changes_settings_is_in_it() {
     assert_eq!((end.status.as_u16(), end.text.as_str()), (200, ""));
     let bad = rig.admin("GET", &page("limit=0"), None).await;
     assert_eq!(bad.problem(), (400, "bad_parameter"));
-    let theirs = format!("/v1/admin/tenants/{THEIRS}/audit");
+    let theirs = format!("/v1/admin/tenants/{OTHER_TENANT}/audit");
     let theirs = rig.admin("GET", &theirs, None).await;
     assert!(!theirs.text.contains("billing"), "each tenant has its own");
 }

@@ -2,25 +2,25 @@
 
 use protocol::token::Role;
 use serde_json::{Value, json};
-use testing::{OURS, Rig, THEIRS, agent, customer, supervisor, token};
+use testing::{OTHER_TENANT, OWN_TENANT, TestNode, agent, customer, supervisor, token};
 
-async fn rig() -> Rig {
+async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     let fields = json!({ "changes": [
-        { "kind": "customer_field", "name": "plan", "document": { "choices": ["free", "gold"] } },
-        { "kind": "customer_field", "name": "orders", "document": { "type": "number" } },
+        { "kind": "customer_field", "name": "plan", "resource": { "choices": ["free", "gold"] } },
+        { "kind": "customer_field", "name": "orders", "resource": { "type": "number" } },
     ]});
-    let path = format!("/v1/admin/tenants/{OURS}/documents");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     rig.admin("POST", &path, Some(fields)).await.ok();
     rig
 }
 
-async fn tell(rig: &Rig, customer: &str, news: Value) -> Value {
+async fn tell(rig: &TestNode, customer: &str, news: Value) -> Value {
     let path = format!("/v1/customers/{customer}");
     rig.call("PATCH", &path, &agent("aiko"), news).await.ok()
 }
 
-async fn known(rig: &Rig, customer: &str) -> Value {
+async fn known(rig: &TestNode, customer: &str) -> Value {
     rig.get(&format!("/v1/customers/{customer}"), &agent("aiko")).await.ok()
 }
 
@@ -72,14 +72,14 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
 #[tokio::test]
 async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OURS}/customers");
-    let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "known": { "fields": { "orders": n } } });
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/customers");
+    let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "update": { "fields": { "orders": n } } });
     let all: Vec<Value> = (0..250).map(one).collect();
     rig.admin("POST", &path, Some(json!({ "customers": all }))).await.ok();
-    let wrong = json!({ "customers": [one(1), { "customer": "x", "known": { "fields": { "plan": 5 } } }] });
+    let wrong = json!({ "customers": [one(1), { "customer": "x", "update": { "fields": { "plan": 5 } } }] });
     let refused = rig.admin("POST", &path, Some(wrong)).await;
     assert_eq!(
-        refused.json["errors"][0]["pointer"], "/customers/1/known/fields/plan",
+        refused.json["errors"][0]["pointer"], "/customers/1/update/fields/plan",
         "{refused:?}"
     );
 
@@ -108,14 +108,17 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
     let merge = |act: &str, who: &str| {
         (
             format!("/v1/customers/{who}/{act}"),
-            json!({ "other": if who == "ann" { "guest" } else { "ann" } }),
+            json!({ "merged_id": if who == "ann" { "guest" } else { "ann" } }),
         )
     };
     let (path, body) = merge("merge", "ann");
     rig.post(&path, &agent("aiko"), body).await.ok();
     for id in ["ann", "guest"] {
         let one = known(&rig, id).await;
-        assert_eq!((&one["customer"], &one["others"]), (&json!("ann"), &json!(["guest"])));
+        assert_eq!(
+            (&one["customer"], &one["merged_ids"]),
+            (&json!("ann"), &json!(["guest"]))
+        );
         assert_eq!(
             one["fields"],
             json!({ "plan": "gold", "orders": 2 }),
@@ -163,7 +166,11 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
         started.ok()["receipt"]["conversation"].as_str().unwrap()
     );
     assert_eq!(rig.get(&chat, &customer("ann")).await.status, 404);
-    for wrong in ["x".to_owned(), agent("aiko"), token(THEIRS, Role::Customer, "guest-7")] {
+    for wrong in [
+        "x".to_owned(),
+        agent("aiko"),
+        token(OTHER_TENANT, Role::Customer, "guest-7"),
+    ] {
         let refused = rig
             .post("/v1/me/identify", &customer("ann"), json!({ "visitor": wrong }))
             .await;
@@ -194,14 +201,14 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
 #[tokio::test]
 async fn who_serves_a_customer_reads_what_they_have_asked_before() {
     let rig = crate::tests::rig().await;
-    let first = format!("/v1/conversations/{}", rig.anns().await);
+    let first = format!("/v1/conversations/{}", rig.waiting_conversation().await);
     rig.post(&format!("{first}/close"), &customer("ann"), json!({}))
         .await
         .ok();
     let entries = format!("{first}/entries");
     let aiko = agent("aiko");
     assert_eq!(rig.get(&entries, &aiko).await.problem(), (404, "unknown_conversation"));
-    rig.anns_with_aiko().await;
+    rig.assigned_conversation().await;
     let read = rig.get(&entries, &aiko).await.ok();
     assert!(!read["entries"].as_array().unwrap().is_empty());
     let note = json!({ "body": { "text": "x" } });

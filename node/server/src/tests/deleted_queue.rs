@@ -1,12 +1,12 @@
 //! Reopening a conversation after its queue was deleted.
 
-use engine::service::commands::Core;
+use engine::service::commands::CommandExecutor;
 use routing::command::{Author, Command, PresenceChange, Principal};
 use routing::ids::QueueId;
 use routing::settings::{AgentSettings, Classification, QueueSettings, Rule};
 use serde_json::{Value, json};
 use testing::uploads::{PNG, send};
-use testing::{AIKO, OURS, QUEUE, Rig, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 const GENERAL: QueueId = QueueId(21);
 const BILLING: QueueId = QueueId(22);
@@ -28,17 +28,17 @@ enum Deletion {
 }
 
 /// Lets Aiko handle and close the conversation, then replaces its queue with `general` and `billing`.
-async fn close_and_delete_queue(rig: &Rig, id: &str, deletion: Deletion) {
+async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
     let (conversation, agent) = (id.parse().unwrap(), AIKO);
     let presence = PresenceChange::Available;
-    rig.run(OURS, Command::SignIn { agent, presence });
+    rig.run(OWN_TENANT, Command::SignIn { agent, presence });
     let epoch = rig.offer(id, agent);
     let accept = Command::AcceptOffer {
         conversation,
         agent,
         epoch,
     };
-    rig.run(OURS, accept);
+    rig.run(OWN_TENANT, accept);
     let attributes = [(
         "topic".to_owned(),
         Some(routing::command::Value::Text("invoice".to_owned())),
@@ -48,20 +48,20 @@ async fn close_and_delete_queue(rig: &Rig, id: &str, deletion: Deletion) {
         conversation,
         attributes,
     };
-    rig.run(OURS, topic);
+    rig.run(OWN_TENANT, topic);
     let close = Command::Close {
         conversation,
         by: Author::Agent { agent, epoch },
         disposition: None,
         resolved: None,
     };
-    rig.run(OURS, close);
+    rig.run(OWN_TENANT, close);
 
     let settings = AgentSettings {
         queues: Default::default(),
-        ..(*rig.node.settings_of(OURS, agent).unwrap()).clone()
+        ..(*rig.node.agent_settings(OWN_TENANT, agent).unwrap()).clone()
     };
-    rig.run(OURS, Command::PutAgent { agent, settings });
+    rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
     let queues = [(GENERAL, "general"), (BILLING, "billing")].map(|(id, name)| (id, QueueSettings::named(name)));
     let invoices = Rule {
         name: "invoices".to_owned(),
@@ -85,23 +85,23 @@ async fn close_and_delete_queue(rig: &Rig, id: &str, deletion: Deletion) {
             by: Principal::Admin("ops".to_owned()),
             note: String::new(),
         };
-        rig.run(OURS, activate);
+        rig.run(OWN_TENANT, activate);
         return;
     }
     for (queue, settings) in queues {
-        rig.run(OURS, Command::PutQueue { queue, settings });
+        rig.run(OWN_TENANT, Command::PutQueue { queue, settings });
     }
-    rig.run(OURS, Command::PutRules { rules, fallback });
-    rig.run(OURS, Command::RemoveQueue { queue: QUEUE });
+    rig.run(OWN_TENANT, Command::PutRules { rules, fallback });
+    rig.run(OWN_TENANT, Command::RemoveQueue { queue: QUEUE });
 }
 
 /// Returns the conversation's phase, queue and priority.
-async fn routing_of(rig: &Rig, id: &str) -> Value {
+async fn routing_of(rig: &TestNode, id: &str) -> Value {
     let view = rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok();
     json!([view["phase"], view["queue"], view["priority"]])
 }
 
-async fn count_of(rig: &Rig, id: &str, text: &str) -> usize {
+async fn count_of(rig: &TestNode, id: &str, text: &str) -> usize {
     let entries = rig.get(&format!("/v1/conversations/{id}/entries"), &supervisor()).await;
     entries.ok().to_string().matches(text).count()
 }
@@ -110,7 +110,7 @@ async fn count_of(rig: &Rig, id: &str, text: &str) -> usize {
 async fn a_customer_message_goes_through_the_rules_again() {
     for deletion in [Deletion::ByApi, Deletion::ByPolicy] {
         let rig = crate::tests::rig().await;
-        let id = rig.anns().await;
+        let id = rig.waiting_conversation().await;
         close_and_delete_queue(&rig, &id, deletion).await;
         let (path, message) = (
             format!("/v1/conversations/{id}/messages"),
@@ -126,7 +126,7 @@ async fn a_customer_message_goes_through_the_rules_again() {
 async fn an_explicit_reopen_goes_through_the_rules_again() {
     for token in [customer("ann"), supervisor()] {
         let rig = crate::tests::rig().await;
-        let id = rig.anns().await;
+        let id = rig.waiting_conversation().await;
         close_and_delete_queue(&rig, &id, Deletion::ByApi).await;
         let path = format!("/v1/conversations/{id}/reopen");
         assert_eq!(rig.post(&path, &agent("bert"), json!({})).await.problem().0, 404);
@@ -139,7 +139,7 @@ async fn an_explicit_reopen_goes_through_the_rules_again() {
 #[tokio::test]
 async fn a_customer_file_goes_through_the_rules_again() {
     let rig = crate::tests::rig().await;
-    let id = rig.anns().await;
+    let id = rig.waiting_conversation().await;
     close_and_delete_queue(&rig, &id, Deletion::ByApi).await;
     let path = format!("/v1/conversations/{id}/files?name=receipt.png");
     let sent = send(&rig, "POST", &path, &customer("ann"), &[], PNG).await;

@@ -1,12 +1,12 @@
 //! What supervisors have forgotten.
 
 use serde_json::json;
-use testing::{OURS, Rig, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn supervisors_have_it_forgotten_once_it_is_closed() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let forget = async |path: &str, by: &str| rig.call("DELETE", path, by, json!(null)).await;
     for by in [customer("ann"), agent("aiko")] {
@@ -27,10 +27,12 @@ async fn supervisors_have_it_forgotten_once_it_is_closed() {
     assert_eq!(rig.get(&path, &supervisor()).await.status.as_u16(), 404);
     assert_eq!(forget(&path, &supervisor()).await.status.as_u16(), 404);
 
-    let feed = rig.admin("GET", &format!("/v1/admin/tenants/{OURS}/feed"), None).await;
+    let feed = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/feed"), None)
+        .await;
     let told = feed.ok();
     let events = told["events"].as_array().unwrap();
-    assert_eq!(events.last().unwrap()["type"], "conversation.forgotten");
+    assert_eq!(events.last().unwrap()["type"], "conversation.erased");
     let began = events.iter().find(|event| event["type"] == "conversation.started");
     assert_eq!(began.unwrap()["data"]["customer"], json!(null));
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use testing::{OURS, Rig, agent, customer};
+use testing::{OWN_TENANT, TestNode, agent, customer};
 
-async fn read(rig: &Rig, query: &str) -> Value {
-    let path = format!("/v1/admin/tenants/{OURS}/feed?{query}");
+async fn read(rig: &TestNode, query: &str) -> Value {
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/feed?{query}");
     rig.admin("GET", &path, None).await.ok()
 }
 
@@ -20,7 +20,7 @@ async fn what_happens_is_told_once_in_order() {
     let rig = crate::tests::rig().await;
     let before = read(&rig, "after=latest").await;
     assert_eq!(types(&before), Vec::<&str>::new());
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let say = json!({ "body": { "text": "On its way." }, "epoch": epoch });
     let path = format!("/v1/conversations/{id}/messages");
     rig.post(&path, &agent("aiko"), say).await.ok();
@@ -58,7 +58,7 @@ async fn who_waits_is_told_when_something_happens() {
     );
     let (told, ()) = tokio::join!(read(&rig, &query), async {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        rig.anns().await;
+        rig.waiting_conversation().await;
     });
     assert_eq!(types(&told), ["conversation.started"]);
 }
@@ -66,7 +66,7 @@ async fn who_waits_is_told_when_something_happens() {
 #[tokio::test]
 async fn a_cursor_of_another_time_says_where_to_begin() {
     let rig = crate::tests::rig().await;
-    let path = |after: &str| format!("/v1/admin/tenants/{OURS}/feed?after={after}");
+    let path = |after: &str| format!("/v1/admin/tenants/{OWN_TENANT}/feed?after={after}");
     let latest = read(&rig, "after=latest").await["next"].as_str().unwrap().to_owned();
     let (incarnation, number) = latest.split_once('-').unwrap();
     let gone = rig.admin("GET", &path(&format!("feedfeed-{number}")), None).await;

@@ -6,10 +6,10 @@ use axum::body::Body;
 use axum::http::Request;
 use routing::ids::QueueId;
 use serde_json::{Value, json};
-use testing::{API_KEY, OURS, QUEUE, Rig};
+use testing::{API_KEY, OWN_TENANT, QUEUE, TestNode};
 
 fn path(rest: &str) -> String {
-    format!("/v1/admin/tenants/{OURS}/policy{rest}")
+    format!("/v1/admin/tenants/{OWN_TENANT}/policy{rest}")
 }
 
 fn paths(changes: &Value) -> Vec<&str> {
@@ -64,7 +64,7 @@ async fn a_policy_is_looked_at_saved_and_taken_back() {
         .header("if-match", format!("\"{version}\""))
         .body(Body::from(new.to_string()))
         .unwrap();
-    let saved = Rig::send(&rig.admin, by_header).await.ok();
+    let saved = TestNode::send(&rig.admin, by_header).await.ok();
     assert_eq!(
         (saved["version"].as_u64(), paths(&saved["changes"])),
         (Some(version + 1), vec![&*changed])
@@ -120,7 +120,7 @@ async fn a_policy_that_was_saved_is_answered_as_saved_though_the_leader_is_gone(
 
 /// A text that hardly deflates, nor beside another.
 fn noise(seed: u64, length: usize) -> String {
-    let mut numbers = routing::numbers::Numbers::new(seed);
+    let mut numbers = routing::numbers::SplitMix64::new(seed);
     (0..length)
         .map(|_| char::from(b'0' + (numbers.draw() % 75) as u8))
         .collect()
@@ -151,7 +151,7 @@ async fn a_policy_too_large_for_one_command_is_refused_and_can_be_saved_in_parts
     }
     assert!(before == rig.node.rows_hash());
     for id in &ids {
-        let one = format!("/v1/admin/tenants/{OURS}/queues/{id}");
+        let one = format!("/v1/admin/tenants/{OWN_TENANT}/queues/{id}");
         rig.admin("PUT", &one, Some(policy["queues"][id].clone())).await.ok();
     }
     assert_eq!(rig.admin("GET", &path(""), None).await.ok()["policy"], policy);
@@ -174,7 +174,7 @@ async fn a_policy_with_errors_is_refused_with_every_one_and_its_place() {
         {"name": "broken", "when": "atributes.x", "parts": [{"classification": {"queues": [queue]}}]},
     ]);
     let refused = rig.admin("PUT", &path(""), Some(policy.clone())).await;
-    assert_eq!(refused.problem(), (422, "policy_refused"));
+    assert_eq!(refused.problem(), (422, "policy_rejected"));
     let errors = refused.json["errors"].as_array().unwrap();
     let pointers: Vec<&str> = errors.iter().map(|error| error["pointer"].as_str().unwrap()).collect();
     assert_eq!(pointers, ["/rules/0/required", "/rules/1/when"]);

@@ -1,7 +1,7 @@
 //! What was said is found again by who may read it.
 
 use serde_json::{Value, json};
-use testing::{Rig, agent, customer, supervisor};
+use testing::{TestNode, agent, customer, supervisor};
 
 fn found(page: &Value) -> Vec<&str> {
     let all = page["found"].as_array().unwrap();
@@ -13,7 +13,7 @@ fn found(page: &Value) -> Vec<&str> {
 #[tokio::test]
 async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
     let rig = crate::tests::rig().await;
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     for (who, text) in [
         (customer("ann"), "Is the PARCEL blue?"),
         (agent("aiko"), "青いｶﾊﾞﾝです。"),
@@ -68,9 +68,9 @@ async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
         .await
         .ok();
     assert_eq!(found(&page), ["ann"]);
-    let path = format!("/v1/admin/tenants/{}/audit", testing::OURS);
+    let path = format!("/v1/admin/tenants/{}/audit", testing::OWN_TENANT);
     let audit = rig.admin("GET", &path, None).await.text;
-    assert!(audit.contains("\"did\":\"look\"") && audit.contains(&id), "{audit}");
+    assert!(audit.contains("\"action\":\"view\"") && audit.contains(&id), "{audit}");
     for nothing in ["", "%20"] {
         let refused = rig.get(&format!("/v1/search?text={nothing}"), &supervisor()).await;
         assert_eq!(refused.problem(), (400, "bad_parameter"));

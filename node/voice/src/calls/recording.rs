@@ -6,7 +6,7 @@ use anyhow::ensure;
 use axum::http::{StatusCode, header};
 use bytes::Bytes;
 use engine::query::{self, is_full};
-use policy::documents::{LlmProvider, Secret};
+use policy::resources::{LlmProvider, Secret};
 use protocol::frames::Text;
 use routing::command::{Author, Command};
 use routing::event::EntryKind;
@@ -17,18 +17,18 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 use serde::Deserialize;
 
-use super::Line;
+use super::AuthenticatedLine;
 
 /// Of what a model answers, in bytes.
-const ANSWER_MAX_BYTES: usize = 1 << 20;
+const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
-impl Line {
+impl AuthenticatedLine {
     /// Keeps the part of a call's recording that began at this moment.
     pub(crate) async fn keep(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<(), Problem> {
         self.call(conversation).await?;
         if !self.said.record {
             return Err(Problem::forbidden(
-                "this telephone does not record: its document lacks `record = true`",
+                "this telephone does not record: its resource lacks `record = true`",
             ));
         }
         let (identity, name) = (self.identity(&conversation.to_string()), format!("call-{at_ms}.wav"));
@@ -40,16 +40,16 @@ impl Line {
         };
         let model: LlmProvider = self
             .state
-            .document(self.tenant, named)
+            .resource(self.tenant, named)
             .await?
             .ok_or_else(Problem::internal)?;
         let key = match &model.key {
-            Some(key) => self.state.document(self.tenant, key).await?,
+            Some(key) => self.state.resource(self.tenant, key).await?,
             None => None,
         };
         let text = transcribe(&model, key, &wav).await.map_err(|error| {
             let detail = format!("the recording is kept, but the model `{named}` wrote no transcript: {error:#}");
-            Problem::new(StatusCode::BAD_GATEWAY, "model_away", detail)
+            Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
         })?;
         let text = text[..text.floor_char_boundary(BODY_MAX_BYTES)].trim();
         if text.is_empty() {
@@ -76,7 +76,7 @@ impl Line {
                 after,
                 limit,
             };
-            let page = self.state.ask(self.tenant, question).await?;
+            let page = self.state.query(self.tenant, question).await?;
             let is_there = page
                 .iter()
                 .any(|entry| matches!(&entry.kind, EntryKind::File { name, .. } if name == wanted));
@@ -90,7 +90,7 @@ impl Line {
 
 async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
     #[derive(Deserialize)]
-    struct Written {
+    struct Transcription {
         text: String,
     }
     let boundary = format!("{:032x}", rand::random::<u128>());
@@ -116,9 +116,9 @@ async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> any
     while let Some(more) = answer.chunk().await? {
         body.extend_from_slice(&more);
         ensure!(
-            body.len() <= ANSWER_MAX_BYTES,
-            "its answer has more than {ANSWER_MAX_BYTES} bytes"
+            body.len() <= RESPONSE_MAX_BYTES,
+            "its answer has more than {RESPONSE_MAX_BYTES} bytes"
         );
     }
-    Ok(serde_json::from_slice::<Written>(&body)?.text)
+    Ok(serde_json::from_slice::<Transcription>(&body)?.text)
 }

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use axum::routing::post;
 use axum::{Json, Router};
 use serde_json::{Value, json};
-use testing::{AIKO, Got, OURS, Rig, THEIRS, agent, customer, supervisor};
+use testing::{AIKO, OTHER_TENANT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
-async fn set(rig: &Rig, path: &str, said: Value) {
-    rig.admin("PUT", &format!("/v1/admin/tenants/{OURS}/{path}"), Some(said))
+async fn set(rig: &TestNode, path: &str, said: Value) {
+    rig.admin("PUT", &format!("/v1/admin/tenants/{OWN_TENANT}/{path}"), Some(said))
         .await
         .ok();
 }
@@ -18,11 +18,11 @@ fn line(secret: &str) -> Value {
 }
 
 /// With the lines `main` and `other`, whose secrets are their names; Aiko takes calls.
-async fn rig() -> Rig {
+async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {
-        set(&rig, &format!("documents/secret/{name}"), json!({"value": name})).await;
-        set(&rig, &format!("documents/voice_line/{name}"), line(name)).await;
+        set(&rig, &format!("resources/secret/{name}"), json!({"value": name})).await;
+        set(&rig, &format!("resources/voice_line/{name}"), line(name)).await;
     }
     let mut aiko = rig.get("/v1/me", &agent("aiko")).await.ok()["agent"]["settings"].take();
     aiko["capacity"]["channels"]["voice"] = aiko["capacity"]["channels"]["web_chat"].clone();
@@ -31,13 +31,13 @@ async fn rig() -> Rig {
     rig
 }
 
-async fn report(rig: &Rig, said: Value) -> Value {
-    rig.post(&format!("/v1/telephones/{OURS}/main/calls"), "main", said)
+async fn report(rig: &TestNode, said: Value) -> Value {
+    rig.post(&format!("/v1/voice-lines/{OWN_TENANT}/main/calls"), "main", said)
         .await
         .ok()
 }
 
-async fn leg(rig: &Rig, id: &str, turn: u64, state: &str) -> Value {
+async fn leg(rig: &TestNode, id: &str, turn: u64, state: &str) -> Value {
     let legs = json!([{"agent": AIKO, "turn": turn, "state": state}]);
     report(
         rig,
@@ -46,7 +46,7 @@ async fn leg(rig: &Rig, id: &str, turn: u64, state: &str) -> Value {
     .await
 }
 
-async fn answered(rig: &Rig) -> (String, u64) {
+async fn answered(rig: &TestNode) -> (String, u64) {
     let plan = report(rig, json!({"call": "1", "from": "09011110001", "caller": "up"})).await;
     let id = plan["conversation"].as_str().unwrap().to_owned();
     let turn = rig.offer(&id, AIKO).0;
@@ -57,7 +57,7 @@ async fn answered(rig: &Rig) -> (String, u64) {
 #[tokio::test]
 async fn a_line_needs_a_known_country() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OURS}/documents/voice_line/main");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/voice_line/main");
     for (country, status) in [("JP", 200), ("UK", 422)] {
         let mut settings = line("main");
         settings["country"] = json!(country);
@@ -69,9 +69,9 @@ async fn a_line_needs_a_known_country() {
     }
 }
 
-async fn upload(rig: &Rig, line: &str, id: &str) -> Got {
+async fn upload(rig: &TestNode, line: &str, id: &str) -> TestResponse {
     rig.post(
-        &format!("/v1/telephones/{OURS}/{line}/files?conversation={id}&at_ms=5"),
+        &format!("/v1/voice-lines/{OWN_TENANT}/{line}/files?conversation={id}&at_ms=5"),
         line,
         json!("sound"),
     )
@@ -81,7 +81,7 @@ async fn upload(rig: &Rig, line: &str, id: &str) -> Got {
 #[tokio::test]
 async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
     let rig = rig().await;
-    let ((id, _), chat) = (answered(&rig).await, rig.anns().await);
+    let ((id, _), chat) = (answered(&rig).await, rig.waiting_conversation().await);
     let before = rig.node.rows_hash();
     for (method, what) in [
         ("GET", "calls"),
@@ -89,11 +89,16 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
         ("GET", "changes"),
         ("POST", "files"),
     ] {
-        for (tenant, token) in [(OURS, ""), (OURS, "other"), (OURS, &supervisor()), (THEIRS, "main")] {
+        for (tenant, token) in [
+            (OWN_TENANT, ""),
+            (OWN_TENANT, "other"),
+            (OWN_TENANT, &supervisor()),
+            (OTHER_TENANT, "main"),
+        ] {
             let got = rig
                 .call(
                     method,
-                    &format!("/v1/telephones/{tenant}/main/{what}"),
+                    &format!("/v1/voice-lines/{tenant}/main/{what}"),
                     token,
                     json!({}),
                 )
@@ -101,7 +106,7 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
             assert_eq!(got.status, 401, "{method} {what}");
         }
     }
-    let others = format!("/v1/telephones/{OURS}/other/calls");
+    let others = format!("/v1/voice-lines/{OWN_TENANT}/other/calls");
     for id in [&id, &chat] {
         let plan = rig
             .post(&others, "other", json!({"conversation": id, "caller": "hung_up"}))
@@ -190,15 +195,15 @@ async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
     let rig = rig().await;
     set(
         &rig,
-        "documents/llm_provider/speech",
+        "resources/llm_provider/speech",
         json!({"url": url, "model": "m", "timeout_ms": 60_000}),
     )
     .await;
     let mut records = line("main");
     (records["record"], records["transcribe_with"]) = (json!(true), json!("speech"));
-    set(&rig, "documents/voice_line/main", records).await;
+    set(&rig, "resources/voice_line/main", records).await;
     let mail = json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
-    set(&rig, "documents/channel/mail", mail).await;
+    set(&rig, "resources/channel/mail", mail).await;
     let (id, turn) = answered(&rig).await;
     leg(&rig, &id, turn, "hung_up").await;
     for _ in 0..2 {
@@ -227,18 +232,18 @@ async fn relays_and_lines_are_for_those_in_the_call() {
     let rig = rig().await;
     set(
         &rig,
-        "documents/webrtc/turn",
+        "resources/webrtc/turn",
         json!({"servers": ["turn:turn.example"], "secret": "other"}),
     )
     .await;
-    let (chat, _) = rig.anns_with_aiko().await;
+    let (chat, _) = rig.assigned_conversation().await;
     for (token, servers) in [(customer("ann"), 1), (agent("aiko"), 1), (supervisor(), 0)] {
         let setup = rig.get(&format!("/v1/conversations/{chat}/call"), &token).await.ok();
         assert_eq!(setup["ice_servers"].as_array().unwrap().len(), servers);
     }
     let (call, _) = answered(&rig).await;
     for (id, token, code) in [
-        (&call, agent("aiko"), "bridge_away"),
+        (&call, agent("aiko"), "bridge_unavailable"),
         (&call, supervisor(), "forbidden"),
         (&chat, agent("aiko"), "forbidden"),
     ] {

@@ -25,7 +25,7 @@ const NAMES = {
   sla_threshold_ms: "SLA threshold",
   sms: "SMS",
   started_at_ms: "Began",
-  suspect: "Connection lost",
+  disconnected: "Connection lost",
   to_minute: "To",
   url: "URL",
   wait_max_ms: "Longest wait",
@@ -200,9 +200,9 @@ const ja = {
   "Failing": "失敗中",
   "Stopped": "停止",
   "Delivered": "配信済み",
-  "Parked": "保留",
-  "Behind": "未処理",
-  "Missed": "欠落",
+  "Dead lettered": "保留",
+  "Lag": "未処理",
+  "Dropped": "欠落",
   "Type": "種類",
   "Answer": "応答",
 
@@ -272,7 +272,7 @@ const ja = {
   "Note": "メモ",
   "Changed": "変更箇所",
 
-  // ---- documents, keys, roles
+  // ---- resources, keys, roles
   "Widgets": "ウィジェット",
   "Channels": "チャネル",
   "Surveys": "アンケート",

@@ -1,22 +1,22 @@
-//! Webhooks: set as documents, whose secrets never come out, and sent again when asked.
+//! Webhooks: set as resources, whose secrets never come out, and sent again when asked.
 
-use policy::documents::{Webhook, id_of};
+use policy::resources::{Webhook, id_of};
 use routing::command::Command;
 use serde_json::json;
-use testing::{OURS, Rig, agent};
+use testing::{OWN_TENANT, TestNode, agent};
 
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 #[tokio::test]
 async fn a_secret_goes_in_and_never_comes_out() {
     let rig = crate::tests::rig().await;
-    let documents = format!("/v1/admin/tenants/{OURS}/documents");
+    let resources = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     let hook = |secrets: &[&str], url: &str| json!({ "url": url, "secrets": secrets });
-    let put = async |path: &str, said| rig.admin("PUT", &format!("{documents}/{path}"), Some(said)).await;
+    let put = async |path: &str, said| rig.admin("PUT", &format!("{resources}/{path}"), Some(said)).await;
     let url = "https://crm.example.org/kaiwa";
     assert_eq!(
         put("webhook/crm", hook(&["crm"], url)).await.problem(),
-        (404, "unknown_document")
+        (404, "unknown_resource")
     );
     assert_eq!(
         put("secret/crm", json!({ "value": SECRET.replace("whsec_", "whsec_?") }))
@@ -39,27 +39,27 @@ async fn a_secret_goes_in_and_never_comes_out() {
     }
     put("webhook/crm", hook(&["crm"], url)).await.ok();
     for path in ["secret", "secret/crm", "secret/crm/versions", "secret/crm?version=1"] {
-        let got = rig.admin("GET", &format!("{documents}/{path}"), None).await;
+        let got = rig.admin("GET", &format!("{resources}/{path}"), None).await;
         assert!(got.status.is_success() && !got.text.contains("MfKQ"), "{path}: {got:?}");
     }
     assert_eq!(
-        rig.get("/v1/documents/secret", &agent("aiko")).await.problem(),
+        rig.get("/v1/resources/secret", &agent("aiko")).await.problem(),
         (404, "unknown_kind")
     );
-    let gone = rig.admin("DELETE", &format!("{documents}/secret/crm"), None).await;
+    let gone = rig.admin("DELETE", &format!("{resources}/secret/crm"), None).await;
     assert_eq!(gone.problem(), (409, "in_use"));
 }
 
 #[tokio::test]
 async fn what_was_parked_and_what_came_after_is_sent_again() {
     let rig = crate::tests::rig().await;
-    let path = |rest: &str| format!("/v1/admin/tenants/{OURS}/{rest}");
-    rig.admin("PUT", &path("documents/secret/crm"), Some(json!({ "value": SECRET })))
+    let path = |rest: &str| format!("/v1/admin/tenants/{OWN_TENANT}/{rest}");
+    rig.admin("PUT", &path("resources/secret/crm"), Some(json!({ "value": SECRET })))
         .await
         .ok();
     let hook = json!({ "url": "https://crm.example.org", "secrets": ["crm"], "types": ["conversation.started"] });
-    rig.admin("PUT", &path("documents/webhook/crm"), Some(hook)).await.ok();
-    rig.anns().await;
+    rig.admin("PUT", &path("resources/webhook/crm"), Some(hook)).await.ok();
+    rig.waiting_conversation().await;
     let feed = rig.admin("GET", &path("feed"), None).await.ok();
     let events = feed["events"].as_array().unwrap();
     let started = events
@@ -71,19 +71,19 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
     let status = async || rig.admin("GET", &path("webhooks"), None).await.ok()["webhooks"][0].clone();
     let before = status().await;
     assert_eq!(
-        (&before["state"], &before["open"], &before["missed"]),
+        (&before["state"], &before["in_flight"], &before["dropped"]),
         (&json!("running"), &json!(0), &json!(0))
     );
-    assert!(before["behind"].as_u64().unwrap() >= 1, "{before}");
+    assert!(before["lag"].as_u64().unwrap() >= 1, "{before}");
     let stopped = json!({
         "read": started, "parked": { started.to_string(): { "at_ms": 5, "answer": "500" } }, "stopped": { "at_ms": 6, "answer": "410" },
     });
     let checkpoint = Command::Checkpoint {
-        document: id_of::<Webhook>("crm"),
+        resource: id_of::<Webhook>("crm"),
         expected: 0,
         content: stopped.to_string().into(),
     };
-    rig.run(OURS, checkpoint);
+    rig.run(OWN_TENANT, checkpoint);
     assert_eq!(status().await["state"], "stopped");
     let deliveries = async || {
         rig.admin("GET", &path("webhooks/crm/deliveries?limit=500"), None)
@@ -93,7 +93,10 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
     };
     let all = deliveries().await;
     assert_eq!(all.as_array().unwrap().len(), 1, "only what it wants: {all}");
-    assert_eq!((&all[0]["state"], &all[0]["answer"]), (&json!("parked"), &json!("500")));
+    assert_eq!(
+        (&all[0]["state"], &all[0]["answer"]),
+        (&json!("dead_lettered"), &json!("500"))
+    );
 
     rig.admin("POST", &path("webhooks/crm/replay"), Some(json!({})))
         .await
@@ -111,6 +114,6 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
     assert_eq!(wrong.problem(), (400, "bad_cursor"));
     assert_eq!(
         rig.admin("POST", &path("webhooks/x/replay"), None).await.problem(),
-        (404, "unknown_document")
+        (404, "unknown_resource")
     );
 }

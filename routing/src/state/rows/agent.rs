@@ -10,7 +10,7 @@ use crate::event::AgentItem;
 use crate::ids::{AgentId, Channel, CustomerId, Millis};
 use crate::limits;
 use crate::settings::AgentSettings;
-use crate::view::{Presence, Speeds, Supply};
+use crate::view::{HandleTimes, Presence, Supply};
 
 /// What an agent looks like to others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,14 +61,14 @@ pub(crate) struct Agent {
     pub handled_today: u32,
     pub today_since_ms: Millis,
     /// How fast they are, by how many they have at once.
-    pub speeds: Arc<Speeds>,
+    pub speeds: Arc<HandleTimes>,
 }
 
 impl Agent {
     /// The deadline of a suspect's lease.
     pub(crate) fn lease_timer(&self, agent: AgentId) -> Option<Due> {
         match self.presence {
-            Presence::Suspect { until_ms, .. } => Some(Due {
+            Presence::Disconnected { until_ms, .. } => Some(Due {
                 at_ms: until_ms,
                 timer: Timer::LeaseEnd { agent },
             }),
@@ -161,7 +161,7 @@ impl Agent {
 
     /// Signed in, and not suspect.
     pub(crate) fn here(&self) -> bool {
-        !matches!(self.presence, Presence::Offline | Presence::Suspect { .. })
+        !matches!(self.presence, Presence::Offline | Presence::Disconnected { .. })
     }
 
     pub(crate) fn supply(&self, agent: AgentId) -> Supply {
@@ -213,7 +213,7 @@ pub(crate) fn presence_word(presence: &Presence) -> &'static str {
         Presence::Available => "available",
         Presence::Away(_) => "away",
         Presence::Draining => "draining",
-        Presence::Suspect { .. } => "suspect",
+        Presence::Disconnected { .. } => "disconnected",
     }
 }
 

@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
-use super::chunked_map::Rows;
+use super::chunked_map::ChunkedMap;
 use super::conversation::Conversation;
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use crate::audit::AuditChain;
 use crate::command::Principal;
-use crate::documents::{BOT_KIND, Checkpoint, DocumentId};
 use crate::event::{AgentItem, ConversationView};
 use crate::feed::FeedCount;
 use crate::files::Upload;
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
 use crate::keys::Keys;
 use crate::known_bugs;
+use crate::resources::{BOT_KIND, Checkpoint, ResourceId};
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
 use crate::state::idempotency::{Window, WindowKey};
-use crate::state::platform::resources::Document;
+use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
-use crate::view::{Mention, Presence, QueueRates, QueueView, Turns, Views, stride};
+use crate::view::{Mention, Presence, QueueRates, QueueView, RotationState, Views, stride};
 
 /// Rules and fallback, replaced together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -45,12 +45,12 @@ pub(crate) struct CalendarRow {
 
 /// The rows: all that a snapshot holds. Cloning shares them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Kept {
+pub(crate) struct TenantRows {
     pub name: Arc<str>,
-    pub conversations: Rows<ConversationId, Conversation>,
-    pub agents: Rows<AgentId, Agent>,
-    pub streams: Rows<AgentId, AgentStream>,
-    pub windows: Rows<WindowKey, Window>,
+    pub conversations: ChunkedMap<ConversationId, Conversation>,
+    pub agents: ChunkedMap<AgentId, Agent>,
+    pub streams: ChunkedMap<AgentId, AgentStream>,
+    pub windows: ChunkedMap<WindowKey, Window>,
     pub queues: BTreeMap<QueueId, Arc<Queue>>,
     pub skills: Arc<BTreeMap<SkillName, String>>,
     pub rules: Arc<Rules>,
@@ -64,12 +64,12 @@ pub(crate) struct Kept {
     pub arrivals: u64,
     /// When unused idempotency windows are looked through next.
     pub forget_at_ms: Option<Millis>,
-    pub documents: Rows<DocumentId, Document>,
-    /// The number of document changes so far.
-    pub documents_version: u64,
+    pub resources: ChunkedMap<ResourceId, Resource>,
+    /// The number of resource changes so far.
+    pub resources_version: u64,
     pub keys: Arc<Keys>,
     /// The state of round robin and weighted scheduling, so that a new leader continues where the last one stopped.
-    pub turns: Arc<Turns>,
+    pub turns: Arc<RotationState>,
     pub feed: Arc<FeedCount>,
     pub audit: Arc<AuditChain>,
     /// Incomplete uploads.
@@ -94,7 +94,7 @@ pub(crate) struct OfferTurn {
     pub expedited: bool,
 }
 
-impl Kept {
+impl TenantRows {
     /// Advances round robin and weighted scheduling past an offer.
     pub(crate) fn record_turn(&mut self, turn: OfferTurn) {
         let turns = Arc::make_mut(&mut self.turns);
@@ -141,10 +141,10 @@ impl Kept {
         let mut kept = self.clone();
         // Known bugs, for the tests of the tests.
         if known_bugs::put_in("routing::windows_lost_in_snapshot") {
-            kept.windows = Rows::default();
+            kept.windows = ChunkedMap::default();
         }
         if known_bugs::put_in("routing::snapshot_without_side_tables") {
-            (kept.calendars, kept.streams) = (BTreeMap::new(), Rows::default());
+            (kept.calendars, kept.streams) = (BTreeMap::new(), ChunkedMap::default());
         }
         if known_bugs::put_in("routing::timers_only_in_memory") {
             for (id, row) in self.conversations.iter() {
@@ -165,7 +165,7 @@ impl Kept {
 /// A tenant, with queues, agents and conversations of its own.
 #[derive(Debug, Default)]
 pub struct Tenant {
-    pub(crate) kept: Kept,
+    pub(crate) kept: TenantRows,
     pub(crate) index: Index,
 }
 
@@ -198,7 +198,7 @@ impl Tenant {
                 .filter(QueueRates::observed)
                 .collect(),
             policy_version: self.policy_version(),
-            turns: Turns::clone(&kept.turns),
+            turns: RotationState::clone(&kept.turns),
         }
     }
 
@@ -243,7 +243,7 @@ impl Tenant {
         let bot = self.agent(agent).filter(|view| view.settings.is_bot());
         bot.is_some_and(|view| {
             let (kind, name) = (BOT_KIND.to_owned(), view.settings.name.clone());
-            self.document(&DocumentId { kind, name }).is_some()
+            self.resource(&ResourceId { kind, name }).is_some()
         })
     }
 
@@ -295,14 +295,14 @@ impl Tenant {
         (count.first(), count.last)
     }
 
-    /// The version of a document that is there.
-    pub fn document(&self, id: &DocumentId) -> Option<u64> {
-        self.kept.documents.get(id).map(|row| row.version)
+    /// The version of a resource that is there.
+    pub fn resource(&self, id: &ResourceId) -> Option<u64> {
+        self.kept.resources.get(id).map(|row| row.version)
     }
 
-    /// How far somebody has come who reads the feed for this document.
-    pub fn checkpoint(&self, id: &DocumentId) -> Option<&Checkpoint> {
-        self.kept.documents.get(id).map(|row| &row.checkpoint)
+    /// How far somebody has come who reads the feed for this resource.
+    pub fn checkpoint(&self, id: &ResourceId) -> Option<&Checkpoint> {
+        self.kept.resources.get(id).map(|row| &row.checkpoint)
     }
 
     /// What is kept of people is sealed with these.
@@ -320,16 +320,16 @@ impl Tenant {
         self.kept.uploads.iter()
     }
 
-    /// Grows with each change of any document.
-    pub fn documents_version(&self) -> u64 {
-        self.kept.documents_version
+    /// Grows with each change of any resource.
+    pub fn resources_version(&self) -> u64 {
+        self.kept.resources_version
     }
 
-    /// Documents of a kind by name, from the one after `after`, with their versions.
-    pub fn documents(&self, kind: &str, after: &str) -> impl Iterator<Item = (&DocumentId, u64)> {
+    /// Resources of a kind by name, from the one after `after`, with their versions.
+    pub fn resources(&self, kind: &str, after: &str) -> impl Iterator<Item = (&ResourceId, u64)> {
         let (kind, name) = (kind.to_owned(), after.to_owned());
-        let from = DocumentId { kind, name };
-        let rows = self.kept.documents.iter_after(from.clone());
+        let from = ResourceId { kind, name };
+        let rows = self.kept.resources.iter_after(from.clone());
         rows.take_while(move |(id, _)| id.kind == from.kind)
             .map(|(id, row)| (id, row.version))
     }

@@ -17,10 +17,10 @@ use super::agents::AgentHistory;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
-use crate::actors::fan_out::Gathering;
-use crate::actors::mailbox::{Mailbox, NotPosted};
+use crate::actors::fan_out::PushBatch;
+use crate::actors::mailbox::{Mailbox, PostError};
 use crate::actors::queue_manager::QueueManagerMessage;
-use crate::actors::telemetry::Measures;
+use crate::actors::telemetry::EventMetrics;
 use crate::rpc::{Followed, Listeners, WirePushKind, WirePushRef};
 
 /// A child that can be started again.
@@ -54,7 +54,7 @@ pub(super) struct ShardActors {
     pub(super) nodes: BTreeMap<NodeId, ListeningNode>,
     /// Which of the nodes listen to what.
     pub(super) listening: HashMap<(TenantId, Followed), Vec<NodeId>>,
-    pub(super) measures: Measures,
+    pub(super) measures: EventMetrics,
 }
 
 impl Drop for ShardActors {
@@ -72,7 +72,7 @@ impl Drop for ShardActors {
 
 impl ShardActors {
     /// Without children.
-    pub(super) fn new(leader: Arc<LeaderContext>, consumer: Arc<Consumer>, measures: Measures) -> Self {
+    pub(super) fn new(leader: Arc<LeaderContext>, consumer: Arc<Consumer>, measures: EventMetrics) -> Self {
         Self {
             leader,
             consumer,
@@ -102,10 +102,10 @@ impl ShardActors {
             self.customers_seen.remove(&(tenant, id));
             self.conversation_backoffs.remove(&(tenant, id));
         }
-        self.forget_actor(tenant, followed);
+        self.remove_actor_state(tenant, followed);
     }
 
-    pub(super) fn forget_actor(&mut self, tenant: TenantId, followed: Followed) {
+    pub(super) fn remove_actor_state(&mut self, tenant: TenantId, followed: Followed) {
         let cell = match followed {
             Followed::Conversation(id) => self.conversations.remove(&(tenant, id)).map(|m| m.actor().get_cell()),
             Followed::Agent(id) => {
@@ -120,7 +120,13 @@ impl ShardActors {
     }
 
     /// A full mailbox loses the count; the node's next full report mends it, so it is asked for.
-    pub(super) fn tell_listeners(&mut self, tenant: TenantId, followed: Followed, node: NodeId, listeners: Listeners) {
+    pub(super) fn notify_listeners(
+        &mut self,
+        tenant: TenantId,
+        followed: Followed,
+        node: NodeId,
+        listeners: Listeners,
+    ) {
         let told = match followed {
             Followed::Conversation(id) => self
                 .conversations
@@ -132,7 +138,7 @@ impl ShardActors {
                 .map(|m| m.post(AgentMessage::Connections(node, listeners.staff))),
         };
         // An actor that has ended is told again when it is restarted.
-        if told == Some(Err(NotPosted::Full))
+        if told == Some(Err(PostError::Full))
             && let Some(listening) = self.nodes.get_mut(&node)
         {
             listening.stale = true;
@@ -145,16 +151,16 @@ impl ShardActors {
             return;
         };
         for (tenant, followed) in listening.counts.into_keys() {
-            self.note_listening(tenant, followed, node, false);
-            self.tell_listeners(tenant, followed, node, Listeners::default());
+            self.record_listeners(tenant, followed, node, false);
+            self.notify_listeners(tenant, followed, node, Listeners::default());
         }
     }
 
-    pub(super) fn listened_to(&self, tenant: TenantId, followed: Followed) -> bool {
+    pub(super) fn followed_by_nodes(&self, tenant: TenantId, followed: Followed) -> bool {
         self.listening.contains_key(&(tenant, followed))
     }
 
-    pub(super) fn note_listening(&mut self, tenant: TenantId, followed: Followed, node: NodeId, listens: bool) {
+    pub(super) fn record_listeners(&mut self, tenant: TenantId, followed: Followed, node: NodeId, listens: bool) {
         let nodes = self.listening.entry((tenant, followed)).or_default();
         nodes.retain(|other| *other != node);
         if listens {
@@ -165,7 +171,7 @@ impl ShardActors {
     }
 
     /// Gives what the log recorded to the nodes that listen to it.
-    pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut Gathering<'_>) {
+    pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut PushBatch<'_>) {
         fail::fail_point!("actors::fan_out");
         let what = match event {
             Event::Entry(entry) => {

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use protocol::access::{Denied, Identity, Who, permit_keep_age};
+use protocol::access::{Denied, Identity, IdentityKind, permit_keep_age};
 use protocol::frames::ClientFrame;
 use routing::command::{Author, Command};
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId, Epoch};
 use runtime::problem::Problem;
 
-use super::no_command;
+use super::not_a_command;
 
 /// The epoch under which they act, where they name none: that of the assignment as it is. Harmless for who does not own the
 /// conversation (the state compares the agent too) and right for the repeat of an act that ended their ownership.
-pub(super) fn epoch_of(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
+pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
     let owns = identity.agent().is_some() && view.agent == identity.agent();
-    given.or_else(|| (owns || matches!(identity.who, Who::Agent { .. })).then_some(view.epoch))
+    given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
 }
 
 /// Who acts on which conversation, with what was looked up for it.
@@ -50,13 +50,13 @@ impl OnConversation<'_> {
             | Frame::AnswerInvitation { .. }
             | Frame::Join { .. }
             | Frame::Leave { .. } => self.taking_part(frame),
-            Frame::WantPerson { .. } => Ok(Command::WantPerson {
+            Frame::RequestHuman { .. } => Ok(Command::RequestHuman {
                 conversation: self.conversation,
             }),
-            Frame::Schedule { .. } | Frame::CancelSchedule { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {
+            Frame::Snooze { .. } | Frame::Unsnooze { .. } | Frame::Callback { .. } | Frame::Rate { .. } => {
                 self.later(frame)
             }
-            _ => Err(no_command()),
+            _ => Err(not_a_command()),
         }
     }
 
@@ -111,7 +111,7 @@ impl OnConversation<'_> {
                     seq,
                 }
             }
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -158,7 +158,7 @@ impl OnConversation<'_> {
                 epoch,
                 by_ms,
             },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -178,7 +178,7 @@ impl OnConversation<'_> {
                 reason,
             },
             ClientFrame::Pull { .. } => Command::Pull { conversation, agent },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -219,7 +219,7 @@ impl OnConversation<'_> {
                 conversation,
                 agent: own,
             },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 
@@ -227,7 +227,7 @@ impl OnConversation<'_> {
     fn later(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
-            ClientFrame::Schedule { schedule, .. } => {
+            ClientFrame::Snooze { schedule, .. } => {
                 permit_keep_age(self.identity, schedule.keep_age)?;
                 Command::Schedule {
                     conversation,
@@ -235,7 +235,7 @@ impl OnConversation<'_> {
                     schedule: schedule.into(),
                 }
             }
-            ClientFrame::CancelSchedule { .. } => Command::CancelSchedule {
+            ClientFrame::Unsnooze { .. } => Command::CancelSchedule {
                 conversation,
                 by: self.identity.speaker(None, None)?,
             },
@@ -249,7 +249,7 @@ impl OnConversation<'_> {
                 rating,
                 comment,
             },
-            _ => return Err(no_command()),
+            _ => return Err(not_a_command()),
         })
     }
 }

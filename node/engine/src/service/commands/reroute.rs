@@ -1,6 +1,6 @@
 //! Reopening a conversation whose queue was deleted. The state cannot evaluate routing rules, so the node does it here.
 
-use policy::rules::{Classifier, Situation, Wishes, split_draw};
+use policy::rules::{Classifier, RoutingOverrides, RuleContext, split_draw};
 use routing::command::{Author, Command, IdempotencyKey};
 use routing::event::Receipt;
 use routing::ids::{ConversationId, TenantId};
@@ -8,7 +8,7 @@ use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::error::EngineError;
 
-use super::Core;
+use super::CommandExecutor;
 use crate::query;
 use crate::service::classify::log_failed_rules;
 
@@ -19,7 +19,7 @@ const ATTEMPTS: usize = 3;
 pub(super) fn may_reopen(command: &Command) -> bool {
     match command {
         Command::PostMessage { author, .. } => *author == Author::Customer,
-        Command::Reopen { .. } | Command::Receive { .. } | Command::FinishFile { .. } => true,
+        Command::Reopen { .. } | Command::ReceiveMessage { .. } | Command::FinishFile { .. } => true,
         _ => false,
     }
 }
@@ -30,7 +30,7 @@ pub(super) fn may_reopen(command: &Command) -> bool {
 /// # Errors
 /// `queue_deleted` if the tenant has no queue left, and any error of `command` itself.
 pub(super) async fn and_retry(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     conversation: ConversationId,
     (key, command): (Option<IdempotencyKey>, Command),
@@ -58,7 +58,7 @@ pub(super) async fn and_retry(
 
 /// Evaluates the current rules against the conversation's current attributes. Returns `None` if they name no queue.
 async fn classify(
-    core: &dyn Core,
+    core: &dyn CommandExecutor,
     tenant: TenantId,
     conversation: ConversationId,
 ) -> Result<Option<Classification>, EngineError> {
@@ -66,7 +66,7 @@ async fn classify(
         return Err(EngineError::Rejected(Rejection::UnknownConversation(conversation)));
     };
     let query::RuleSet { rules, fallback, .. } = core.query(tenant, query::Rules).await?;
-    let situation = Situation {
+    let situation = RuleContext {
         attributes: &view.attributes,
         tags: &view.features.tags,
         channel: &view.channel,
@@ -74,7 +74,7 @@ async fn classify(
     };
     // This path is too rare to need the node's cache of compiled rules.
     let (classifier, draw) = (Classifier::default(), split_draw(conversation));
-    let classified = classifier.classify(&rules, fallback.as_ref(), situation, &Wishes::default(), draw);
+    let classified = classifier.classify(&rules, fallback.as_ref(), situation, &RoutingOverrides::default(), draw);
     Ok(classified.ok().map(|classified| {
         log_failed_rules(&classified, tenant);
         classified.classification

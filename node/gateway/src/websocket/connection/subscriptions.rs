@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::commands;
 use engine::subscriptions::{ListenAs, Push};
-use protocol::access::Who;
+use protocol::access::IdentityKind;
 use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, TranscriptEntry};
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
@@ -18,14 +18,14 @@ use runtime::problem::Problem;
 use runtime::{metrics, traces};
 use tokio::time::Instant;
 
-use super::waiting::WaitingTold;
-use super::{Connection, Done, PageRead, READ_AGAIN, fail};
-use crate::websocket::backend::{Backend, Guard};
+use super::waiting::WaitStatusState;
+use super::{Connection, JobResult, PageRead, READ_RETRY_DELAY, fail};
+use crate::websocket::backend::{GatewayBackend, SubscriptionGuard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
-use crate::websocket::outbound::Outbound;
+use crate::websocket::outbound::OutboundQueue;
 
 /// How long an agent goes on following a conversation that has ended: its last entries may come after the word of its end.
-pub(super) const ENDED_KEPT: Duration = Duration::from_secs(10);
+pub(super) const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct Followed {
     pub(super) cursor: EntryCursor,
@@ -39,13 +39,13 @@ pub(super) struct Followed {
     /// A view came by push since the last read of it began: that one counts, the read's may be older.
     pub(super) view_pushed: bool,
     pub(super) round: u64,
-    pub(super) waiting: WaitingTold,
-    _guard: Guard,
+    pub(super) waiting: WaitStatusState,
+    _guard: SubscriptionGuard,
 }
 
 pub(super) struct AgentFollowed {
     pub(super) cursor: AgentCursor,
-    _guard: Guard,
+    _guard: SubscriptionGuard,
 }
 
 impl Connection {
@@ -69,7 +69,7 @@ impl Connection {
             }
             let backend = Arc::clone(&self.backend);
             self.jobs.push(Box::pin(async move {
-                Done::Mine(open_conversations(&*backend, tenant, customer).await)
+                JobResult::Mine(open_conversations(&*backend, tenant, customer).await)
             }));
         }
     }
@@ -78,12 +78,12 @@ impl Connection {
     pub(super) fn check_follow(&mut self, id: Option<u64>, conversation: ConversationId, cursor: Seq) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.jobs.push(Box::pin(async move {
-            let mut result = commands::to_follow(&*backend, &caller.identity, conversation).await;
+            let mut result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             if id.is_none() && result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
-                tokio::time::sleep(READ_AGAIN).await; // nobody else repeats what came with the hello
-                result = commands::to_follow(&*backend, &caller.identity, conversation).await;
+                tokio::time::sleep(READ_RETRY_DELAY).await; // nobody else repeats what came with the hello
+                result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             }
-            Done::Follow {
+            JobResult::Follow {
                 id,
                 cursor,
                 conversation,
@@ -98,17 +98,17 @@ impl Connection {
         cursor: Seq,
         conversation: ConversationId,
         result: Result<Arc<ConversationView>, Problem>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         let result = result.and_then(|view| {
-            let last = self.caller.identity.eyes().conversation(&view).last_seq;
+            let last = self.caller.identity.viewer().conversation(&view).last_seq;
             if cursor > view.last_seq {
                 let detail = format!("the cursor is {cursor}, the last entry {last}");
                 return Err(Problem::bad_request("cursor_ahead", detail));
             }
             if self.conversations.len() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
                 let detail = format!("a connection follows at most {FOLLOWED_MAX} conversations");
-                return Err(Problem::bad_request("too_many_followed", detail));
+                return Err(Problem::bad_request("too_many_subscriptions", detail));
             }
             Ok(view)
         });
@@ -132,7 +132,7 @@ impl Connection {
                 tracing::debug!(%conversation, code = %problem.code, "a conversation of the hello is not followed");
                 // What is only out of reach for now is the connection's to lose: the client comes back with its cursors.
                 if problem.retry_after_ms.is_some() {
-                    out.give_up("unavailable");
+                    out.abort("unavailable");
                 }
             }
         }
@@ -164,8 +164,8 @@ impl Connection {
         let identity = &self.caller.identity;
         let tenant = identity.tenant;
         let cursor = match identity.who {
-            Who::Agent { .. } => EntryCursor::guarded(cursor),
-            _ => EntryCursor::new(identity.eyes(), cursor),
+            IdentityKind::Agent { .. } => EntryCursor::guarded(cursor),
+            _ => EntryCursor::new(identity.viewer(), cursor),
         };
         let guard = self
             .backend
@@ -180,7 +180,7 @@ impl Connection {
             queued: false,
             view_pushed: false,
             round: self.rounds,
-            waiting: WaitingTold::default(),
+            waiting: WaitStatusState::default(),
             _guard: guard,
         };
         self.conversations.insert(conversation, followed);
@@ -216,7 +216,7 @@ impl Connection {
     }
 
     /// A push came.
-    pub(in crate::websocket) fn pushed(&mut self, push: Push, out: &mut Outbound) {
+    pub(in crate::websocket) fn pushed(&mut self, push: Push, out: &mut OutboundQueue) {
         match push {
             Push::Entry(entry) => {
                 if let Some(followed) = self.conversations.get_mut(&entry.conversation) {
@@ -246,7 +246,7 @@ impl Connection {
                     });
                 }
             }
-            Push::Signal(conversation, from, signal) => self.signalled(conversation, from, &signal, out),
+            Push::Signal(conversation, from, signal) => self.on_signal(conversation, from, &signal, out),
             Push::AgentItem(item) => {
                 let items = self
                     .agent
@@ -293,7 +293,7 @@ impl Connection {
     }
 
     /// Starts the reads that are wanted, as far as the outbound queue has room for their pages.
-    pub(in crate::websocket) fn start_reads(&mut self, out: &Outbound) {
+    pub(in crate::websocket) fn start_reads(&mut self, out: &OutboundQueue) {
         let (backend, tenant) = (&self.backend, self.caller.identity.tenant);
         if out.has_room()
             && let Some(agent_id) = self.caller.identity.agent()
@@ -305,9 +305,9 @@ impl Connection {
                 let events = query::AgentEvents { agent: agent_id, after };
                 let result = backend.query(tenant, events).await.map_err(Problem::from);
                 if result.is_err() {
-                    tokio::time::sleep(READ_AGAIN).await;
+                    tokio::time::sleep(READ_RETRY_DELAY).await;
                 }
-                Done::Stream(result)
+                JobResult::Stream(result)
             }));
         }
         while self.reads < READS_IN_FLIGHT_MAX && out.has_room() {
@@ -328,9 +328,9 @@ impl Connection {
             self.jobs.push(Box::pin(async move {
                 let result = read_page(&*backend, tenant, conversation, after, with_view).await;
                 if result.is_err() {
-                    tokio::time::sleep(READ_AGAIN).await;
+                    tokio::time::sleep(READ_RETRY_DELAY).await;
                 }
-                Done::Read {
+                JobResult::Read {
                     conversation,
                     round,
                     result,
@@ -344,7 +344,7 @@ impl Connection {
         conversation: ConversationId,
         round: u64,
         result: Result<PageRead, Problem>,
-        out: &mut Outbound,
+        out: &mut OutboundQueue,
     ) {
         self.reads -= 1;
         let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
@@ -357,9 +357,9 @@ impl Connection {
                 if let Some(view) = &view {
                     if !self.caller.identity.may_see(view) {
                         followed.cursor.read_failed();
-                        return self.lost_sight(view, (&page.entries, page.more), out);
+                        return self.revoke_visibility(view, (&page.entries, page.more), out);
                     }
-                    followed.cursor.seen_until(view.last_seq, &mut frames);
+                    followed.cursor.set_visible_until(view.last_seq, &mut frames);
                 }
                 followed.cursor.read(&page.entries, page.more, &mut frames);
                 self.send_entries(frames, out);
@@ -376,7 +376,7 @@ impl Connection {
         self.want_read(conversation);
     }
 
-    pub(super) fn send_entries(&mut self, frames: Vec<TranscriptEntry>, out: &mut Outbound) {
+    pub(super) fn send_entries(&mut self, frames: Vec<TranscriptEntry>, out: &mut OutboundQueue) {
         for frame in frames {
             if matches!(frame.content, EntryContent::Message { .. } | EntryContent::Note { .. }) {
                 metrics::message("out", self.role());
@@ -389,7 +389,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn mine_done(&mut self, result: Result<Vec<ConversationView>, Problem>) {
+    pub(super) fn open_conversations_done(&mut self, result: Result<Vec<ConversationView>, Problem>) {
         match result {
             Ok(open) => {
                 for view in open {
@@ -404,7 +404,7 @@ impl Connection {
 }
 
 async fn read_page(
-    backend: &dyn Backend,
+    backend: &dyn GatewayBackend,
     tenant: routing::ids::TenantId,
     conversation: ConversationId,
     after: Seq,
@@ -431,13 +431,13 @@ async fn read_page(
 }
 
 /// For a customer it has ended when the agent still writes down how.
-fn goes_on(view: &ConversationView) -> bool {
+fn is_ongoing(view: &ConversationView) -> bool {
     !matches!(view.phase, Phase::Closed | Phase::WrapUp)
 }
 
 /// The customer's conversations that are not closed; asked again until there is an answer.
 async fn open_conversations(
-    backend: &dyn Backend,
+    backend: &dyn GatewayBackend,
     tenant: routing::ids::TenantId,
     customer: routing::ids::CustomerId,
 ) -> Result<Vec<ConversationView>, Problem> {
@@ -458,13 +458,13 @@ async fn open_conversations(
             Ok(page) => {
                 let full = is_full(&page, PAGE_MAX);
                 after = page.last().map(|view| view.conversation);
-                open.extend(page.into_iter().filter(goes_on));
+                open.extend(page.into_iter().filter(is_ongoing));
                 if !full || open.len() >= FOLLOWED_MAX {
                     return Ok(open);
                 }
             }
             Err(EngineError::NoLeader | EngineError::OutcomeUnknown | EngineError::Overloaded { .. }) => {
-                tokio::time::sleep(READ_AGAIN).await;
+                tokio::time::sleep(READ_RETRY_DELAY).await;
             }
             Err(error) => return Err(error.into()),
         }

@@ -98,7 +98,7 @@ fn every_visible_entry_once_and_in_order_whatever_pushes_do() {
         let all = transcript(length, &mut rng);
         let for_customer = rng.random_bool(0.5);
         let resume = rng.random_range(0..=length);
-        let mut cursor = EntryCursor::new(if for_customer { Eyes::Customer } else { Eyes::Staff }, resume);
+        let mut cursor = EntryCursor::new(if for_customer { Viewer::Customer } else { Viewer::Staff }, resume);
         let out = deliver(&all, &mut cursor, &mut rng);
 
         let visible = |e: &&Entry| e.seq > resume && (!for_customer || e.kind.for_customer());
@@ -118,7 +118,7 @@ fn every_visible_entry_once_and_in_order_whatever_pushes_do() {
 #[test]
 fn an_early_entry_waits_for_the_one_before() {
     let all: Vec<_> = transcript(3, &mut SmallRng::seed_from_u64(1));
-    let mut cursor = EntryCursor::new(Eyes::Staff, 0);
+    let mut cursor = EntryCursor::new(Viewer::Staff, 0);
     assert_eq!(cursor.start_read(), Some(0));
     let mut out = Vec::new();
     cursor.read(&[], false, &mut out);
@@ -133,7 +133,7 @@ fn an_early_entry_waits_for_the_one_before() {
 fn what_customers_may_not_see_is_no_gap_for_them() {
     let mut rng = SmallRng::seed_from_u64(5);
     let all = transcript(40, &mut rng);
-    let mut cursor = EntryCursor::new(Eyes::Customer, 0);
+    let mut cursor = EntryCursor::new(Viewer::Customer, 0);
     cursor.start_read();
     let mut out = Vec::new();
     cursor.read(&[], false, &mut out);
@@ -175,8 +175,11 @@ fn who_may_lose_sight_of_it_gets_nothing_past_a_change_of_hands_before_a_look() 
     cursor.read(&[], false, &mut out);
     (all[..3].iter()).for_each(|entry| cursor.pushed(Arc::new(entry.clone()), &mut out));
     assert_eq!(seqs(&out), [1]);
-    assert!(cursor.waits_for_a_look() && !cursor.wants_read(), "nothing is missing");
-    cursor.seen_until(2, &mut out);
+    assert!(
+        cursor.needs_visibility_check() && !cursor.wants_read(),
+        "nothing is missing"
+    );
+    cursor.set_visible_until(2, &mut out);
     assert_eq!(seqs(&out), [1, 2, 3]);
 
     // A page is no way around it, either.
@@ -187,7 +190,7 @@ fn who_may_lose_sight_of_it_gets_nothing_past_a_change_of_hands_before_a_look() 
     assert!(cursor.wants_read(), "with a newer look");
 
     // Who had it sees it close, whether that was pushed or read, and not what came after.
-    cursor.seen_until(2, &mut out);
+    cursor.set_visible_until(2, &mut out);
     let me = AgentId(1);
     assert!(cursor.until_closed(me, (&all, false), 5, &mut out));
     assert_eq!(seqs(&out), [1, 2, 3, 4]);

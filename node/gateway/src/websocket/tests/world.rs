@@ -10,16 +10,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
 use engine::service::auth::SignedBy;
-use engine::service::commands::{Core, Start};
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;
-use protocol::access::{Identity, RightsVersion, Who};
+use protocol::access::{Identity, IdentityKind, RightsVersion};
 use rand::Rng;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
 use routing::event::{ConversationView, Entry, Event, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
-use routing::queue_manager::{QueueManager, Settled};
+use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification, QueueSettings, WrapUp};
 use routing::state::State;
 use runtime::clock::now_ms;
@@ -30,8 +30,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::listener::{self, DoorLimits};
-use crate::websocket::backend::{Backend, Caller, Guard};
+use crate::listener::{self, ListenerLimits};
+use crate::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use crate::websocket::{GatewaySettings, router};
 
 pub(super) const TENANT: TenantId = TenantId(7);
@@ -214,8 +214,8 @@ impl World {
             }
             for decision in decisions {
                 let settled = match inner.apply(None, decision.command, faults) {
-                    Ok(_) => Settled::Applied,
-                    Err(why) => Settled::Rejected(why),
+                    Ok(_) => DecisionOutcome::Applied,
+                    Err(why) => DecisionOutcome::Rejected(why),
                 };
                 inner.manager.settle(decision.id, settled);
             }
@@ -232,7 +232,7 @@ impl World {
             .unwrap_or_default()
     }
 
-    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: Inbox) -> Guard {
+    fn follow(self: &Arc<Self>, what: What, reader: Option<Reader>, to: Inbox) -> SubscriptionGuard {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         self.inner.lock().followers.push(Follower {
             number,
@@ -387,7 +387,7 @@ pub(super) struct Node {
 }
 
 #[async_trait]
-impl Core for Node {
+impl CommandExecutor for Node {
     async fn command(
         &self,
         tenant: TenantId,
@@ -421,14 +421,14 @@ impl Core for Node {
         Ok(answer)
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let inner = self.world.inner.lock();
         Some(inner.state.tenant(tenant)?.agent(agent)?.settings)
     }
 }
 
 #[async_trait]
-impl Backend for Node {
+impl GatewayBackend for Node {
     /// Tokens of this world: `customer:<name>`, `agent:<number or name>`, `supervisor:<the same>`, and `…@<when it ends>` or `… from <origin>`.
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
         if self.world.no_key.load(Ordering::Relaxed) {
@@ -443,7 +443,7 @@ impl Backend for Node {
             None => (token, now_ms() + 3_600_000),
         };
         let (name, who) = match token.split_once(':') {
-            Some(("customer", name)) => (name, Who::Customer(CustomerId(name.to_owned()))),
+            Some(("customer", name)) => (name, IdentityKind::Customer(CustomerId(name.to_owned()))),
             Some((role @ ("agent" | "supervisor"), number)) => {
                 let inner = self.world.inner.lock();
                 let tenant = inner.state.tenant(TENANT).unwrap();
@@ -453,8 +453,8 @@ impl Backend for Node {
                 let (agent, settings) = (view.agent, view.settings);
                 match role {
                     "supervisor" if !settings.supervisor => return Err(Problem::forbidden("no supervisor")),
-                    "supervisor" => (number, Who::Supervisor { agent, settings }),
-                    _ => (number, Who::Agent { agent, settings }),
+                    "supervisor" => (number, IdentityKind::Supervisor { agent, settings }),
+                    _ => (number, IdentityKind::Agent { agent, settings }),
                 }
             }
             _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
@@ -472,18 +472,18 @@ impl Backend for Node {
         })
     }
 
-    fn rights_version(&self) -> u64 {
+    fn permissions_version(&self) -> u64 {
         self.world.rights.now()
     }
 
-    fn is_as_before(&self, caller: &Caller) -> bool {
+    fn is_authorization_current(&self, caller: &Caller) -> bool {
         let inner = self.world.inner.lock();
         let tenant = inner.state.tenant(TENANT).unwrap();
         let is_there = match &caller.identity.who {
-            Who::Agent { agent, settings } | Who::Supervisor { agent, settings } => {
+            IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
                 tenant.agent(*agent).is_some_and(|view| view.settings == *settings)
             }
-            Who::Customer(_) | Who::Admin(_) => true,
+            IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
         };
         is_there && !self.world.no_key.load(Ordering::Relaxed)
     }
@@ -496,18 +496,24 @@ impl Backend for Node {
         })
     }
 
-    fn follow_conversation(&self, _: TenantId, conversation: ConversationId, listen_as: ListenAs, to: Inbox) -> Guard {
+    fn follow_conversation(
+        &self,
+        _: TenantId,
+        conversation: ConversationId,
+        listen_as: ListenAs,
+        to: Inbox,
+    ) -> SubscriptionGuard {
         let reader = (listen_as == ListenAs::Customer).then_some(Reader::Customer);
         let following = self.world.follow(What::Conversation(conversation), reader, to.clone());
         to.put(Push::Resync(conversation));
         following
     }
 
-    fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> Guard {
+    fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {
         self.world.follow(What::Agent(agent), None, to)
     }
 
-    fn watch_drain(&self, to: Inbox) -> Guard {
+    fn watch_drain(&self, to: Inbox) -> SubscriptionGuard {
         self.world.follow(What::Drain(self.number), None, to)
     }
 
@@ -552,7 +558,7 @@ impl Backend for Node {
 
 /// A node on a port of its own.
 pub(super) async fn serve(world: &Arc<World>, number: u64, settings: GatewaySettings) -> SocketAddr {
-    serve_behind(world, number, settings, DoorLimits::default()).await
+    serve_behind(world, number, settings, ListenerLimits::default()).await
 }
 
 /// The same, behind doors of these limits.
@@ -560,7 +566,7 @@ pub(super) async fn serve_behind(
     world: &Arc<World>,
     number: u64,
     settings: GatewaySettings,
-    limits: DoorLimits,
+    limits: ListenerLimits,
 ) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

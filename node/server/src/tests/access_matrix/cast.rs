@@ -5,15 +5,15 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::extract::ws::Message;
 use engine::query::{self, AnyOutput, AnyQuery};
-use engine::service::backend::Authority;
-use engine::service::commands::{Core, Start};
+use engine::service::backend::Authenticator;
+use engine::service::commands::{CommandExecutor, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use futures::StreamExt;
-use gateway::websocket::backend::{Backend, Caller, Guard};
+use gateway::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use gateway::websocket::connection::Connection;
-use gateway::websocket::node::caller_of;
-use gateway::websocket::outbound::Outbound;
+use gateway::websocket::node::authenticate_caller;
+use gateway::websocket::outbound::OutboundQueue;
 use protocol::frames::{FromClient, Resume};
 use protocol::token::Role;
 use routing::command::{Command, IdempotencyKey, PresenceChange, Reader};
@@ -23,7 +23,7 @@ use routing::settings::{AgentSettings, Classification, Membership, QueueSettings
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, OURS, OneNode, QUEUE, Rig, SUE, THEIRS, agent, customer, token};
+use testing::{AIKO, BERT, InMemoryBackend, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, token};
 
 /// What may be said of a conversation's life. `asked` and `company`: assigned, and Bert is asked in, or consulted.
 pub(super) const PHASES: [&str; 9] = [
@@ -64,14 +64,17 @@ pub(super) fn strangers() -> [(&'static str, String); 5] {
     [
         ("another customer", customer("bob")),
         ("another agent", agent("dan")),
-        ("another tenant's customer", token(THEIRS, Role::Customer, "ann")),
-        ("another tenant's agent", token(THEIRS, Role::Agent, "aiko")),
-        ("another tenant's supervisor", token(THEIRS, Role::Supervisor, "sue")),
+        ("another tenant's customer", token(OTHER_TENANT, Role::Customer, "ann")),
+        ("another tenant's agent", token(OTHER_TENANT, Role::Agent, "aiko")),
+        (
+            "another tenant's supervisor",
+            token(OTHER_TENANT, Role::Supervisor, "sue"),
+        ),
     ]
 }
 
 /// Ann's conversation in this phase, and its epoch.
-pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
+pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
     let rig = crate::tests::rig().await;
     let wrap_up = WrapUp::Timed {
         length_ms: 60_000,
@@ -81,10 +84,10 @@ pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
         wrap_up,
         ..QueueSettings::named("support")
     };
-    rig.run(OURS, Command::PutQueue { queue: QUEUE, settings });
+    rig.run(OWN_TENANT, Command::PutQueue { queue: QUEUE, settings });
     for (number, name, queues) in [(14, "cleo", Some(QUEUE)), (15, "dan", None)] {
-        let core: &dyn Core = &*rig.node;
-        let Ok(Some(aiko)) = core.query(OURS, query::Agent(AIKO)).await else {
+        let core: &dyn CommandExecutor = &*rig.node;
+        let Ok(Some(aiko)) = core.query(OWN_TENANT, query::Agent(AIKO)).await else {
             panic!("aiko is there");
         };
         let settings = AgentSettings {
@@ -94,12 +97,12 @@ pub(super) async fn scene(phase: &str) -> (Rig, String, u64) {
             ..AgentSettings::clone(&aiko.settings)
         };
         let agent = AgentId(number);
-        rig.run(OURS, Command::PutAgent { agent, settings });
-        rig.run(OURS, sign_in(agent));
+        rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
+        rig.run(OWN_TENANT, sign_in(agent));
     }
     [BERT, SUE]
         .into_iter()
-        .for_each(|agent| _ = rig.run(OURS, sign_in(agent)));
+        .for_each(|agent| _ = rig.run(OWN_TENANT, sign_in(agent)));
     let (id, epoch) = lead_to(&rig, phase).await;
     (rig, id, epoch)
 }
@@ -109,23 +112,23 @@ fn sign_in(agent: AgentId) -> Command {
     Command::SignIn { agent, presence }
 }
 
-async fn lead_to(rig: &Rig, phase: &str) -> (String, u64) {
+async fn lead_to(rig: &TestNode, phase: &str) -> (String, u64) {
     match phase {
-        "waiting" => return (rig.anns().await, 0),
+        "waiting" => return (rig.waiting_conversation().await, 0),
         "scheduled" => {
             let body = json!({"channel": "web_chat", "schedule": {"at_ms": 90_000}});
             let started = rig.post("/v1/conversations", &customer("ann"), body).await.ok();
             return (started["receipt"]["conversation"].as_str().unwrap().to_owned(), 0);
         }
         "offered" => {
-            rig.run(OURS, sign_in(AIKO));
-            let id = rig.anns().await;
+            rig.run(OWN_TENANT, sign_in(AIKO));
+            let id = rig.waiting_conversation().await;
             let Epoch(epoch) = rig.offer(&id, AIKO);
             return (id, epoch);
         }
         _ => {}
     }
-    let (id, epoch) = rig.anns_with_aiko().await;
+    let (id, epoch) = rig.assigned_conversation().await;
     let aiko = async |act: &str, body: Value| {
         let path = format!("/v1/conversations/{id}/{act}");
         rig.post(&path, &agent("aiko"), body).await.ok();
@@ -152,12 +155,12 @@ async fn lead_to(rig: &Rig, phase: &str) -> (String, u64) {
 
 /// A gateway over the same state.
 pub(super) struct Sockets {
-    pub node: Arc<OneNode>,
-    pub authority: Arc<dyn Authority>,
+    pub node: Arc<InMemoryBackend>,
+    pub authority: Arc<dyn Authenticator>,
 }
 
 #[async_trait]
-impl Core for Sockets {
+impl CommandExecutor for Sockets {
     async fn command(
         &self,
         tenant: TenantId,
@@ -171,22 +174,22 @@ impl Core for Sockets {
         self.node.query_any(tenant, query).await
     }
 
-    fn settings_of(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
-        self.node.settings_of(tenant, agent)
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.node.agent_settings(tenant, agent)
     }
 }
 
 #[async_trait]
-impl Backend for Sockets {
+impl GatewayBackend for Sockets {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        caller_of(&*self.authority, &*self.node, token).await
+        authenticate_caller(&*self.authority, &*self.node, token).await
     }
 
-    fn rights_version(&self) -> u64 {
+    fn permissions_version(&self) -> u64 {
         0
     }
 
-    fn is_as_before(&self, _: &Caller) -> bool {
+    fn is_authorization_current(&self, _: &Caller) -> bool {
         true
     }
 
@@ -197,15 +200,15 @@ impl Backend for Sockets {
         })
     }
 
-    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> Guard {
+    fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 
-    fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> Guard {
+    fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 
-    fn watch_drain(&self, _: Inbox) -> Guard {
+    fn watch_drain(&self, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 
@@ -233,13 +236,13 @@ impl Backend for Sockets {
 /// A greeted connection.
 pub(super) struct Line {
     connection: Connection,
-    out: Outbound,
+    out: OutboundQueue,
     number: u64,
 }
 
 impl Line {
-    pub(super) async fn open(rig: &Rig, token: &str) -> Self {
-        let backend: Arc<dyn Backend> = Arc::new(Sockets {
+    pub(super) async fn open(rig: &TestNode, token: &str) -> Self {
+        let backend: Arc<dyn GatewayBackend> = Arc::new(Sockets {
             node: Arc::clone(&rig.node),
             authority: Arc::clone(&rig.authority),
         });
@@ -248,7 +251,7 @@ impl Line {
         let greeted = (Arc::new(caller), token.to_owned());
         let mut line = Self {
             connection: Connection::new(backend, greeted, 7, Resume::default(), to),
-            out: Outbound::new(usize::MAX),
+            out: OutboundQueue::new(usize::MAX),
             number: 0,
         };
         line.settle().await;

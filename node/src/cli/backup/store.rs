@@ -14,13 +14,13 @@ use std::time::Duration;
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, Result, bail};
 use runtime::s3::Credentials;
-use runtime::s3::Patience;
 use runtime::s3::S3;
+use runtime::s3::S3Timeouts;
 use tempfile::TempDir;
 
 const SUFFIX: &str = "backup";
 /// A backup is worth waiting for.
-const S3_TIMEOUT: Patience = Patience {
+const S3_TIMEOUT: S3Timeouts = S3Timeouts {
     tries: 5,
     connect: Duration::from_secs(10),
     answer: Duration::from_secs(60),

@@ -83,7 +83,7 @@ pub struct StopCondition {
 ///
 /// # async fn node() -> anyhow::Result<()> {
 /// let file = PathBuf::from("node.toml");
-/// run(NodeConfig::load(&file)?, file, Until::default()).await
+/// run(NodeConfig::load(&file)?, file, StopCondition::default()).await
 /// # }
 /// ```
 ///

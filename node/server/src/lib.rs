@@ -79,7 +79,7 @@ pub struct StopCondition {
 /// use std::path::PathBuf;
 ///
 /// use server::config::NodeConfig;
-/// use server::server::{Until, run};
+/// use server::server::{StopCondition, run};
 ///
 /// # async fn node() -> anyhow::Result<()> {
 /// let file = PathBuf::from("node.toml");

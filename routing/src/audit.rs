@@ -66,7 +66,7 @@ impl<'a> AuditAction<'a> {
 }
 
 /// What a command has done that is to be noted, by what it has told. Most do nothing of the kind.
-pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction<'a>> {
+pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction<'a>> {
     let deed = match command {
         Command::PutTenant { name } => AuditAction::new("put_tenant").to("name", name),
         Command::PutQueue { queue, settings } => AuditAction::new("put_queue")
@@ -98,7 +98,7 @@ pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction
             .to("agent", agent),
         Command::JoinAs { conversation, role, .. } => AuditAction::new("join_as")
             .to("conversation", conversation)
-            .on("role", role.word()),
+            .on("role", role.as_str()),
         Command::RecordView { conversation, .. } => AuditAction::new("view").to("conversation", conversation),
         Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
         // One record each: a thousand would have no room in a row.
@@ -106,7 +106,7 @@ pub(crate) fn deeds<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction
         Command::Erase { customers, .. } => {
             // Who they were is forgotten, too.
             let count = (!customers.is_empty()).then(|| AuditAction::new("erase").on("customers", customers.len()));
-            return count.into_iter().chain(told.iter().filter_map(forgotten)).collect();
+            return count.into_iter().chain(told.iter().filter_map(erased)).collect();
         }
         _ => return Vec::new(),
     };
@@ -129,7 +129,7 @@ fn resource(event: &Event) -> Option<AuditAction<'static>> {
     Some(deed.on("removed", said.body.is_none()))
 }
 
-fn forgotten(event: &Event) -> Option<AuditAction<'static>> {
+fn erased(event: &Event) -> Option<AuditAction<'static>> {
     match event {
         Event::Erased { conversation } => Some(AuditAction::new("erase").to("conversation", conversation)),
         _ => None,
@@ -146,7 +146,7 @@ fn changed(change: &Override) -> &'static str {
 }
 
 /// As the API says elsewhere who has changed something. `Null`: nobody has said so.
-fn by_whom(envelope: &Envelope) -> Value {
+fn actor_json(envelope: &Envelope) -> Value {
     let by = match &envelope.command {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
         Command::ActivatePolicy { by, .. }
@@ -168,11 +168,11 @@ fn by_whom(envelope: &Envelope) -> Value {
 
 impl AuditChain {
     /// Notes what a command has done.
-    pub(crate) fn note(&mut self, deeds: Vec<AuditAction<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
-        let by = by_whom(envelope);
-        let kept = (limits::AUDIT_KEPT_MS, limits::AUDIT_PART_MS);
+    pub(crate) fn note(&mut self, actions: Vec<AuditAction<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
+        let by = actor_json(envelope);
+        let kept = (limits::AUDIT_RETENTION_MS, limits::AUDIT_PART_MS);
         let note = |deed: AuditAction<'_>| {
-            self.count.grow_and_keep(1, at_ms, kept);
+            self.count.grow_with_retention(1, at_ms, kept);
             let (number, did) = (self.count.last, Value::from(deed.did));
             let mut line = format!("{{\"number\":{number},\"at_ms\":{at_ms},\"by\":{by},\"action\":{did}");
             for (name, value) in deed.to {
@@ -183,7 +183,7 @@ impl AuditChain {
             let _ = write!(line, "{BEFORE_HASH}{}\"}}", hex(&self.hash));
             Event::Audit(Arc::new(AuditRecord { number, line }))
         };
-        deeds.into_iter().map(note).collect()
+        actions.into_iter().map(note).collect()
     }
 }
 
@@ -288,7 +288,7 @@ mod tests {
                     name: (*name).to_owned(),
                 },
             };
-            for event in chain.note(deeds(&envelope.command, &[]), &envelope, at_ms) {
+            for event in chain.note(actions(&envelope.command, &[]), &envelope, at_ms) {
                 let Event::Audit(record) = event else {
                     panic!("{event:?}")
                 };
@@ -340,6 +340,6 @@ mod tests {
     fn what_people_say_is_not_noted() {
         let conversation = ConversationId(1);
         let command = Command::CustomerLeft { conversation };
-        assert!(deeds(&command, &[]).is_empty());
+        assert!(actions(&command, &[]).is_empty());
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
-use crate::customers::ContactUpdate;
+use crate::contacts::ContactUpdate;
 use crate::features::PushSubscription;
 use crate::files::Blob;
 use crate::ids::{
@@ -495,7 +495,7 @@ pub enum Command {
     // ---- customers
     /// Notes what is known of customers.
     UpdateContacts {
-        news: Vec<(CustomerId, ContactUpdate)>,
+        updates: Vec<(CustomerId, ContactUpdate)>,
         by: Principal,
     },
     /// A visitor has proved to be this customer: theirs is what the visitor has begun.
@@ -550,7 +550,7 @@ pub enum Command {
         conversation: ConversationId,
         agent: AgentId,
         body: Body,
-        whom: Vec<AgentId>,
+        recipients: Vec<AgentId>,
     },
     /// An agent has seen where they are mentioned, up to this item of their stream.
     MarkMentionsSeen { agent: AgentId, until: u64 },
@@ -565,9 +565,9 @@ pub enum Command {
         from: ChannelAddress,
         provider: ProviderId,
         thread: Option<ConversationId>,
-        goes_on: bool,
+        continues_recent: bool,
         /// Nobody has to read it, if it answers a campaign: STOP.
-        stops: bool,
+        is_opt_out: bool,
         conversation: ConversationId,
         channel: Channel,
         customer: CustomerId,
@@ -576,7 +576,7 @@ pub enum Command {
         body: Body,
     },
     /// What became of something that was sent to them.
-    UpdateDelivery { sent: SentMessage, fate: DeliveryStatus },
+    UpdateDelivery { sent: SentMessage, status: DeliveryStatus },
     /// Writes to a customer who has not written first. Refused with `not_due` when the queue that has the answers is to be spared.
     BeginOutbound {
         to: ChannelAddress,
@@ -587,7 +587,7 @@ pub enum Command {
         queue: QueueId,
         body: Body,
         /// For so long an answer belongs to it.
-        answers_ms: u64,
+        reply_window_ms: u64,
         /// So long after it the next may leave for the same queue.
         pace_ms: u64,
     },

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use crate::audit::AuditRecord;
 use crate::command::{Author, Body, Due, Explanation, Reader, Role, Schedule, Timer};
-use crate::customers::ContactUpdateRecord;
+use crate::contacts::ContactUpdateRecord;
 use crate::files::{Blob, FileHead};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
@@ -274,7 +274,7 @@ pub enum EntryKind {
 
 impl Role {
     /// Its name in refusals and reasons, and in the audit log, where it stays as it is.
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Consult => "consult",
             Self::Conference => "conference",

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::customers::ContactUpdate;
+use crate::contacts::ContactUpdate;
 use crate::event::{AgentItem, AgentItemKind, Entry, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
 use crate::limits;
@@ -67,7 +67,7 @@ impl FeedItem {
                 version: said.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },
-            Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => Self::Customer {
+            Event::Customer(fact) if !matches!(fact.update, ContactUpdate::Feedback(_)) => Self::Customer {
                 customer: fact.customer.clone(),
             },
             Event::Erased { conversation } => Self::Erased {
@@ -88,11 +88,11 @@ pub(crate) struct FeedCount {
 
 impl FeedCount {
     pub(crate) fn grow(&mut self, items: u64, at_ms: Millis) {
-        self.grow_and_keep(items, at_ms, (limits::FEED_KEPT_MS, limits::FEED_PART_MS));
+        self.grow_with_retention(items, at_ms, (limits::FEED_RETENTION_MS, limits::FEED_PART_MS));
     }
 
     /// The same of what is kept for another time, and dropped in other parts.
-    pub(crate) fn grow_and_keep(&mut self, items: u64, at_ms: Millis, (kept_ms, part_ms): (u64, u64)) {
+    pub(crate) fn grow_with_retention(&mut self, items: u64, at_ms: Millis, (kept_ms, part_ms): (u64, u64)) {
         let after = |began: Millis, length: u64| began.saturating_add(length) <= at_ms;
         if self.parts.back().is_none_or(|(began, _)| after(*began, part_ms)) {
             self.parts.push_back((at_ms, self.last + 1));
@@ -119,16 +119,16 @@ mod tests {
         let mut feed = FeedCount::default();
         assert_eq!((feed.first(), feed.last), (1, 0));
         let minute = 60_000_usize;
-        for at_ms in (0..=limits::FEED_KEPT_MS).step_by(minute) {
+        for at_ms in (0..=limits::FEED_RETENTION_MS).step_by(minute) {
             feed.grow(2, at_ms);
         }
         assert_eq!(feed.first(), 1, "all of it has been there for less");
-        let later = limits::FEED_KEPT_MS + 3 * limits::FEED_PART_MS;
+        let later = limits::FEED_RETENTION_MS + 3 * limits::FEED_PART_MS;
         feed.grow(1, later);
         let before = 2 * 3 * limits::FEED_PART_MS / minute as u64;
         assert_eq!(feed.first(), 1 + before, "parts are dropped whole");
-        feed.grow(1, later + 2 * limits::FEED_KEPT_MS);
-        feed.grow(1, later + 3 * limits::FEED_KEPT_MS);
+        feed.grow(1, later + 2 * limits::FEED_RETENTION_MS);
+        feed.grow(1, later + 3 * limits::FEED_RETENTION_MS);
         assert_eq!(
             feed.first(),
             feed.last - 1,

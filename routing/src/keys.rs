@@ -48,7 +48,7 @@ impl KeyPath {
 
     /// Of what a conversation says, and all that belongs to it.
     pub fn conversation(id: ConversationId) -> Self {
-        Self::of(kept_by(id) >> 1, Self::CONVERSATION_BITS)
+        Self::of(with_rule(id) >> 1, Self::CONVERSATION_BITS)
     }
 
     /// Of what is known of a customer, by their [`CustomerNumber`].
@@ -85,18 +85,18 @@ impl RuleNumber {
     }
 
     /// The same id, kept by this rule.
-    pub fn keeps(self, id: ConversationId) -> ConversationId {
+    pub fn tag_id(self, id: ConversationId) -> ConversationId {
         ConversationId(id.0 >> Self::BITS << Self::BITS | u128::from(self.0))
     }
 
     /// The rule that keeps a conversation.
     pub fn of(id: ConversationId) -> Self {
-        Self((kept_by(id) >> 104) as u32)
+        Self((with_rule(id) >> 104) as u32)
     }
 }
 
 /// An id with the number of its rule before its time.
-fn kept_by(id: ConversationId) -> u128 {
+fn with_rule(id: ConversationId) -> u128 {
     id.0.rotate_right(RuleNumber::BITS)
 }
 
@@ -129,7 +129,7 @@ pub struct Keys {
     /// None stands for what another stands for; what none stands for is forgotten.
     pub(crate) seeds: BTreeMap<KeyPath, Seed>,
     /// How often those were forgotten who may come back under the same id.
-    pub(crate) times_forgotten: BTreeMap<u128, u32>,
+    pub(crate) erasure_count: BTreeMap<u128, u32>,
 }
 
 impl Keys {
@@ -137,7 +137,7 @@ impl Keys {
     pub(crate) fn of(seed: Seed) -> Self {
         Self {
             seeds: BTreeMap::from([(KeyPath::ALL, seed)]),
-            times_forgotten: BTreeMap::new(),
+            erasure_count: BTreeMap::new(),
         }
     }
 
@@ -149,7 +149,7 @@ impl Keys {
     /// A customer's number, from when they were last forgotten on.
     pub fn customer(&self, id: &CustomerId) -> CustomerNumber {
         let first = number([id.0.as_bytes(), &[]]);
-        let times = self.times_forgotten.get(&first);
+        let times = self.erasure_count.get(&first);
         CustomerNumber(times.map_or(first, |times| number([id.0.as_bytes(), &times.to_be_bytes()])))
     }
 
@@ -168,7 +168,7 @@ impl Keys {
     }
 
     /// Whether a conversation is forgotten.
-    pub fn forgot(&self, id: ConversationId) -> bool {
+    pub fn is_erased(&self, id: ConversationId) -> bool {
         self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
@@ -180,7 +180,7 @@ impl Keys {
         nearest.find(|(known, _)| known.covers(place))
     }
 
-    fn forget(&mut self, place: KeyPath) {
+    fn erase(&mut self, place: KeyPath) {
         let low = KeyPath(place.0 & (place.0 - 1));
         let high = KeyPath(place.0 | (place.0 - 1));
         let inside: Vec<_> = self.seeds.range(low..=high).map(|(place, _)| *place).collect();
@@ -198,21 +198,21 @@ impl Keys {
         }
     }
 
-    pub(crate) fn forget_conversation(&mut self, id: ConversationId) {
-        self.forget(KeyPath::conversation(id));
+    pub(crate) fn erase_conversation(&mut self, id: ConversationId) {
+        self.erase(KeyPath::conversation(id));
     }
 
     /// What was known of them; what is told of them from now on is kept.
-    pub(crate) fn forget_customer(&mut self, id: &CustomerId) {
-        self.forget(KeyPath::customer(self.customer(id)));
-        *self.times_forgotten.entry(number([id.0.as_bytes(), &[]])).or_default() += 1;
+    pub(crate) fn erase_customer(&mut self, id: &CustomerId) {
+        self.erase(KeyPath::customer(self.customer(id)));
+        *self.erasure_count.entry(number([id.0.as_bytes(), &[]])).or_default() += 1;
     }
 
     /// Those that are kept by a rule and began before a moment, but for `still`.
-    pub(crate) fn forget_before(&mut self, rule: RuleNumber, before_ms: Millis, still: &[ConversationId]) {
+    pub(crate) fn purge_before(&mut self, rule: RuleNumber, before_ms: Millis, still: &[ConversationId]) {
         let places = still.iter().map(|id| KeyPath::conversation(*id));
         let still: Vec<_> = places.filter_map(|leaf| Some((leaf, self.key(leaf)?))).collect();
-        KeyPath::before(rule, before_ms).for_each(|place| self.forget(place));
+        KeyPath::before(rule, before_ms).for_each(|place| self.erase(place));
         for (leaf, key) in still {
             if self.above(leaf).is_none() {
                 self.seeds.insert(leaf, key);
@@ -253,13 +253,13 @@ mod tests {
         let mut keys = before.clone();
         let all: Vec<_> = (0..64).map(|n| id(1_795_233_600_000 + n / 8, n << 40)).collect();
         for gone in all.iter().step_by(3) {
-            keys.forget_conversation(*gone);
-            keys.forget_conversation(*gone);
+            keys.erase_conversation(*gone);
+            keys.erase_conversation(*gone);
         }
         for (n, id) in all.iter().enumerate() {
             let kept = (n % 3 != 0).then(|| key(&before, *id)).flatten();
             assert_eq!(key(&keys, *id), kept, "{n}");
-            assert_eq!(keys.forgot(*id), n % 3 == 0);
+            assert_eq!(keys.is_erased(*id), n % 3 == 0);
         }
         assert!(keys.seeds.len() < 22 * 80, "{}", keys.seeds.len());
     }
@@ -268,18 +268,18 @@ mod tests {
     fn a_rule_forgets_what_is_older_and_only_what_it_keeps() {
         let (rule, other) = (RuleNumber::named("chats"), RuleNumber::named("mails"));
         let mut keys = Keys::of([1; 16]);
-        let began = |day: u64, rule: RuleNumber| rule.keeps(id(day * DAY_MS, day << 20));
+        let began = |day: u64, rule: RuleNumber| rule.tag_id(id(day * DAY_MS, day << 20));
         let still = began(3, rule);
-        keys.forget_before(rule, 10 * DAY_MS, &[still]);
+        keys.purge_before(rule, 10 * DAY_MS, &[still]);
         for day in 0..20 {
-            assert_eq!(keys.forgot(began(day, rule)), day < 10 && day != 3, "{day}");
-            assert!(!keys.forgot(began(day, other)) && !keys.forgot(began(day, RuleNumber::default())));
+            assert_eq!(keys.is_erased(began(day, rule)), day < 10 && day != 3, "{day}");
+            assert!(!keys.is_erased(began(day, other)) && !keys.is_erased(began(day, RuleNumber::default())));
         }
         assert_eq!(RuleNumber::of(still), rule);
         for day in 11..400 {
-            keys.forget_before(rule, day * DAY_MS, &[]);
+            keys.purge_before(rule, day * DAY_MS, &[]);
         }
-        assert!(keys.forgot(still), "it was open no longer");
+        assert!(keys.is_erased(still), "it was open no longer");
         assert!(
             keys.seeds.len() < 80,
             "a year costs as much as a day: {}",
@@ -292,12 +292,12 @@ mod tests {
         let mut keys = Keys::of([2; 16]);
         let hana = CustomerId("hana".to_owned());
         let (first, other) = (keys.customer(&hana), keys.customer(&CustomerId("mia".to_owned())));
-        keys.forget_customer(&hana);
+        keys.erase_customer(&hana);
         assert_eq!(keys.key(KeyPath::customer(first)), None);
         assert!(keys.key(KeyPath::customer(other)).is_some());
         let second = keys.customer(&hana);
         assert!(second != first && keys.key(KeyPath::customer(second)).is_some());
-        keys.forget_customer(&hana);
+        keys.erase_customer(&hana);
         assert_eq!(keys.key(KeyPath::customer(second)), None);
     }
 
@@ -310,7 +310,7 @@ mod tests {
             let ids: Vec<_> = gone.iter().map(|(day, rest)| id(day * DAY_MS, *rest)).collect();
             let before = Keys::of([9; 16]);
             let mut keys = before.clone();
-            ids.iter().for_each(|id| keys.forget_conversation(*id));
+            ids.iter().for_each(|id| keys.erase_conversation(*id));
             for leaf in ids.iter().map(|id| KeyPath::conversation(*id)) {
                 prop_assert!(keys.key(leaf).is_none());
                 let (mut place, mut seed) = (KeyPath::ALL, [9; 16]);

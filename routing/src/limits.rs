@@ -77,9 +77,9 @@ pub const POLICY_VERSIONS_KEPT: usize = 16;
 /// What a change of the policy was for, a contact for a callback, a comment with a rating, in bytes.
 pub const REMARK_MAX_BYTES: usize = 512;
 /// Questions of a survey that are answered in words.
-pub const SURVEY_WORDS_MAX: usize = 16;
+pub const SURVEY_COMMENTS_MAX: usize = 16;
 /// One such answer.
-pub const SURVEY_WORDS_MAX_BYTES: usize = 2_000;
+pub const SURVEY_COMMENT_MAX_BYTES: usize = 2_000;
 /// How far ahead a conversation may be scheduled, in milliseconds: a year.
 pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
 /// How long who was put off until an agent's return waits for that agent alone, in milliseconds.
@@ -87,7 +87,7 @@ pub const RETURNED_AGENT_WAIT_MS: u64 = 60_000;
 /// Highest rating (CSAT); 4 and 5 are satisfied.
 pub const RATING_MAX: u8 = 5;
 /// Quarter hours of KPIs that the state keeps, the current one not counted.
-pub const REPORT_QUARTERS_KEPT: u64 = 4;
+pub const REPORT_INTERVALS_KEPT: u64 = 4;
 /// Rows of KPIs that the state keeps of one tenant; beyond them the oldest leave early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
 /// Resolutions that the state remembers of one tenant, to count who comes back; beyond them the oldest count as not repeated.
@@ -109,11 +109,11 @@ pub const AGENTS_MAX: usize = 100_000;
 /// Skills of one tenant.
 pub const SKILLS_MAX: usize = 4_096;
 /// How long a tenant's feed is kept, at least, in milliseconds: seven days.
-pub const FEED_KEPT_MS: u64 = 7 * 24 * 3_600_000;
+pub const FEED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
 /// The feed is dropped in parts of this length, in milliseconds.
 pub const FEED_PART_MS: u64 = 3_600_000;
 /// How long a tenant's audit log is kept, at least, in milliseconds: two years. Whoever looks into a year has the one before beside it.
-pub const AUDIT_KEPT_MS: u64 = 2 * 366 * 24 * 3_600_000;
+pub const AUDIT_RETENTION_MS: u64 = 2 * 366 * 24 * 3_600_000;
 /// The audit log is dropped in parts of this length, in milliseconds: thirty days.
 pub const AUDIT_PART_MS: u64 = 30 * 24 * 3_600_000;
 /// Resources of one tenant.
@@ -127,9 +127,9 @@ pub const RESOURCE_CHANGES_MAX: usize = 1_000;
 /// What somebody notes who reads the feed for a resource, in bytes.
 pub const CHECKPOINT_MAX_BYTES: usize = 64 << 10;
 /// Conversations, and customers, that one command may forget.
-pub const FORGOTTEN_AT_ONCE_MAX: usize = 1_000;
+pub const ERASE_BATCH_MAX: usize = 1_000;
 /// Customers of whom one command may tell something.
-pub const CUSTOMERS_AT_ONCE_MAX: usize = 1_000;
+pub const CONTACT_UPDATES_MAX: usize = 1_000;
 /// Fields of a customer that one command may change.
 pub const CUSTOMER_FIELDS_MAX: usize = 64;
 /// An address of a customer, in bytes: the longest that mail has.
@@ -141,7 +141,7 @@ pub const FILE_PART_MAX_BYTES: usize = 64 << 10;
 /// Files of one tenant that are being uploaded.
 pub const UPLOADS_MAX: usize = 1_000;
 /// An upload that has had nothing for so long makes room for others, in milliseconds.
-pub const UPLOAD_KEPT_MS: u64 = 24 * 3_600_000;
+pub const UPLOAD_TTL_MS: u64 = 24 * 3_600_000;
 /// All files of one tenant, in bytes.
 pub const FILES_MAX_BYTES: u64 = 64 << 30;
 /// Open conversations of one tenant.
@@ -151,7 +151,7 @@ pub const IDEMPOTENCY_WINDOW: usize = 64;
 /// Windows of one principal; the one not used for longest makes room for another.
 pub const WINDOWS_PER_PRINCIPAL_MAX: usize = 64;
 /// How long an unused idempotency window is kept, in milliseconds.
-pub const IDEMPOTENCY_KEPT_MS: u64 = 24 * 3_600_000;
+pub const IDEMPOTENCY_TTL_MS: u64 = 24 * 3_600_000;
 /// Items of an agent's own stream that the state keeps for those who reconnect.
 pub const AGENT_STREAM_WINDOW: usize = 256;
 /// Best candidates that an explanation lists.
@@ -173,19 +173,19 @@ pub const MENTIONED_MAX: usize = 16;
 /// Mentions that an agent has not seen yet; the oldest go first.
 pub const MENTIONS_KEPT: usize = 100;
 /// Messages of a conversation that are known by what their provider calls them, each way: so late may it repeat one.
-pub const RECEIVED_KNOWN: usize = 64;
+pub const INBOUND_DEDUP_WINDOW: usize = 64;
 /// For so long after its last word a conversation by a channel stays in the state, closed or not: as long as answers are tried.
-pub const REACHED_FOR_MS: u64 = 3 * 24 * 3_600_000;
+pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;
 /// Messages of one conversation that may wait for a channel provider. Further ones fail at once.
 pub const UNSENT_MAX: usize = 1_000;
 /// A call stays in the state for at least so long after its end: its recording and its transcript come later.
-pub const CALL_KEPT_MS: u64 = 3_600_000;
+pub const CALL_RETENTION_MS: u64 = 3_600_000;
 /// Who may have a read cursor in one conversation.
 pub const READERS_MAX: usize = 64;
 /// How long a reopened or resumed conversation waits for its last agent alone, in milliseconds.
 pub const LAST_AGENT_WAIT_MS: u64 = 30_000;
 /// What decided, in the words of an explanation: three of the policy and one of a batch, each a short phrase.
-pub const EXPLANATION_WORDS_MAX_BYTES: usize = 256;
+pub const EXPLANATION_TEXT_MAX_BYTES: usize = 256;
 /// Predicates that an explanation lists: every skill and attribute asked for, and those that are not about one.
 pub const EXPLAINED_PREDICATES: usize = 48;
 /// Any duration in a setting, in milliseconds: 30 days.

@@ -18,11 +18,11 @@ mod choice;
 mod cross;
 mod draw;
 mod explain;
-mod figures;
-mod firsts;
 mod hashing;
+mod heads;
 mod index;
 mod lanes;
+mod metrics;
 mod order;
 mod overtaking;
 mod pending;
@@ -38,7 +38,7 @@ mod wait_estimate;
 mod waiting;
 
 use self::index::Index;
-use self::pending::{BackoffTarget, PendingDecision, PendingDecisions, PendingOffer, rests_after};
+use self::pending::{BackoffTarget, PendingDecision, PendingDecisions, PendingOffer, backs_off_after};
 use self::sharing::Sharing;
 use self::timers::Timers;
 use self::waiting::RecordedEstimate;
@@ -181,7 +181,7 @@ pub struct AgentEligibility {
     pub agent: AgentId,
     /// Each predicate that fails (`unknown`, `presence`, `queue`, `ring`, `attribute:site`, `skill:billing`, `channel`, `capacity`, `excluded`, `preference`); none: eligible.
     pub failed: Vec<String>,
-    /// The same with values, for sentences ([`crate::words`]).
+    /// The same with values, for sentences ([`crate::describe`]).
     pub reasons: Vec<FailedPredicate>,
 }
 
@@ -267,7 +267,7 @@ impl QueueManager {
         manager.index.put_turns(&turns);
         for (&(queue, ring), &since_ms) in &turns.shared_since_ms {
             let handle = manager.index.queue(queue);
-            manager.sharing.goes_on(handle, ring, since_ms);
+            manager.sharing.restore(handle, ring, since_ms);
         }
         supplies
             .iter()
@@ -294,14 +294,15 @@ impl QueueManager {
         self.heard += 1;
         match event {
             Event::Demand(demand) => {
-                self.pending.hear(demand.conversation);
-                self.pending.rouse(BackoffTarget::Conversation(demand.conversation));
+                self.pending.mark_observed(demand.conversation);
+                self.pending
+                    .end_backoff(BackoffTarget::Conversation(demand.conversation));
                 self.index
                     .put_demand(demand, self.pending.is_offered(demand.conversation));
             }
             Event::DemandEnded { conversation } => {
-                self.pending.hear(*conversation);
-                self.pending.rouse(BackoffTarget::Conversation(*conversation));
+                self.pending.mark_observed(*conversation);
+                self.pending.end_backoff(BackoffTarget::Conversation(*conversation));
                 self.index.end_demand(*conversation);
             }
             // A known bug, for the tests of the tests.
@@ -309,21 +310,21 @@ impl QueueManager {
                 if supply.presence == Presence::Available && known_bugs::put_in("queue_manager::available_unheard") => {
             }
             Event::Supply(supply) => {
-                self.pending.rouse(BackoffTarget::Agent(supply.agent));
+                self.pending.end_backoff(BackoffTarget::Agent(supply.agent));
                 let pending = &self.pending;
                 self.index
                     .put_supply(supply, self.heard, || pending.channels_of(supply.agent));
             }
             Event::SupplyEnded { agent } => {
-                self.pending.rouse(BackoffTarget::Agent(*agent));
+                self.pending.end_backoff(BackoffTarget::Agent(*agent));
                 self.index.end_supply(*agent);
             }
             Event::Queue(view) => {
                 // Who may have what has changed with it.
-                self.pending.hear_all();
+                self.pending.mark_all_observed();
                 self.index.put_queue(view);
                 let handle = self.index.queue(view.queue);
-                for id in self.sharing.hear(handle, view.shared_rings, self.now_ms) {
+                for id in self.sharing.mark_observed(handle, view.shared_rings, self.now_ms) {
                     self.pending.remove(id);
                 }
             }
@@ -338,7 +339,7 @@ impl QueueManager {
                 conversation, agent, ..
             } => self.pending.land(*conversation, *agent),
             Event::Agent(item) => {
-                self.index.heard_ms = item.at_ms;
+                self.index.observed_at_ms = item.at_ms;
                 match &item.kind {
                     AgentItemKind::Offered { conversation, .. } => self.pending.land(*conversation, item.agent),
                     AgentItemKind::Assigned { conversation, .. } => {
@@ -380,8 +381,8 @@ impl QueueManager {
         for id in self.pending.take_landed() {
             self.give_back(id);
         }
-        while let Some(who) = self.pending.take_rested(self.now_ms) {
-            self.set_resting(who, false);
+        while let Some(who) = self.pending.take_backoff_ended(self.now_ms) {
+            self.set_backoff(who, false);
         }
         let mut decisions = Vec::new();
         while decisions.len() < limit {
@@ -390,8 +391,8 @@ impl QueueManager {
             };
             decisions.push(command);
         }
-        self.index.firsts.forget();
-        self.index.unions.forget();
+        self.index.firsts.invalidate();
+        self.index.unions.invalidate();
         self.index.remember_estimates(self.now_ms, explained, &self.timers);
         decisions
     }
@@ -467,7 +468,7 @@ impl QueueManager {
                 self.pending.wait_for_barrier(id);
             }
             Some(&PendingDecision::Share(queue, ring)) => {
-                self.sharing.forget((queue, ring), id, true, self.now_ms);
+                self.sharing.invalidate((queue, ring), id, true, self.now_ms);
                 self.index.touch(queue);
                 self.pending.remove(id);
             }
@@ -482,9 +483,9 @@ impl QueueManager {
                 let unheard: Vec<AgentId> = (offer.agents())
                     .filter(|agent| !self.index.agent_of.get(agent).is_none_or(heard))
                     .collect();
-                for who in rests_after(offer, &unheard, &result) {
+                for who in backs_off_after(offer, &unheard, &result) {
                     self.pending.rest(who, self.now_ms);
-                    self.set_resting(who, true);
+                    self.set_backoff(who, true);
                 }
                 self.give_back(id);
             }
@@ -499,7 +500,7 @@ impl QueueManager {
                 self.pending.wait_for_barrier(id);
                 return;
             }
-            DecisionOutcome::Rejected(Rejection::NothingOutstanding) => self.timers.forget(timer, id),
+            DecisionOutcome::Rejected(Rejection::NothingOutstanding) => self.timers.invalidate(timer, id),
             DecisionOutcome::Rejected(Rejection::NotDue { due_ms, at_ms }) => {
                 let later_ms = due_ms.saturating_sub(*at_ms).max(1);
                 self.timers.again(timer, id, self.now_ms.saturating_add(later_ms));
@@ -518,7 +519,7 @@ impl QueueManager {
                 self.timers.again(timer, id, self.now_ms);
             }
             if let Some(&PendingDecision::Share(queue, ring)) = self.pending.get(id) {
-                self.sharing.forget((queue, ring), id, false, self.now_ms);
+                self.sharing.invalidate((queue, ring), id, false, self.now_ms);
                 self.index.touch(queue);
             }
             self.give_back(id);
@@ -536,12 +537,12 @@ impl QueueManager {
         }
     }
 
-    fn set_resting(&mut self, who: BackoffTarget, resting: bool) {
+    fn set_backoff(&mut self, who: BackoffTarget, resting: bool) {
         match who {
             BackoffTarget::Conversation(conversation) => {
                 self.index.withhold(conversation, |waiting| waiting.resting = resting);
             }
-            BackoffTarget::Agent(agent) => self.index.rest_agent(agent, resting),
+            BackoffTarget::Agent(agent) => self.index.set_agent_backoff(agent, resting),
         }
     }
 
@@ -549,7 +550,7 @@ impl QueueManager {
     pub fn next_wakeup(&self) -> Option<Millis> {
         let wakes = [
             self.timers.next_ms(),
-            self.pending.next_rest_end_ms(),
+            self.pending.next_backoff_end_ms(),
             self.sharing.next_wake_ms(),
             self.index.next_pace_ms(),
         ];
@@ -601,9 +602,9 @@ impl QueueManager {
 
     /// Everything that future decisions depend on (turns and rests aside), in a canonical form, for comparisons in tests.
     #[doc(hidden)]
-    pub fn picture(&self) -> String {
+    pub fn canonical_state(&self) -> String {
         let mut timers: Vec<_> = self.timers.all().collect();
         timers.sort();
-        format!("{}{timers:?}", self.index.picture())
+        format!("{}{timers:?}", self.index.canonical_state())
     }
 }

@@ -19,13 +19,13 @@
 //!
 //! No floats: ratios are pairs ([`Ratio`]); who shows them divides.
 
-mod figures;
 mod formulas;
 mod histogram;
+mod metrics;
 
-pub use figures::{AgentTime, Metrics, Visits, Work};
 pub use formulas::{ATTENTION_ONE, Ratio, jain_index};
 pub use histogram::Histogram;
+pub use metrics::{AgentTime, Metrics, Visits, Work};
 
 use std::sync::Arc;
 

@@ -141,7 +141,7 @@ impl World {
             if sink.gives_up() {
                 return Err(SimulationError::GivenUp);
             }
-            self.become_quiet(sink)?;
+            self.run_until_idle(sink)?;
             let input_ms = coming.peek().map(|input| input.at_ms);
             last_input_ms = input_ms.unwrap_or(last_input_ms);
             let deed_ms = self.planned.peek().map(|Reverse((at_ms, ..))| *at_ms);
@@ -206,7 +206,7 @@ impl World {
     }
 
     /// What a cluster's leader does after every entry: decide, apply, observe, settle, until there is nothing to decide.
-    fn become_quiet<S: Sink>(&mut self, sink: &mut S) -> Result<(), SimulationError> {
+    fn run_until_idle<S: Sink>(&mut self, sink: &mut S) -> Result<(), SimulationError> {
         for _ in 0..ROUNDS_MAX {
             let decisions = self.manager.decide(self.now_ms, DECISIONS_MAX);
             if decisions.is_empty() {
@@ -241,7 +241,7 @@ impl World {
         for TenantEvent { event, .. } in told.drain(..) {
             self.manager.observe(self.index, &event);
             sink.event(self.now_ms, &event);
-            self.learn(&event, sink);
+            self.apply_event(&event, sink);
         }
         self.told = told;
         result
@@ -323,7 +323,7 @@ impl World {
             }
             PlannedAction::NextStep { step, begun } => {
                 if visit.is_some_and(|visit| (visit.step, visit.begun) == (step, begun)) {
-                    self.tell_on(id, sink);
+                    self.advance_story(id, sink);
                 }
             }
             PlannedAction::EndsService { agent, epoch } => {
@@ -362,7 +362,7 @@ impl World {
     }
 
     /// What an event means for the people.
-    fn learn<S: Sink>(&mut self, event: &Event, sink: &mut S) {
+    fn apply_event<S: Sink>(&mut self, event: &Event, sink: &mut S) {
         match event {
             Event::Demand(demand) => {
                 // Patience begins with the wait: who is put off does not wait yet.

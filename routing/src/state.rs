@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-pub use conversation::prospect::AdmissionPreview;
+pub use conversation::admission_preview::AdmissionPreview;
 pub use report::WaitingClass;
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
@@ -180,7 +180,7 @@ impl State {
             return Ok(first);
         }
         let mut told = std::mem::take(&mut self.spare.events);
-        let receipt = match tenant.short_way(&envelope.command, moment.at_ms, &mut told) {
+        let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut told) {
             Some(receipt) => receipt,
             None => {
                 let (receipt, changes) = decide(tenant, moment, envelope, told)?;
@@ -296,7 +296,7 @@ impl State {
     }
 
     /// Forgets all tenants but this one. For a copy: the digest stays that of the whole log.
-    pub fn keep_alone(&mut self, tenant: TenantId) {
+    pub fn retain_only_tenant(&mut self, tenant: TenantId) {
         self.tenants.retain(|id, _| *id == tenant);
     }
 
@@ -333,10 +333,10 @@ fn finish(
     if fed > 0 {
         Arc::make_mut(&mut tenant.kept.feed).grow(fed, receipt.at_ms);
     }
-    let deeds = audit::deeds(&envelope.command, &told);
-    if !deeds.is_empty() {
+    let actions = audit::actions(&envelope.command, &told);
+    if !actions.is_empty() {
         let chain = Arc::make_mut(&mut tenant.kept.audit);
-        told.extend(chain.note(deeds, envelope, receipt.at_ms));
+        told.extend(chain.note(actions, envelope, receipt.at_ms));
     }
     events.extend(told.drain(..).map(|event| TenantEvent {
         tenant: envelope.tenant,
@@ -443,7 +443,7 @@ fn decide(
             conversation,
             agent,
             by,
-        } => offer::assign_by_hand(d, *conversation, *agent, by),
+        } => offer::assign_manually(d, *conversation, *agent, by),
 
         Command::SignIn { agent, presence } => presence::sign_in(d, *agent, presence),
         Command::SignOut { agent } => presence::sign_out(d, *agent),
@@ -549,7 +549,7 @@ fn decide(
             conversation,
             by,
             schedule,
-        } => snooze::put_off(d, *conversation, by, schedule),
+        } => snooze::snooze_until(d, *conversation, by, schedule),
         Command::CancelSchedule { conversation, by } => snooze::cancel(d, *conversation, by),
         Command::RequestCallback {
             conversation,
@@ -567,7 +567,7 @@ fn decide(
             expected,
             content,
         } => resources::checkpoint(d, resource, *expected, content),
-        Command::UpdateContacts { news, by } => contacts::learn(d, news, by),
+        Command::UpdateContacts { updates, by } => contacts::update(d, updates, by),
         Command::Identify { visitor, customer } => contacts::identify(d, visitor, customer),
         Command::BeginFile {
             file,
@@ -584,29 +584,29 @@ fn decide(
             elsewhere,
         } => files::finish(d, *file, media_type, (*sha256, *elsewhere)),
         Command::RemoveFile { file, bytes } => files::remove(d, *file, *bytes),
-        Command::InitializeKeys { seed } => erasure::begin_keys(d, *seed),
+        Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {
             conversations,
             customers,
             by,
         } => erasure::these(d, conversations, customers, by),
         Command::PurgeBefore { rule, before_ms } => erasure::before(d, *rule, *before_ms),
-        Command::RecordView { conversation, by } => participants::look(d, *conversation, by),
+        Command::RecordView { conversation, by } => participants::record_view(d, *conversation, by),
         Command::RecordChange { did, to, by } => put::note_change(d, did, to, by),
         Command::Mention {
             conversation,
             agent,
             body,
-            whom,
-        } => mentions::mention(d, *conversation, *agent, (body, whom)),
+            recipients,
+        } => mentions::mention(d, *conversation, *agent, (body, recipients)),
         Command::MarkMentionsSeen { agent, until } => mentions::seen(d, *agent, *until),
-        Command::RequestHuman { conversation } => handoff::want(d, *conversation),
+        Command::RequestHuman { conversation } => handoff::request(d, *conversation),
         Command::ReceiveMessage {
             from,
             provider,
             thread,
-            goes_on,
-            stops,
+            continues_recent,
+            is_opt_out,
             conversation,
             channel,
             customer,
@@ -625,13 +625,13 @@ fn decide(
                 callback: None,
                 recipient: None,
             };
-            let (provider, thread, goes_on) = (*provider, *thread, *goes_on);
+            let (provider, thread, continues_recent) = (*provider, *thread, *continues_recent);
             let came = inbound::Received {
                 from,
                 provider,
                 thread,
-                goes_on,
-                stops: *stops,
+                continues_recent,
+                is_opt_out: *is_opt_out,
                 body,
             };
             inbound::receive(d, newcomer, &came)
@@ -652,7 +652,7 @@ fn decide(
         } => features::set_push_subscription(d, *conversation, subscription.as_ref()),
         Command::ApplyTurn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
-        Command::UpdateDelivery { sent, fate } => inbound::fate(d, sent, fate),
+        Command::UpdateDelivery { sent, status } => inbound::update_delivery_status(d, sent, status),
         Command::BeginOutbound {
             to,
             conversation,
@@ -661,7 +661,7 @@ fn decide(
             attributes,
             queue,
             body,
-            answers_ms,
+            reply_window_ms,
             pace_ms,
         } => {
             let newcomer = start::NewConversation {
@@ -679,12 +679,12 @@ fn decide(
                 callback: None,
                 recipient: None,
             };
-            let (queue, answers_ms, pace_ms) = (*queue, *answers_ms, *pace_ms);
+            let (queue, reply_window_ms, pace_ms) = (*queue, *reply_window_ms, *pace_ms);
             let said = outbound::Outbound {
                 to,
                 queue,
                 body,
-                answers_ms,
+                reply_window_ms,
                 pace_ms,
             };
             outbound::begin(d, newcomer, &said)
@@ -711,17 +711,17 @@ impl Tenant {
         let window = (key.principal.clone(), key.instance);
         let remember = |row: &mut idempotency::Window| row.remember(key.number, receipt, planned);
         if self.kept.windows.get_mut(&window).map(remember).is_none() {
-            self.make_room_for(&key.principal);
+            self.evict_windows_of(&key.principal);
             self.kept.windows.change(window, remember);
         }
-        if self.kept.forget_at_ms.is_none() {
-            self.kept.forget_at_ms = Some(idempotency::forget_at_ms(receipt.at_ms));
-            told.extend(idempotency::forget_timer(self.kept.forget_at_ms).map(Event::TimerSet));
+        if self.kept.expire_at_ms.is_none() {
+            self.kept.expire_at_ms = Some(idempotency::expire_at_ms(receipt.at_ms));
+            told.extend(idempotency::expiry_timer(self.kept.expire_at_ms).map(Event::TimerSet));
         }
     }
 
     /// L: who makes ever new instances pushes out their own oldest windows, nobody else's.
-    fn make_room_for(&mut self, principal: &Principal) {
+    fn evict_windows_of(&mut self, principal: &Principal) {
         let theirs = self.kept.windows_of(principal);
         let theirs: Vec<_> = theirs.map(|(key, window)| (window.last_used_ms, key.1)).collect();
         if theirs.len() >= limits::WINDOWS_PER_PRINCIPAL_MAX

@@ -18,11 +18,11 @@ pub const SENTIMENT: &str = "staff.sentiment";
 /// What the customer writes in.
 pub const LANGUAGE: &str = "staff.language";
 /// Which model gave the labels, or why it gave none.
-pub const LABELLED: &str = "staff.labelled";
+pub const LABELED: &str = "staff.labelled";
 /// Why a model's label raised the priority.
 pub const RAISED: &str = "staff.priority_raised";
 /// What a node may add to a new conversation. A retry may come with others.
-pub const LABELS: [&str; 5] = [INTENT, SENTIMENT, LANGUAGE, LABELLED, RAISED];
+pub const LABELS: [&str; 5] = [INTENT, SENTIMENT, LANGUAGE, LABELED, RAISED];
 /// Messages of one turn.
 pub const MESSAGES_MAX: usize = 16;
 

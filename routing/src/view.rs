@@ -146,7 +146,7 @@ pub enum Presence {
 
 impl Supply {
     /// Why one more conversation of `channel` does not fit now, `None` when it fits.
-    pub fn no_room(&self, channel: &Channel) -> Option<NoCapacity> {
+    pub fn no_capacity_for(&self, channel: &Channel) -> Option<NoCapacity> {
         let capacity = &self.settings.capacity;
         let Some(wanted) = capacity.of(channel) else {
             return Some(NoCapacity::ChannelNotServed);
@@ -175,13 +175,13 @@ impl Supply {
     }
 
     /// The same for an offer that comes of itself: the agent's pace as well.
-    pub fn no_room_at(&self, channel: &Channel, now_ms: Millis) -> Option<NoCapacity> {
-        self.no_room(channel).or_else(|| {
+    pub fn no_capacity_at(&self, channel: &Channel, now_ms: Millis) -> Option<NoCapacity> {
+        self.no_capacity_for(channel).or_else(|| {
             let pace = Pace {
                 settings: &self.settings,
                 signed_in_at_ms: self.signed_in_at_ms,
                 recent: &self.recent,
-                on_their_way: 0,
+                in_flight_offers: 0,
                 held: self.load.values().map(|&n| u32::from(n)).sum(),
             };
             pace.closed_until(now_ms).map(|(why, _)| why)
@@ -204,7 +204,7 @@ pub(crate) struct Pace<'a> {
     /// Ascending.
     pub recent: &'a [Millis],
     /// Decided and not made yet.
-    pub on_their_way: usize,
+    pub in_flight_offers: usize,
     /// Conversations of any channel, with what is on its way.
     pub held: u32,
 }
@@ -231,7 +231,7 @@ impl Pace<'_> {
             .filter(|out_ms| *out_ms > now_ms)
             .collect();
         // So many of the oldest must slide out of the window.
-        let too_many = (within.len() + self.on_their_way + 1).checked_sub(usize::from(rate.max))?;
+        let too_many = (within.len() + self.in_flight_offers + 1).checked_sub(usize::from(rate.max))?;
         let last = too_many.checked_sub(1)?;
         Some(within.get(last).copied().unwrap_or(Millis::MAX))
     }

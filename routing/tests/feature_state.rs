@@ -183,7 +183,7 @@ fn mention(whom: AgentId) -> Command {
             media_type: "text/plain".to_owned(),
             text: "please look".to_owned(),
         },
-        whom: vec![whom],
+        recipients: vec![whom],
     }
 }
 

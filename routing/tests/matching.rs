@@ -630,7 +630,7 @@ impl World {
         };
         let mut another = QueueManager::new(views);
         another.decide(self.now_ms, 0);
-        assert_eq!(self.manager.picture(), another.picture());
+        assert_eq!(self.manager.canonical_state(), another.canonical_state());
         self.explanations();
     }
 

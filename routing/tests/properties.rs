@@ -316,7 +316,7 @@ impl World {
         for manager in [&mut self.manager, &mut anew] {
             manager.decide(self.now_ms, 0);
         }
-        assert_eq!(self.manager.picture(), anew.picture());
+        assert_eq!(self.manager.canonical_state(), anew.canonical_state());
         // The same question to the state itself, whatever the queue manager heard.
         let mut naive = Naive {
             reserved: Vec::new(),

@@ -19,7 +19,7 @@ use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::PAGE_MAX;
 use protocol::token::Role;
 use routing::command::{Command, Value};
-use routing::customers::ContactUpdate;
+use routing::contacts::ContactUpdate;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -330,7 +330,9 @@ pub(super) async fn learn(
     news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
     let by = identity.principal();
-    state.submit(identity, key, Command::UpdateContacts { news, by }).await
+    state
+        .submit(identity, key, Command::UpdateContacts { updates: news, by })
+        .await
 }
 
 /// What a customer has begun under any of their ids, the newest first: an agent sees here what there was, and reads what is

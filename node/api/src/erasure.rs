@@ -10,7 +10,7 @@ use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{ConversationId, CustomerId, TenantId};
-use routing::limits::FORGOTTEN_AT_ONCE_MAX;
+use routing::limits::ERASE_BATCH_MAX;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -62,7 +62,7 @@ pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer:
         customers: customers.iter().map(|customer| customer.0.clone()).collect(),
     };
     // Who they are goes last: should this end before, it can be done again.
-    for some in conversations.chunks(FORGOTTEN_AT_ONCE_MAX) {
+    for some in conversations.chunks(ERASE_BATCH_MAX) {
         forget(state, identity, some.to_vec(), Vec::new()).await?;
     }
     forget(state, identity, Vec::new(), customers).await?;

@@ -9,7 +9,7 @@ use backon::{ExponentialBuilder, Retryable};
 use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use routing::ids::ConversationId;
-use routing::limits::CALL_KEPT_MS;
+use routing::limits::CALL_RETENTION_MS;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
@@ -140,7 +140,7 @@ impl Nodes {
             bail!("{UNSENT_MAX_BYTES} bytes of recordings wait already");
         };
         let path = format!("files?conversation={conversation}&at_ms={at_ms}");
-        let until = Instant::now() + Duration::from_millis(CALL_KEPT_MS);
+        let until = Instant::now() + Duration::from_millis(CALL_RETENTION_MS);
         let backoff = ExponentialBuilder::new()
             .with_min_delay(RETRY_PAUSE)
             .with_max_delay(UPLOAD_PAUSE_MAX)

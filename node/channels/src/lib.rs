@@ -36,7 +36,7 @@ use protocol::attribute::Attribute;
 use protocol::frames::Text;
 use routing::channels::{ChannelAddress, DeliveryStatus, SUBJECT, SentMessage, provider_id};
 use routing::command::Command;
-use routing::customers::ContactUpdate;
+use routing::contacts::ContactUpdate;
 use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
@@ -108,8 +108,8 @@ pub async fn receive(
         from: from.clone(),
         provider: provider_id(account, &message.id),
         thread: message.thread,
-        goes_on: message.continues_latest,
-        stops: stops && !says_more,
+        continues_recent: message.continues_latest,
+        is_opt_out: stops && !says_more,
         conversation: start.conversation,
         channel: channel.clone(),
         customer: customer.clone(),
@@ -151,7 +151,11 @@ pub async fn receive(
         let by = identity.principal();
         let news = vec![(customer, known)];
         let learnt = state
-            .submit(&identity, RequestKey::own(), Command::UpdateContacts { news, by })
+            .submit(
+                &identity,
+                RequestKey::own(),
+                Command::UpdateContacts { updates: news, by },
+            )
             .await;
         if let Err(problem) = learnt {
             tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
@@ -192,7 +196,10 @@ pub(crate) async fn note_fate(
         who: IdentityKind::Admin(by.to_owned()),
         signed: Arc::default(),
     };
-    let command = Command::UpdateDelivery { sent, fate: fate.fit() };
+    let command = Command::UpdateDelivery {
+        sent,
+        status: fate.fit(),
+    };
     match state.submit(&identity, RequestKey::own(), command).await {
         Err(problem) if problem.retry_after_ms.is_none() => Ok(()),
         done => done.map(drop),
@@ -243,7 +250,7 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
         .flatten()
         .map(|field| (field, Some(routing::command::Value::Bool(false))));
     let command = Command::UpdateContacts {
-        news: vec![(known.clone(), ContactUpdate::Fields(fields.collect()))],
+        updates: vec![(known.clone(), ContactUpdate::Fields(fields.collect()))],
         by: customer.principal(),
     };
     state.submit(customer, RequestKey::own(), command).await.map(drop)?;

@@ -169,7 +169,7 @@ impl ChannelSender {
         // What programs answer on their own would be answered by others, and so on.
         let is_inbound = matches!(author, Party::Customer | Party::External { .. });
         let original = |file: &OutboundFile| is_inbound && file.name == ORIGINAL_EMAIL;
-        let is_said = !tenant.is_by_program(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
+        let is_said = !tenant.is_automatic_reply(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
         let is_automatic = match &author {
             Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
             author => *author == Party::System,
@@ -447,7 +447,7 @@ impl ChannelSender {
         let (conversation, seq) = (going.conversation, going.seq);
         let command = Command::UpdateDelivery {
             sent: SentMessage::Entry { conversation, seq },
-            fate: fate.fit(),
+            status: fate.fit(),
         };
         // If leadership ends first, the checkpoint still lists the message and the next leader settles it.
         while !self.leader.ended.is_cancelled() {

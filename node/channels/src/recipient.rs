@@ -15,7 +15,7 @@ use protocol::attribute::origin::for_rules;
 use protocol::frames::web_chat;
 use routing::channels::{ChannelAddress, EMAIL, SUBJECT};
 use routing::command::{Command, Value};
-use routing::customers::ContactUpdate;
+use routing::contacts::ContactUpdate;
 use routing::ids::TenantId;
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
@@ -115,7 +115,7 @@ impl ChannelDrivers for RegisteredDrivers {
                 theirs: true,
             };
             let command = Command::UpdateContacts {
-                news: vec![(start.customer.clone(), known)],
+                updates: vec![(start.customer.clone(), known)],
                 by: by.principal(),
             };
             state.submit(by, RequestKey::own(), command).await.map(drop)?;

@@ -154,7 +154,7 @@ pub(crate) async fn write_to(
         attributes: start.attributes,
         queue: campaign.queue,
         body: Text::plain(&message.text).into(),
-        answers_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
+        reply_window_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
         pace_ms,
     };
     let sent = state.submit(identity, key, command).await;

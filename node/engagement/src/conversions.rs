@@ -5,7 +5,7 @@ use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply, feedback, query};
 use protocol::access::Identity;
-use routing::customers::FeedbackKind;
+use routing::contacts::FeedbackKind;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Millis, TenantId};
 use runtime::clock;

@@ -180,7 +180,7 @@ pub async fn mail(
         attributes: [(SUBJECT.to_owned(), AttributeValue::Text(name))].into(),
         queue,
         body: Text::plain(text).into(),
-        answers_ms: REPLY_WINDOW_MS,
+        reply_window_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
     state.submit(&identity, key, command).await

@@ -16,7 +16,7 @@ use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity, IdentityKind};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
-use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
+use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::ConversationView;
 use routing::ids::ConversationId;
 use runtime::clock;
@@ -186,7 +186,7 @@ fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<Feedbac
         survey,
         rating,
         nps,
-        words,
+        comments: words,
     })
 }
 
@@ -203,10 +203,10 @@ pub(super) async fn record(
     let feedback = Box::new(Feedback {
         conversation,
         agent,
-        verdict,
+        kind: verdict,
     });
     let command = Command::UpdateContacts {
-        news: vec![(view.customer.clone(), ContactUpdate::Feedback(feedback))],
+        updates: vec![(view.customer.clone(), ContactUpdate::Feedback(feedback))],
         by: identity.principal(),
     };
     state.submit(identity, RequestKey::own(), command).await

@@ -8,7 +8,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use protocol::limits::PAGE_MAX;
 use routing::command::Value;
-use routing::customers::{ContactUpdate, ContactUpdateRecord};
+use routing::contacts::{ContactUpdate, ContactUpdateRecord};
 use routing::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use routing::keys::CustomerNumber;
 use runtime::limits::MERGED_MAX;
@@ -58,7 +58,7 @@ struct ContactFacts {
 impl ContactFacts {
     fn add(&mut self, of: &CustomerId, fact: ContactUpdateRecord) {
         self.changed_at_ms = fact.at_ms;
-        match fact.known {
+        match fact.update {
             ContactUpdate::Fields(fields) => {
                 for (name, value) in fields {
                     match value {
@@ -149,7 +149,7 @@ impl CustomerRows<'_> {
             return self.decryptor.open(row);
         }
         let fact: Option<ContactUpdateRecord> = self.decryptor.open(row)?;
-        Ok(fact.map(|fact| match fact.known {
+        Ok(fact.map(|fact| match fact.update {
             ContactUpdate::Merge { other, .. } if self.number(&other) == number => other,
             _ => fact.customer,
         }))
@@ -267,7 +267,7 @@ impl CustomerRows<'_> {
     pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
         let key = |index| address_key(self.tenant, channel, address, index, 0);
         let mut whose = BTreeSet::new();
-        self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.known {
+        self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.update {
             ContactUpdate::Address { theirs: true, .. } => _ = whose.insert(fact.customer),
             _ => _ = whose.remove(&fact.customer),
         })?;

@@ -6,7 +6,7 @@ use cluster::storage::RowStore;
 use protocol::attribute::origin::for_rules;
 use protocol::limits::PAGE_MAX;
 use routing::command::Value;
-use routing::customers::{Feedback, FeedbackKind};
+use routing::contacts::{Feedback, FeedbackKind};
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, Millis, QueueId, TenantId};
 use runtime::error::EngineError;
@@ -43,8 +43,8 @@ pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
 
 impl Paged for (Position, Option<FeedbackRow>) {
     fn text_bytes(&self) -> usize {
-        match self.1.as_ref().map(|heard| &heard.feedback.verdict) {
-            Some(FeedbackKind::Survey { words, .. }) => words.values().map(String::len).sum(),
+        match self.1.as_ref().map(|heard| &heard.feedback.kind) {
+            Some(FeedbackKind::Survey { comments: words, .. }) => words.values().map(String::len).sum(),
             _ => 0,
         }
     }
@@ -114,7 +114,7 @@ pub async fn each(
 pub async fn of(state: &AppState, tenant: TenantId, id: ConversationId) -> Result<Vec<FeedbackKind>, Problem> {
     let mut all = Vec::new();
     let keep = |heard: FeedbackRow| {
-        all.push(heard.feedback.verdict);
+        all.push(heard.feedback.kind);
         Ok(())
     };
     each(state, tenant, (id, ConversationId(id.0.saturating_add(1))), keep).await?;

@@ -18,7 +18,7 @@ use moka::sync::Cache;
 use routing::command::Value;
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
 use routing::limits::{ADMISSION_QUEUES_MAX, PRIORITY_DEFAULT, REQUIREMENTS_MAX};
-use routing::numbers::SplitMix64;
+use routing::random::SplitMix64;
 use routing::settings::{Classification, Policy, Preference, Requirement, Rule};
 
 use protocol::attribute::float;

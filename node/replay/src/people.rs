@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use routing::event::CloseOutcome;
 use routing::ids::{ConversationId, Millis, QueueId};
-use routing::numbers::SplitMix64;
+use routing::random::SplitMix64;
 
 use super::trace::TracedConversation;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use routing::command::{Command, PresenceChange, Principal, Role, Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{AgentItemKind, ConversationView, Entry, Event};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, Millis, QueueId};
-use routing::numbers::SplitMix64;
+use routing::random::SplitMix64;
 use routing::settings::{
     AgentSettings, Calendar, CalendarSettings, Capacity, ChannelCapacity, Classification, Membership, Policy,
     QueueSettings, WeeklyHours,

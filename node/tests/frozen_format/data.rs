@@ -8,7 +8,7 @@ use engine::metadata::MetadataReply;
 use engine::rpc;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
-use routing::customers::{ContactUpdateRecord, Feedback};
+use routing::contacts::{ContactUpdateRecord, Feedback};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::feed::FeedItem;
 use routing::files::FileHead;

@@ -19,7 +19,7 @@ use routing::channels::TELEPHONE_LINE;
 use routing::command::{
     Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value,
 };
-use routing::customers::ContactUpdate;
+use routing::contacts::ContactUpdate;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
 use runtime::clock::now_ms;
@@ -238,7 +238,7 @@ impl AuthenticatedLine {
             theirs: true,
         };
         let (news, by) = (vec![(customer.clone(), known)], Principal::Customer(customer.clone()));
-        self.try_to(None, Command::UpdateContacts { news, by }).await?;
+        self.try_to(None, Command::UpdateContacts { updates: news, by }).await?;
         Ok(customer)
     }
 

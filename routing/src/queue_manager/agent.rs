@@ -21,7 +21,7 @@ pub(super) enum PresenceKind {
 }
 
 impl PresenceKind {
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Offline => "offline",
             Self::Available => "available",
@@ -112,8 +112,8 @@ impl Agent {
         self.held.by_channel[slot].saturating_add(self.reserved.by_channel[slot])
     }
 
-    /// [`Supply::no_room`], with what is reserved counted.
-    pub(super) fn no_room(&self, profile: &Profile, slot: usize) -> Option<NoCapacity> {
+    /// [`Supply::no_capacity_for`], with what is reserved counted.
+    pub(super) fn no_capacity_for(&self, profile: &Profile, slot: usize) -> Option<NoCapacity> {
         let shape = &profile.channels()[slot];
         if self.count(slot) >= shape.concurrent_max {
             return Some(NoCapacity::ChannelFull);
@@ -135,11 +135,11 @@ impl Agent {
     }
 
     /// What [`Self::room`] and [`Self::paced_until_ms`] should be.
-    pub(super) fn room_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
+    pub(super) fn capacity_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
         let mut room = 0u32;
         if self.presence == PresenceKind::Available && !self.resting {
             for slot in 0..profile.channels().len() {
-                room |= u32::from(self.no_room(profile, slot).is_none()) << slot;
+                room |= u32::from(self.no_capacity_for(profile, slot).is_none()) << slot;
             }
         }
         (room, if room == 0 { None } else { self.closed_until(now_ms) })
@@ -177,7 +177,7 @@ impl Agent {
             settings: &self.settings,
             signed_in_at_ms: self.signed_in_at_ms,
             recent: &self.recent,
-            on_their_way: self.reserved.paced as usize,
+            in_flight_offers: self.reserved.paced as usize,
             held: self.at_once(),
         };
         pace.closed_until(now_ms).map(|(_, until_ms)| until_ms)
@@ -208,7 +208,7 @@ impl Agent {
     }
 
     /// Whether one more fits of what they are asked for by name.
-    pub(super) fn has_room(&self, slot: usize) -> bool {
+    pub(super) fn has_capacity(&self, slot: usize) -> bool {
         self.room & (1 << slot) != 0
     }
 

@@ -152,7 +152,7 @@ impl Index {
     fn two_wait(&self) -> bool {
         let mut found = 0;
         (0..self.nonempty.word_count()).any(|word| {
-            for class in self.hopeful(word) {
+            for class in self.candidate_classes(word) {
                 found += self.classes[class].order.len().min(2);
                 if found >= 2 {
                     return true;
@@ -177,7 +177,7 @@ impl Index {
                 break;
             };
             if best.ranks().is_empty() {
-                self.in_vain(class);
+                self.mark_unmatchable(class);
                 continue;
             }
             let spec = &self.specs[self.classes[class].key.spec];

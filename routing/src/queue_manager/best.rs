@@ -159,7 +159,7 @@ impl Index {
         let &handle = self.agent_of.get(&only)?;
         let agent = &self.agents[handle];
         let slot = self.profiles[agent.profile].channel(&spec.key.channel)?;
-        if !agent.has_room(slot) || class.excludes(only) {
+        if !agent.has_capacity(slot) || class.excludes(only) {
             return None;
         }
         Some(Rank {
@@ -312,7 +312,7 @@ impl Spec {
 }
 
 /// What decides, in words.
-pub(super) fn words(choice: AssignmentMethod) -> &'static str {
+pub(super) fn describe(choice: AssignmentMethod) -> &'static str {
     match choice {
         AssignmentMethod::LongestIdle => "longest idle",
         AssignmentMethod::LeastLoaded => "least loaded, then longest idle",

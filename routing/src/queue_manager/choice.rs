@@ -61,23 +61,23 @@ impl Index {
             if !best.ranks().is_empty() {
                 return self.take(class, &best, explained, now_ms);
             }
-            self.in_vain(class);
+            self.mark_unmatchable(class);
         }
     }
 
     /// Nobody is free for the class.
-    pub(super) fn in_vain(&mut self, class: u32) {
+    pub(super) fn mark_unmatchable(&mut self, class: u32) {
         self.stuck.insert(class);
         self.fresh_classes.remove(class);
         self.firsts.review(class);
         self.misses += 1;
         if self.misses >= MISSES {
-            self.forget_out_of_reach();
+            self.drop_unreachable();
         }
     }
 
     /// Classes of 64 that have something to offer and may have somebody free.
-    pub(super) fn hopeful(&self, word: usize) -> Members {
+    pub(super) fn candidate_classes(&self, word: usize) -> Members {
         let may_have = self.reach.word(word) | self.fresh_classes.word(word);
         Members {
             bits: may_have & self.nonempty.word(word) & !self.stuck.word(word),
@@ -136,7 +136,7 @@ impl Index {
             best: (best.iter().take(EXPLAINED_CANDIDATES))
                 .map(|r| (r.id, r.score(queue.choice, now_ms)))
                 .collect(),
-            tie_break: self.words(waiting, best.first(), class, queue),
+            tie_break: self.describe(waiting, best.first(), class, queue),
             estimate: match waiting.remembered {
                 RecordedEstimate::New => Some(quantiles_of(queue.answer_ms)),
                 other => other.estimate(),
@@ -146,19 +146,19 @@ impl Index {
     }
 
     /// What decided, in words: among queues, within the queue, among agents.
-    fn words(&self, waiting: &Waiting, first: Option<&Rank>, class: &Class, queue: &Queue) -> String {
+    fn describe(&self, waiting: &Waiting, first: Option<&Rank>, class: &Class, queue: &Queue) -> String {
         let among_agents = if class.key.only.is_some() {
             "preferred agent"
         } else {
-            best::words(queue.choice)
+            best::describe(queue.choice)
         };
         let mut all = String::new();
         let in_vain = waiting.not_awaited != NONE && first.is_none_or(|rank| rank.agent != waiting.not_awaited);
         let in_vain = in_vain.then_some("the preferred agent could not come");
         for before in [
             in_vain,
-            cross::words(self.routing.cross_queue),
-            order::words(&queue.order),
+            cross::describe(self.routing.cross_queue),
+            order::describe(&queue.order),
         ]
         .into_iter()
         .flatten()
@@ -171,7 +171,7 @@ impl Index {
     }
 
     /// After some classes were found to have nobody: what else the pools that ran empty have taken with them.
-    fn forget_out_of_reach(&mut self) {
+    fn drop_unreachable(&mut self) {
         self.misses = 0;
         self.firsts.review_all();
         self.reach.clear();

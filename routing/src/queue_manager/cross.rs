@@ -174,7 +174,7 @@ fn age(place: &OrderInput) -> i128 {
 }
 
 /// What the policy says in an explanation, when it is not the usual.
-pub(super) fn words(cross: CrossQueue) -> Option<&'static str> {
+pub(super) fn describe(cross: CrossQueue) -> Option<&'static str> {
     match cross {
         CrossQueue::PriorityThenAge => None,
         CrossQueue::StrictRank => Some("rank of the queue"),

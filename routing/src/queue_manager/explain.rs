@@ -193,7 +193,7 @@ impl Index {
         let channel = || spec.key.channel.0.clone();
         let mut failed = Vec::new();
         if agent.presence != PresenceKind::Available {
-            let is = agent.presence.word();
+            let is = agent.presence.as_str();
             failed.push(FailedPredicate::Presence { is });
         }
         if class.key.only != Some(id) {
@@ -222,7 +222,7 @@ impl Index {
         match profile.channel(&spec.key.channel) {
             None => failed.push(FailedPredicate::Channel { channel: channel() }),
             Some(slot) => {
-                if let Some(why) = agent.no_room(profile, slot) {
+                if let Some(why) = agent.no_capacity_for(profile, slot) {
                     failed.push(FailedPredicate::Capacity {
                         why,
                         channel: channel(),

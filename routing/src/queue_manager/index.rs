@@ -21,8 +21,8 @@ use std::sync::Arc;
 use super::agent::Agent;
 use super::bits::BitSet;
 use super::choice::Choice;
-use super::firsts::QueueHeads;
 use super::hashing::IdMap;
+use super::heads::QueueHeads;
 use super::lanes::Lanes;
 use super::order::{self, OrderKey};
 use super::overtaking::RecentArrivals;
@@ -96,7 +96,7 @@ pub(super) struct Index {
     /// Conversations assigned since then, with the time if an offer was accepted. Only that measures how fast agents answer.
     pub(super) answered: Vec<(ConversationId, Option<Millis>)>,
     /// When what was last heard of agents happened.
-    pub(super) heard_ms: Millis,
+    pub(super) observed_at_ms: Millis,
     /// Of conversations that wait no longer, but may again after an offer that came to nothing.
     pub(super) estimates: StoredEstimates,
     pub(super) waiting_of: IdMap<ConversationId, u32>,
@@ -232,7 +232,7 @@ impl Index {
             }
         }
         if opened {
-            self.relate_anew(handle);
+            self.rebuild_relations(handle);
         }
         self.touch(handle);
     }
@@ -258,7 +258,7 @@ impl Index {
     }
 
     /// Who serves the queue changed: each cell of its specs is filled anew.
-    fn relate_anew(&mut self, queue: u32) {
+    fn rebuild_relations(&mut self, queue: u32) {
         let specs: Vec<u32> = self.queues[queue as usize].specs.iter().copied().collect();
         for handle in specs {
             let spec = &mut self.specs[handle];
@@ -336,7 +336,7 @@ impl Index {
     }
 
     /// A canonical picture of the indexes, for tests that compare one kept up with events with one made from views.
-    pub(super) fn picture(&self) -> String {
+    pub(super) fn canonical_state(&self) -> String {
         use std::fmt::Write as _;
         let mut lines = Vec::new();
         for (handle, class) in self.classes.iter().filter(|(_, class)| class.members > 0) {

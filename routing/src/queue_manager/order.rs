@@ -128,7 +128,7 @@ pub(super) fn is_common(order: &Order) -> bool {
 }
 
 /// What the order says in an explanation, when it is not the usual.
-pub(super) fn words(order: &Order) -> Option<&'static str> {
+pub(super) fn describe(order: &Order) -> Option<&'static str> {
     match order {
         Order::StrictPriority | Order::LinearAging { .. } => None,
         Order::AccumulatingPriority { .. } => Some("most credit"),

@@ -15,7 +15,7 @@ use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::rejection::Rejection;
 
 /// First rest after a refusal; each further one in a row is twice as long, up to 2^8 times.
-const REST_MS: u64 = 50;
+const BACKOFF_MS: u64 = 50;
 
 /// An offer that is on its way.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ pub(super) struct PendingDecisions {
     /// A barrier ends them: known to be applied, or not known at all.
     unsure: BTreeSet<DecisionId>,
     rests: BTreeMap<BackoffTarget, (u32, Millis)>,
-    rest_ends: BTreeSet<(Millis, BackoffTarget)>,
+    backoff_ends: BTreeSet<(Millis, BackoffTarget)>,
 }
 
 impl PendingDecisions {
@@ -97,7 +97,7 @@ impl PendingDecisions {
     }
 
     /// Something of the conversation was heard.
-    pub(super) fn hear(&mut self, conversation: ConversationId) {
+    pub(super) fn mark_observed(&mut self, conversation: ConversationId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(&handle) = self.handle_of.get(id)
             && let PendingDecision::Offer(offer) = &mut self.all[handle]
@@ -107,7 +107,7 @@ impl PendingDecisions {
     }
 
     /// Something that concerns every conversation of a queue was heard.
-    pub(super) fn hear_all(&mut self) {
+    pub(super) fn mark_all_observed(&mut self) {
         for pending in self.all.values_mut() {
             if let PendingDecision::Offer(offer) = pending {
                 offer.heard = true;
@@ -157,34 +157,38 @@ impl PendingDecisions {
     /// From when an offer was refused until something is heard of who rests, or the rest ends.
     pub(super) fn rest(&mut self, who: BackoffTarget, now_ms: Millis) {
         let (count, until_ms) = self.rests.get(&who).copied().unwrap_or((0, 0));
-        self.rest_ends.remove(&(until_ms, who));
-        let until_ms = now_ms.saturating_add(REST_MS << count.min(8));
+        self.backoff_ends.remove(&(until_ms, who));
+        let until_ms = now_ms.saturating_add(BACKOFF_MS << count.min(8));
         self.rests.insert(who, (count + 1, until_ms));
-        self.rest_ends.insert((until_ms, who));
+        self.backoff_ends.insert((until_ms, who));
     }
 
     /// Something was heard.
-    pub(super) fn rouse(&mut self, who: BackoffTarget) {
+    pub(super) fn end_backoff(&mut self, who: BackoffTarget) {
         if let Some((_, until_ms)) = self.rests.remove(&who) {
-            self.rest_ends.remove(&(until_ms, who));
+            self.backoff_ends.remove(&(until_ms, who));
         }
     }
 
     /// The next whose rest has ended. The count of refusals in a row goes on.
-    pub(super) fn take_rested(&mut self, now_ms: Millis) -> Option<BackoffTarget> {
-        let &(until_ms, who) = self.rest_ends.first().filter(|(until_ms, _)| *until_ms <= now_ms)?;
-        self.rest_ends.remove(&(until_ms, who));
+    pub(super) fn take_backoff_ended(&mut self, now_ms: Millis) -> Option<BackoffTarget> {
+        let &(until_ms, who) = self.backoff_ends.first().filter(|(until_ms, _)| *until_ms <= now_ms)?;
+        self.backoff_ends.remove(&(until_ms, who));
         Some(who)
     }
 
-    pub(super) fn next_rest_end_ms(&self) -> Option<Millis> {
-        self.rest_ends.first().map(|(until_ms, _)| *until_ms)
+    pub(super) fn next_backoff_end_ms(&self) -> Option<Millis> {
+        self.backoff_ends.first().map(|(until_ms, _)| *until_ms)
     }
 }
 
 /// Who has to rest after an offer came to nothing; nobody: it may be tried again at once, with somebody else or later. `unheard`
 /// are those of its agents of whom nothing was heard since.
-pub(super) fn rests_after(offer: &PendingOffer, unheard: &[AgentId], result: &DecisionOutcome) -> Vec<BackoffTarget> {
+pub(super) fn backs_off_after(
+    offer: &PendingOffer,
+    unheard: &[AgentId],
+    result: &DecisionOutcome,
+) -> Vec<BackoffTarget> {
     let conversation = BackoffTarget::Conversation(offer.conversation);
     match result {
         // The log is full: a moment's rest.

@@ -84,7 +84,7 @@ pub(super) struct Unions {
 
 impl Unions {
     /// From here on rows may change.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn invalidate(&mut self) {
         self.groups.clear();
     }
 

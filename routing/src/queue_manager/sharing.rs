@@ -13,7 +13,7 @@ use crate::limits::{RING_SHARED_AT_LEAST_MS, SERVICE_LEVEL_SAMPLE_MIN};
 use crate::settings::{QueueSettings, RingOpens, ShareRule};
 
 /// How long nothing is proposed again after a refusal.
-const REFUSED_REST_MS: u64 = 1_000;
+const REJECTION_BACKOFF_MS: u64 = 1_000;
 
 /// A ring, by its queue's handle and its tier.
 type RingKey = (u32, u8);
@@ -66,7 +66,7 @@ impl Sharing {
             index.touched.insert(queue);
         }
         while let Some(&queue) = index.touched.first() {
-            if let Some(share) = self.look(index, queue, now_ms) {
+            if let Some(share) = self.evaluate(index, queue, now_ms) {
                 return Some(share);
             }
             index.touched.remove(&queue);
@@ -88,7 +88,7 @@ impl Sharing {
         }
     }
 
-    fn look(&mut self, index: &Index, handle: u32, now_ms: Millis) -> Option<Share> {
+    fn evaluate(&mut self, index: &Index, handle: u32, now_ms: Millis) -> Option<Share> {
         let queue = &index.queues[handle as usize];
         let mut wake_ms: Option<Millis> = None;
         let mut wake = |at_ms: Millis| wake_ms = Some(wake_ms.map_or(at_ms, |other_ms| other_ms.min(at_ms)));
@@ -131,12 +131,12 @@ impl Sharing {
     }
 
     /// Shared by an earlier queue manager.
-    pub(super) fn goes_on(&mut self, handle: u32, ring: u8, since_ms: Millis) {
+    pub(super) fn restore(&mut self, handle: u32, ring: u8, since_ms: Millis) {
         self.rings.entry((handle, ring)).or_default().since_ms = Some(since_ms);
     }
 
     /// A queue's picture came: which proposals it settles, and since when its rings are shared.
-    pub(super) fn hear(&mut self, handle: u32, shared_rings: u8, now_ms: Millis) -> Vec<DecisionId> {
+    pub(super) fn mark_observed(&mut self, handle: u32, shared_rings: u8, now_ms: Millis) -> Vec<DecisionId> {
         let mut settled = Vec::new();
         for (&(_, ring), known) in self.rings.range_mut((handle, 0)..=(handle, u8::MAX)) {
             let shared = shared_rings >> ring & 1 == 1;
@@ -152,13 +152,13 @@ impl Sharing {
     }
 
     /// The proposal came to nothing; looked at again after a moment (`refused`), or at once.
-    pub(super) fn forget(&mut self, key: RingKey, id: DecisionId, refused: bool, now_ms: Millis) {
+    pub(super) fn invalidate(&mut self, key: RingKey, id: DecisionId, refused: bool, now_ms: Millis) {
         if let Some(known) = self.rings.get_mut(&key)
             && known.proposed.is_some_and(|(proposed, _)| proposed == id)
         {
             known.proposed = None;
             if refused {
-                known.not_before_ms = now_ms.saturating_add(REFUSED_REST_MS);
+                known.not_before_ms = now_ms.saturating_add(REJECTION_BACKOFF_MS);
             }
         }
     }

@@ -105,7 +105,7 @@ impl Index {
         self.refresh(handle);
     }
 
-    pub(super) fn rest_agent(&mut self, id: AgentId, resting: bool) {
+    pub(super) fn set_agent_backoff(&mut self, id: AgentId, resting: bool) {
         if let Some(&handle) = self.agent_of.get(&id) {
             self.agents[handle].resting = resting;
             self.refresh(handle);
@@ -231,7 +231,7 @@ impl Index {
     fn refresh(&mut self, handle: u32) {
         let agent = &mut self.agents[handle];
         let profile = &self.profiles[agent.profile];
-        let (room, paced_until_ms) = agent.room_and_pace(profile, self.now_ms);
+        let (room, paced_until_ms) = agent.capacity_and_pace(profile, self.now_ms);
         if paced_until_ms != agent.paced_until_ms {
             if let Some(until_ms) = std::mem::replace(&mut agent.paced_until_ms, paced_until_ms) {
                 self.paces.remove(&(until_ms, agent.id));
@@ -268,12 +268,12 @@ impl Index {
             self.idlest_ms[pool_handle as usize] = pool.by_idle.first().map_or(Millis::MAX, |first| first.0);
             match (was, is) {
                 (false, true) => self.pool_gained(pool_handle),
-                (true, false) if pool.by_idle.is_empty() => self.pool_ran_empty(pool_handle),
+                (true, false) if pool.by_idle.is_empty() => self.pool_emptied(pool_handle),
                 _ => {}
             }
         }
         if room & !was_room != 0 {
-            self.room_gained(id);
+            self.capacity_gained(id);
         }
     }
 
@@ -288,10 +288,10 @@ impl Index {
         self.firsts.review_all();
     }
 
-    fn pool_ran_empty(&mut self, pool: u32) {
+    fn pool_emptied(&mut self, pool: u32) {
         self.free_pools.remove(pool);
         self.fresh_pools.remove(pool);
-        self.firsts.pool_ran_empty(pool);
+        self.firsts.pool_emptied(pool);
         if self.fresh_pools.is_empty() {
             self.reach.clear();
             self.reached.clear();
@@ -299,7 +299,7 @@ impl Index {
         }
     }
 
-    fn room_gained(&mut self, id: AgentId) {
+    fn capacity_gained(&mut self, id: AgentId) {
         for &class in self.only_classes.get(&id).into_iter().flatten() {
             self.fresh_classes.insert(class);
             self.firsts.review(class);
@@ -321,7 +321,7 @@ impl Index {
         let (mut count, mut room_left, mut free_left) = (0, room, free);
         while count < most && free_left & (1 << slot) != 0 {
             self.count_reserved(handle, channel, paced, true);
-            let (room, paced_until_ms) = self.agents[handle].room_and_pace(&self.profiles[profile], self.now_ms);
+            let (room, paced_until_ms) = self.agents[handle].capacity_and_pace(&self.profiles[profile], self.now_ms);
             (room_left, free_left) = (room, if paced_until_ms.is_some() { 0 } else { room });
             count += 1;
         }
@@ -334,12 +334,12 @@ impl Index {
         for slot in filled() {
             let pool = self.profiles[profile].pools[slot as usize];
             if self.pools[pool].by_idle.len() == 1 {
-                self.pool_ran_empty(pool);
+                self.pool_emptied(pool);
             }
         }
         filled().for_each(|slot| self.pool_gained(self.profiles[profile].pools[slot as usize]));
         if room != room_left {
-            self.room_gained(id);
+            self.capacity_gained(id);
         }
         count
     }

@@ -7,7 +7,7 @@ use crate::command::{Due, Timer};
 use crate::ids::Millis;
 
 /// How long a fired timer rests that was refused for a cause that time alone does not cure.
-const REFUSED_REST_MS: u64 = 1_000;
+const REJECTION_BACKOFF_MS: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
@@ -69,7 +69,7 @@ impl Timers {
     }
 
     /// The state knows of no such deadline.
-    pub(super) fn forget(&mut self, timer: Timer, id: DecisionId) {
+    pub(super) fn invalidate(&mut self, timer: Timer, id: DecisionId) {
         if self.entries.get(&timer).is_some_and(|entry| entry.proposed == Some(id)) {
             self.clear(timer);
         }
@@ -86,7 +86,7 @@ impl Timers {
 
     /// Refused for an unforeseen cause.
     pub(super) fn rest(&mut self, timer: Timer, id: DecisionId, now_ms: Millis) {
-        self.again(timer, id, now_ms.saturating_add(REFUSED_REST_MS));
+        self.again(timer, id, now_ms.saturating_add(REJECTION_BACKOFF_MS));
     }
 
     /// When it is due, as the state set it.

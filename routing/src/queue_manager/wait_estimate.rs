@@ -23,8 +23,8 @@
 //! All in integers: stages in 2⁻²⁰ ms, ratios in 2⁻³², rates in 2⁻⁶⁴ per ms.
 
 use super::agent::PresenceKind;
-use super::figures;
 use super::index::Index;
+use super::metrics;
 use super::order::OrderInput;
 use super::profile::Profile;
 use super::timers::Timers;
@@ -276,7 +276,7 @@ impl Index {
             let profile = &self.profiles[handle];
             let tier = profile.membership(queue.id)?.tier;
             let slots = 0..profile.channels().len();
-            let slot = slots.max_by_key(|slot| figures::slots_of(profile, *slot))?;
+            let slot = slots.max_by_key(|slot| metrics::slots_of(profile, *slot))?;
             rings.serve(tier).then_some((handle, slot))
         };
         queue.profiles.iter().filter_map(roomiest).collect()
@@ -327,8 +327,8 @@ impl Index {
         let queue = &self.queues[spec.key.queue as usize];
         (agent.presence == PresenceKind::Available).then_some(())?;
         wait(&EstimateInput {
-            slots_milli: 1_000 * u64::from(figures::slots_of(profile, slot)),
-            free: u64::from(agent.has_room(slot)),
+            slots_milli: 1_000 * u64::from(metrics::slots_of(profile, slot)),
+            free: u64::from(agent.has_capacity(slot)),
             handle_ms: queue.rates.handle_ms,
             answer_ms: queue.answer_ms,
             ..EstimateInput::default()
@@ -349,7 +349,7 @@ impl Index {
                 (away, not_free) = (away + 1, not_free + u64::from(agent.is_free(slot)));
             }
             let agents = profile.available.saturating_sub(away);
-            staff.slots_milli += self.share(profile, queue, agents, figures::slots_of(profile, slot));
+            staff.slots_milli += self.share(profile, queue, agents, metrics::slots_of(profile, slot));
             staff.free += (self.pools[profile.pools[slot]].by_idle.len() as u64).saturating_sub(not_free);
         }
         for &(until_ms, id) in &self.paces {
@@ -362,9 +362,9 @@ impl Index {
                 continue;
             };
             let slot = served[at].1;
-            if agent.has_room(slot) && !without.contains(&id) {
+            if agent.has_capacity(slot) && !without.contains(&id) {
                 let profile = &self.profiles[agent.profile];
-                let slots = self.share(profile, queue, 1, figures::slots_of(profile, slot));
+                let slots = self.share(profile, queue, 1, metrics::slots_of(profile, slot));
                 staff.slots_milli = staff.slots_milli.saturating_sub(slots);
                 staff.openings_ms.extend(agent.openings_ms(until_ms, OPENINGS_MAX));
             }

@@ -272,7 +272,7 @@ impl Index {
         let waiting = &self.waiting[slot];
         let queue = self.queue_of_class[waiting.class as usize];
         self.estimates
-            .keep(conversation, (waiting.remembered, queue, self.heard_ms));
+            .keep(conversation, (waiting.remembered, queue, self.observed_at_ms));
         self.waiting.remove(slot);
         if self.empty_classes.len() > EMPTY_CLASSES_KEPT + self.classes.len() / 2 {
             self.sweep_classes();

@@ -127,12 +127,12 @@ pub struct Preference {
     /// Who.
     pub agent: AgentId,
     /// For so long; then anybody.
-    #[serde(default = "usual_wait")]
+    #[serde(default = "default_wait")]
     #[schema(value_type = Duration)]
     pub wait_ms: u64,
 }
 
-fn usual_wait() -> u64 {
+fn default_wait() -> u64 {
     crate::limits::LAST_AGENT_WAIT_MS
 }
 

@@ -31,7 +31,7 @@ impl Tenant {
             self.kept.streams.change(item.agent, |stream| stream.push(item.clone()));
         }
         let mut pictures = ViewEvents::default();
-        let (mut let_in, fired) = (self.let_in_timers(), changes.let_in);
+        let (mut admit_deferred, fired) = (self.admission_timers(), changes.admit_deferred);
         let quarter_hour = self.kept.report.timer();
         report::fold(&mut self.kept, &mut changes, &mut events);
         pictures.timers(quarter_hour.as_slice(), self.kept.report.timer().as_slice());
@@ -40,7 +40,7 @@ impl Tenant {
             let (before, now) = (shared(self.kept.queues.get(&id)), shared(after.as_ref()));
             self.kept.record_shared_rings(id, before, now, changes.at_ms);
             if after.is_none() {
-                self.kept.forget_queue(id);
+                self.kept.remove_queue_state(id);
             }
             self.commit_queue(id, after, &mut pictures);
         }
@@ -105,13 +105,13 @@ impl Tenant {
         }
         replace(&mut self.kept.policies, changes.policies);
         if let Some(keys) = changes.forget {
-            self.forget_windows(&keys, &mut pictures);
+            self.expire_windows(&keys, &mut pictures);
         }
         if fired {
             // Set anew, if there is still somebody: what was fired is not thought of again.
-            pictures.timers(&std::mem::take(&mut let_in), &[]);
+            pictures.timers(&std::mem::take(&mut admit_deferred), &[]);
         }
-        pictures.timers(&let_in, &self.let_in_timers());
+        pictures.timers(&admit_deferred, &self.admission_timers());
         pictures.append_to(&mut events);
         events
     }
@@ -205,16 +205,16 @@ impl Tenant {
         }
     }
 
-    fn forget_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut ViewEvents) {
+    fn expire_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut ViewEvents) {
         for key in keys {
             self.kept.windows.remove(key);
         }
-        let before = super::idempotency::forget_timer(self.kept.forget_at_ms);
+        let before = super::idempotency::expiry_timer(self.kept.expire_at_ms);
         let oldest = self.kept.windows.iter().map(|(_, window)| window.last_used_ms).min();
-        self.kept.forget_at_ms = oldest.map(super::idempotency::forget_at_ms);
+        self.kept.expire_at_ms = oldest.map(super::idempotency::expire_at_ms);
         pictures.timers(
             before.as_slice(),
-            super::idempotency::forget_timer(self.kept.forget_at_ms).as_slice(),
+            super::idempotency::expiry_timer(self.kept.expire_at_ms).as_slice(),
         );
     }
 }
@@ -230,7 +230,7 @@ struct ViewEvents {
 
 impl ViewEvents {
     fn timers(&mut self, before: &[Due], after: &[Due]) {
-        tell_timers(before, after, &mut self.timers);
+        emit_timer_changes(before, after, &mut self.timers);
     }
 
     fn append_to(self, events: &mut Vec<Event>) {
@@ -241,7 +241,7 @@ impl ViewEvents {
 }
 
 /// Tells which timers are gone, and which are new or due at another time.
-pub(super) fn tell_timers(before: &[Due], after: &[Due], told: &mut Vec<Event>) {
+pub(super) fn emit_timer_changes(before: &[Due], after: &[Due], told: &mut Vec<Event>) {
     let stays = |timer: Timer| after.iter().any(|due| due.timer == timer);
     for due in before.iter().filter(|due| !stays(due.timer)) {
         told.push(Event::TimerCleared { timer: due.timer });

@@ -18,17 +18,17 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     queues(d)?;
     let changed: Vec<AgentId> = d.changes.agents.keys().copied().collect();
     for id in changed {
-        start::wait_in_vain(d, id)?;
+        start::release_futile_waits(d, id)?;
     }
     // With those who were guests of what has just lost its owner.
     let touched: Vec<AgentId> = d.changes.agents.keys().copied().collect();
     for id in &touched {
-        if d.agent(*id).is_ok_and(Agent::here) {
-            resume::to_whom_there_is_room(d, *id)?;
+        if d.agent(*id).is_ok_and(Agent::is_connected) {
+            resume::resume_when_capacity_frees(d, *id)?;
         }
     }
     for id in touched {
-        room(d, id)?;
+        check_capacity(d, id)?;
     }
     transfer_exclusion::review(d)?;
     outbox::update(d)?;
@@ -49,7 +49,7 @@ fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
 }
 
 /// Whether an agent has more than there is room for; who drains and has nothing left is away.
-fn room(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
+fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
     let before = d.kept().agents.get(&id);
     let Some(row) = d.changes.agents.get_mut(&id).and_then(Option::as_mut) else {
         return Ok(());

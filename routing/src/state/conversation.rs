@@ -1,6 +1,7 @@
 //! Commands that move a conversation through its lifecycle, from its start to its archival.
 
 pub(super) mod admission;
+pub(super) mod admission_preview;
 pub(super) mod close;
 #[cfg(test)]
 mod continuation_tests;
@@ -11,7 +12,6 @@ pub(super) mod idle;
 pub(super) mod message;
 pub(super) mod offer;
 pub(super) mod participants;
-pub(super) mod prospect;
 pub(super) mod relax;
 pub(super) mod reroute;
 pub(super) mod resume;

@@ -21,7 +21,7 @@ impl Write for HashWriter {
 
 /// The next link after `before`, over the encoded value. What cannot be encoded (nothing of this crate's) leaves its prefix.
 pub(crate) fn chain<T: Serialize>(before: u64, value: &T) -> u64 {
-    chain_in(&mut Vec::with_capacity(ENTRY_USUAL_BYTES), before, value)
+    chain_in(&mut Vec::with_capacity(ENTRY_TYPICAL_BYTES), before, value)
 }
 
 /// [`chain`], encoding in `room`. Hashed in one piece: field by field, the hash costs more than all that is hashed.
@@ -29,14 +29,14 @@ pub(crate) fn chain_in<T: Serialize>(room: &mut Vec<u8>, before: u64, value: &T)
     room.clear();
     let _ = bincode::serialize_into(&mut *room, value);
     let link = xxh3_64_with_seed(room, before);
-    room.shrink_to(ROOM_KEPT_BYTES);
+    room.shrink_to(BUFFER_RETAINED_BYTES);
     link
 }
 
 /// An entry is seldom larger.
-const ENTRY_USUAL_BYTES: usize = 512;
+const ENTRY_TYPICAL_BYTES: usize = 512;
 /// A command that told more, a whole policy or a report, leaves no more room behind.
-const ROOM_KEPT_BYTES: usize = 64 << 10;
+const BUFFER_RETAINED_BYTES: usize = 64 << 10;
 
 #[cfg(test)]
 mod tests {

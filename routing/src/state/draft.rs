@@ -50,9 +50,9 @@ pub(crate) struct Changes {
     pub agents: BTreeMap<AgentId, Option<Arc<Agent>>>,
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
     /// Of the KPIs.
-    pub quarter_over: bool,
+    pub interval_ended: bool,
     /// A queue's [`Timer::AdmitDeferred`] was fired.
-    pub(super) let_in: bool,
+    pub(super) admit_deferred: bool,
     pub(super) name: Option<Arc<str>>,
     pub(super) skills: Option<Arc<BTreeMap<SkillName, String>>>,
     pub(super) rules: Option<Arc<Rules>>,
@@ -183,7 +183,7 @@ impl<'a> Draft<'a> {
 
     pub(super) fn put_name(&mut self, name: &str) {
         self.changes.name = Some(name.into());
-        self.tell(Event::SettingsChanged);
+        self.emit(Event::SettingsChanged);
     }
 
     pub(super) fn skills(&self) -> &BTreeMap<SkillName, String> {
@@ -192,12 +192,12 @@ impl<'a> Draft<'a> {
 
     pub(super) fn put_skills(&mut self, skills: BTreeMap<SkillName, String>) {
         self.changes.skills = Some(Arc::new(skills));
-        self.tell(Event::SettingsChanged);
+        self.emit(Event::SettingsChanged);
     }
 
     pub(super) fn put_rules(&mut self, rules: Rules) {
         self.changes.rules = Some(Arc::new(rules));
-        self.tell(Event::SettingsChanged);
+        self.emit(Event::SettingsChanged);
     }
 
     pub(super) fn routing(&self) -> Arc<RoutingSettings> {
@@ -257,22 +257,22 @@ impl<'a> Draft<'a> {
         self.said = Some((by.clone(), note.to_owned()));
     }
 
-    pub(super) fn forget_windows(&mut self, keys: Vec<super::idempotency::WindowKey>) {
+    pub(super) fn expire_windows(&mut self, keys: Vec<super::idempotency::WindowKey>) {
         self.changes.forget = Some(keys);
     }
 
     /// A quarter hour of the KPIs.
-    pub(super) fn quarter_is_over(&mut self) {
-        self.changes.quarter_over = true;
+    pub(super) fn end_interval(&mut self) {
+        self.changes.interval_ended = true;
     }
 
     /// A queue has let in whoever fits.
-    pub(super) fn has_let_in(&mut self) {
-        self.changes.let_in = true;
+    pub(super) fn mark_deferred_admitted(&mut self) {
+        self.changes.admit_deferred = true;
     }
 
     /// An offer that came of itself: what later choices ask of it.
-    pub(super) fn had_turn(&mut self, turn: OfferTurn) {
+    pub(super) fn record_offer_turn(&mut self, turn: OfferTurn) {
         self.changes.turn = Some(turn);
     }
 
@@ -298,7 +298,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The same for a conversation's alarm, and for the epoch that it was set in.
-    pub(super) fn must_ring(
+    pub(super) fn must_be_alarm_due(
         &self,
         id: ConversationId,
         epoch: Option<Epoch>,
@@ -312,7 +312,7 @@ impl<'a> Draft<'a> {
     // ---- what more than one command does
 
     /// An event for people.
-    pub(super) fn tell(&mut self, event: Event) {
+    pub(super) fn emit(&mut self, event: Event) {
         self.changes.events.push(event);
     }
 
@@ -321,7 +321,7 @@ impl<'a> Draft<'a> {
         let at_ms = self.at_ms;
         let entry = self.conversation_mut(id)?.append(kind, at_ms);
         let seq = entry.seq;
-        self.tell(Event::Entry(entry));
+        self.emit(Event::Entry(entry));
         Ok(seq)
     }
 
@@ -336,14 +336,14 @@ impl<'a> Draft<'a> {
             at_ms,
             kind,
         };
-        self.tell(Event::Agent(item));
+        self.emit(Event::Agent(item));
         Ok(())
     }
 
     /// The only way from one stage to another: moves the load, and clears the alarms that do not belong there.
     pub(super) fn enter(&mut self, id: ConversationId, stage: Stage) -> Result<&mut Conversation, Rejection> {
         if self.conversation(id)?.stage == Stage::Scheduled && stage != Stage::Scheduled {
-            self.tell(Event::Scheduled {
+            self.emit(Event::Scheduled {
                 conversation: id,
                 schedule: None,
             });
@@ -357,23 +357,23 @@ impl<'a> Draft<'a> {
                 row.service.served_ms = row.service.served_ms.saturating_add(at_ms.saturating_sub(since_ms));
             }
             row.stage = stage;
-            row.alarms.retain(|(alarm, _)| stage.keeps(*alarm));
-            if !stage.keeps(Alarm::OfferDeadline) {
+            row.alarms.retain(|(alarm, _)| stage.allows(*alarm));
+            if !stage.allows(Alarm::OfferDeadline) {
                 row.offers.also_offered.clear();
             }
-            if !stage.keeps(Alarm::PreferenceEnd) {
+            if !stage.allows(Alarm::PreferenceEnd) {
                 row.offers.only = None;
                 row.expedited = false;
             }
             row.returns &= matches!(stage, Stage::Paused { .. });
-            if !stage.keeps(Alarm::ExclusionEnd) {
+            if !stage.allows(Alarm::ExclusionEnd) {
                 row.offers.excluded.clear();
             }
             if stage != Stage::Scheduled
                 && let Some(rare) = &mut row.rare
             {
                 rare.schedule = None;
-                row.tidy();
+                row.compact();
             }
         })?;
         self.conversation_mut(id)
@@ -441,12 +441,12 @@ fn merged<K: Ord + Copy, V: Clone>(kept: &BTreeMap<K, V>, changed: &BTreeMap<K, 
 }
 
 /// What an agent must be to be given work by hand or by choice: signed in, and not suspect.
-pub(crate) fn must_be_here(row: &Agent) -> Result<(), Rejection> {
-    if row.here() {
+pub(crate) fn must_be_connected(row: &Agent) -> Result<(), Rejection> {
+    if row.is_connected() {
         return Ok(());
     }
     Err(Rejection::WrongPresence {
-        is: agent::presence_word(&row.presence).to_owned(),
+        is: agent::presence_name(&row.presence).to_owned(),
         needs: "signed in".to_owned(),
     })
 }

@@ -78,7 +78,7 @@ impl CommandFingerprint {
                 parts.iter().fold(begin, |before, part| xxh3_64_with_seed(part, before))
             }
             _ => {
-                let said = as_said(command.clone());
+                let said = without_node_fields(command.clone());
                 match said.is_settings() {
                     // Settings omit fields at their default, which only JSON does unambiguously.
                     true => xxh3_64_with_seed(&json_encoding::write(&said).unwrap_or_default(), 0),
@@ -92,7 +92,7 @@ impl CommandFingerprint {
 
 /// Without what a node fills in: a retry through another one, or a moment later, may have something else there. That is new ids, what the
 /// rules and models said, what a token says, hours and days made from settings, and as what part of a conversation, under which epoch, somebody acts.
-fn as_said(mut said: Command) -> Command {
+fn without_node_fields(mut said: Command) -> Command {
     let is_from_caller = |name: &str| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name);
     match &mut said {
         Command::StartConversation {
@@ -110,10 +110,10 @@ fn as_said(mut said: Command) -> Command {
         }
         Command::BeginOutbound {
             conversation,
-            answers_ms,
+            reply_window_ms,
             pace_ms,
             ..
-        } => (*conversation, *answers_ms, *pace_ms) = (ConversationId(0), 0, 0),
+        } => (*conversation, *reply_window_ms, *pace_ms) = (ConversationId(0), 0, 0),
         Command::PostMessage { author: by, .. }
         | Command::Close { by, .. }
         | Command::Resume { by, .. }
@@ -185,7 +185,7 @@ impl Window {
         let Err(at) = self.place_of(number) else { return };
         self.insert(at, &answer);
         if self.count > limits::IDEMPOTENCY_WINDOW {
-            self.forget_oldest();
+            self.evict_oldest();
         }
     }
 
@@ -229,7 +229,7 @@ impl Window {
         self.newest = self.newest.max(answer.number);
     }
 
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         self.floor = self.number_at(0);
         self.packed.drain(..usize::from(self.packed[0]) + LENGTHS_BYTES);
         self.count -= 1;
@@ -279,7 +279,7 @@ impl Window {
     }
 
     pub(crate) fn unused_at(&self, at_ms: Millis) -> bool {
-        self.last_used_ms.saturating_add(limits::IDEMPOTENCY_KEPT_MS) <= at_ms
+        self.last_used_ms.saturating_add(limits::IDEMPOTENCY_TTL_MS) <= at_ms
     }
 }
 
@@ -291,18 +291,18 @@ fn take(packed: &mut &[u8]) -> Option<Answer> {
 }
 
 /// The tenant's timer for looking through its windows.
-pub(crate) fn forget_timer(forget_at_ms: Option<Millis>) -> Option<Due> {
-    forget_at_ms.map(|at_ms| Due {
+pub(crate) fn expiry_timer(expire_at_ms: Option<Millis>) -> Option<Due> {
+    expire_at_ms.map(|at_ms| Due {
         at_ms,
         timer: Timer::ExpireIdempotency,
     })
 }
 
 /// When a window last used then is to be looked at.
-pub(crate) fn forget_at_ms(last_used_ms: Millis) -> Millis {
+pub(crate) fn expire_at_ms(last_used_ms: Millis) -> Millis {
     // The look is coarse, so that a tenant with many windows does not look through them all for each.
     last_used_ms
-        .saturating_add(limits::IDEMPOTENCY_KEPT_MS)
+        .saturating_add(limits::IDEMPOTENCY_TTL_MS)
         .saturating_add(3_600_000)
 }
 

@@ -2,7 +2,7 @@
 
 use super::conversation::{close, offer, participants, resume, snooze, start};
 use super::draft::Draft;
-use super::rows::agent::presence_word;
+use super::rows::agent::presence_name;
 use super::rows::conversation::Stage;
 use super::validate;
 use crate::command::PresenceChange;
@@ -32,7 +32,7 @@ pub(crate) fn set(d: &mut Draft<'_>, agent: AgentId, presence: Presence) -> Resu
     if presence != Presence::Available {
         for id in held(d, agent) {
             if d.conversation(id)?.is_offered_to(agent) {
-                let why = format!("agent is {}", presence_word(&presence));
+                let why = format!("agent is {}", presence_name(&presence));
                 offer::end_for(d, id, agent, OfferOutcome::Withdrawn { why })?;
             }
         }
@@ -44,7 +44,7 @@ fn held(d: &Draft<'_>, agent: AgentId) -> Vec<ConversationId> {
     d.base().conversations_of_agent(agent).collect()
 }
 
-fn wished(change: &PresenceChange) -> Result<Presence, Rejection> {
+fn requested_presence(change: &PresenceChange) -> Result<Presence, Rejection> {
     Ok(match change {
         PresenceChange::Available => Presence::Available,
         PresenceChange::Away(reason) => {
@@ -56,7 +56,7 @@ fn wished(change: &PresenceChange) -> Result<Presence, Rejection> {
 }
 
 pub(crate) fn sign_in(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange) -> Result<Receipt, Rejection> {
-    let presence = wished(change)?;
+    let presence = requested_presence(change)?;
     let at_ms = d.at_ms;
     let row = d.agent_mut(agent)?;
     if row.presence == Presence::Offline {
@@ -76,7 +76,7 @@ pub(crate) fn sign_out(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rej
 }
 
 pub(crate) fn change(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange) -> Result<Receipt, Rejection> {
-    let presence = wished(change)?;
+    let presence = requested_presence(change)?;
     let row = d.agent(agent)?;
     match &row.presence {
         Presence::Offline => {
@@ -159,7 +159,7 @@ fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Resul
     }
     start::unassign(d, id, reason.clone())?;
     d.conversation_mut(id)?.expedited = true;
-    start::wait_anew(d, id)
+    start::requeue(d, id)
 }
 
 /// What is assigned goes back with its age, before everything else, or to who confers there; wrap-ups end, and parts in

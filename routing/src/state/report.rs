@@ -67,7 +67,7 @@ impl Report {
 /// A quarter hour is over: what follows is [`fold`]'s.
 pub(crate) fn quarter_hour(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
     d.must_be_due(d.kept().report.due_ms)?;
-    d.quarter_is_over();
+    d.end_interval();
     Ok(d.receipt())
 }
 
@@ -109,7 +109,7 @@ pub(crate) fn fold(kept: &mut TenantRows, changes: &mut Changes, events: &mut Ve
         .map(|(id, _)| *id)
         .collect();
     let told = events.iter().any(tally::counts);
-    if moved.is_empty() && changes.agents.is_empty() && !told && !changes.quarter_over {
+    if moved.is_empty() && changes.agents.is_empty() && !told && !changes.interval_ended {
         return;
     }
     let mut after = std::mem::take(&mut changes.conversations);
@@ -150,8 +150,8 @@ pub(crate) fn fold(kept: &mut TenantRows, changes: &mut Changes, events: &mut Ve
         fold.tally(event, row);
     }
     fold.set_meters();
-    if fold.changes.quarter_over {
-        fold.quarter_is_over();
+    if fold.changes.interval_ended {
+        fold.end_interval();
     }
     for (queue, row) in &fold.changes.queues {
         if row.is_none() {
@@ -159,7 +159,7 @@ pub(crate) fn fold(kept: &mut TenantRows, changes: &mut Changes, events: &mut Ve
         }
     }
     let (told, leaving) = (std::mem::take(&mut fold.told), fold.leaving());
-    let (at_ms, over) = (fold.at_ms, fold.changes.quarter_over);
+    let (at_ms, over) = (fold.at_ms, fold.changes.interval_ended);
     if over || report.due_ms.is_none() {
         report.due_ms = (!report.is_empty()).then(|| quarter_hour_of(at_ms).saturating_add(QUARTER_HOUR_MS));
     }
@@ -267,10 +267,10 @@ impl ReportFold<'_> {
     }
 
     /// Everybody's time up to now, a new day, and the service levels that time has changed.
-    fn quarter_is_over(&mut self) {
+    fn end_interval(&mut self) {
         let everybody: Vec<AgentId> = self.report.meters.iter().map(|(id, _)| *id).collect();
         everybody.into_iter().for_each(|agent| self.meet(agent));
-        self.forget_resolutions();
+        self.expire_resolutions();
         let known: Vec<AgentId> = self.agents.iter().map(|(id, _)| *id).collect();
         known.into_iter().for_each(|agent| self.begin_day(agent));
         let served: Vec<QueueId> = self.queues.keys().copied().collect();
@@ -281,12 +281,12 @@ impl ReportFold<'_> {
     fn leaving(&mut self) -> Vec<Event> {
         let mut leaving = Vec::new();
         let rows = &mut self.report.rows;
-        let kept_ms = (limits::REPORT_QUARTERS_KEPT + 1) * QUARTER_HOUR_MS;
+        let kept_ms = (limits::REPORT_INTERVALS_KEPT + 1) * QUARTER_HOUR_MS;
         let old = |key: &RowKey| key.quarter_ms.saturating_add(kept_ms) <= self.at_ms;
         loop {
             let first = rows.iter().next().map(|(key, _)| key.clone());
             let too_many = rows.len() > limits::REPORT_ROWS_MAX;
-            let Some(key) = first.filter(|key| too_many || (self.changes.quarter_over && old(key))) else {
+            let Some(key) = first.filter(|key| too_many || (self.changes.interval_ended && old(key))) else {
                 return leaving;
             };
             if let Some(figures) = rows.remove(&key) {

@@ -58,7 +58,7 @@ struct TenantHeader {
     id: TenantId,
     name: Arc<str>,
     arrivals: u64,
-    forget_at_ms: Option<Millis>,
+    expire_at_ms: Option<Millis>,
     resources_version: u64,
     turns: Arc<RotationState>,
     feed: Arc<FeedCount>,
@@ -112,7 +112,7 @@ impl CapturedState {
                 id: *id,
                 name: kept.name.clone(),
                 arrivals: kept.arrivals,
-                forget_at_ms: kept.forget_at_ms,
+                expire_at_ms: kept.expire_at_ms,
                 resources_version: kept.resources_version,
                 turns: kept.turns.clone(),
                 feed: kept.feed.clone(),
@@ -137,7 +137,7 @@ impl CapturedState {
                 },
             })?;
             out.rows(&kept.resources)?;
-            out.frame(&kept.keys.times_forgotten)?;
+            out.frame(&kept.keys.erasure_count)?;
             kept.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
             out.settings(&kept.skills)?;
             out.settings(&kept.rules)?;
@@ -166,11 +166,11 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
         hash: Xxh3::new(),
     };
     if source.bytes::<6>()? != MAGIC {
-        return Err(garbage("not a state"));
+        return Err(corrupt("not a state"));
     }
     let version = u16::from_le_bytes(source.bytes()?);
     if version == 0 || version > VERSION {
-        return Err(garbage(&format!(
+        return Err(corrupt(&format!(
             "state of version {version}; this program reads up to {VERSION}"
         )));
     }
@@ -180,7 +180,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     for _ in 0..header.tenants {
         let (id, kept) = source.tenant()?;
         if last.is_some_and(|last| last >= id) {
-            return Err(garbage("tenants out of order"));
+            return Err(corrupt("tenants out of order"));
         }
         last = Some(id);
         tenants.push((id, kept));
@@ -189,7 +189,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     let mut written = [0; 8];
     source.from.read_exact(&mut written)?;
     if u64::from_le_bytes(written) != counted {
-        return Err(garbage("the hash does not match"));
+        return Err(corrupt("the hash does not match"));
     }
     Ok(CapturedState {
         tenants,
@@ -275,7 +275,7 @@ impl HasSettings for Agent {
     }
 }
 
-fn garbage(why: &str) -> io::Error {
+fn corrupt(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_owned())
 }
 
@@ -320,7 +320,7 @@ impl FrameWriter<'_> {
         let length = u32::try_from(frame.len())
             .ok()
             .filter(|length| *length <= FRAME_MAX_BYTES);
-        let length = length.ok_or_else(|| garbage("a row is too large"))?;
+        let length = length.ok_or_else(|| corrupt("a row is too large"))?;
         self.bytes(&length.to_le_bytes())?;
         self.bytes(&frame)?;
         self.frame = frame;
@@ -352,12 +352,12 @@ impl FrameReader<'_> {
     fn frame<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let decoder = bincode::options().with_limit(u64::from(FRAME_MAX_BYTES));
         let row = decoder.deserialize(&self.take()?);
-        row.map_err(|error| garbage(&format!("a row does not decode: {error}")))
+        row.map_err(|error| corrupt(&format!("a row does not decode: {error}")))
     }
 
     fn settings<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let settings = json_encoding::read(&self.take()?);
-        settings.map_err(|error| garbage(&format!("settings do not decode: {error}")))
+        settings.map_err(|error| corrupt(&format!("settings do not decode: {error}")))
     }
 
     fn row_with_settings<K: DeserializeOwned, V: HasSettings>(&mut self) -> io::Result<(K, V)> {
@@ -375,7 +375,7 @@ impl FrameReader<'_> {
     fn take(&mut self) -> io::Result<Vec<u8>> {
         let length = u32::from_le_bytes(self.bytes()?);
         if length > FRAME_MAX_BYTES {
-            return Err(garbage("a row is too large"));
+            return Err(corrupt("a row is too large"));
         }
         // Grows with what comes, so that a wrong length does not take memory for bytes that are not there.
         let mut frame = Vec::new();
@@ -404,7 +404,7 @@ impl FrameReader<'_> {
         for _ in 0..count {
             let (key, row) = next(self)?;
             if rows.put(key, Arc::new(row)).is_some() {
-                return Err(garbage("a row comes twice"));
+                return Err(corrupt("a row comes twice"));
             }
         }
         Ok(rows)
@@ -416,11 +416,11 @@ impl FrameReader<'_> {
     }
 
     fn keys(&mut self, count: u64) -> io::Result<Keys> {
-        let times_forgotten = self.frame()?;
+        let erasure_count = self.frame()?;
         let seeds: io::Result<BTreeMap<_, _>> = (0..count).map(|_| self.frame()).collect();
         Ok(Keys {
             seeds: seeds?,
-            times_forgotten,
+            erasure_count,
         })
     }
 
@@ -437,7 +437,7 @@ impl FrameReader<'_> {
         let kept = TenantRows {
             name: header.name,
             arrivals: header.arrivals,
-            forget_at_ms: header.forget_at_ms,
+            expire_at_ms: header.expire_at_ms,
             resources_version: header.resources_version,
             turns: header.turns,
             feed: header.feed,

@@ -23,7 +23,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::ExclusionEnd { conversation } => start::exclusion_end(d, conversation),
         Timer::Archive { conversation } => close::archive(d, conversation),
         Timer::LeaseEnd { agent } => presence::lease_end(d, agent),
-        Timer::ExpireIdempotency => forget_windows(d),
+        Timer::ExpireIdempotency => expire_windows(d),
         Timer::Relaxation { conversation, step } => relax::relax(d, conversation, step),
         Timer::RingOpens { conversation, ring } => relax::ring_opens(d, conversation, ring),
         Timer::IdlePause { conversation, epoch } => idle::idle(d, conversation, epoch),
@@ -32,18 +32,18 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::Scheduled { conversation } => snooze::due(d, conversation),
         Timer::InvitationEnd { conversation, agent } => participants::invitation_end(d, conversation, agent),
         Timer::CalendarEdge { calendar } => calendar::edge(d, calendar),
-        Timer::AdmitDeferred { queue } => deferred_admission::let_in(d, queue),
+        Timer::AdmitDeferred { queue } => deferred_admission::admit_deferred(d, queue),
         Timer::DeliveryDeadline { conversation } => outbox::expire(d, conversation),
     }
 }
 
-fn forget_windows(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
-    d.must_be_due(d.kept().forget_at_ms)?;
+fn expire_windows(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
+    d.must_be_due(d.kept().expire_at_ms)?;
     let windows = d.kept().windows.iter();
     let unused: Vec<WindowKey> = windows
         .filter(|(_, window)| window.unused_at(d.at_ms))
         .map(|(key, _)| key.clone())
         .collect();
-    d.forget_windows(unused);
+    d.expire_windows(unused);
     Ok(d.receipt())
 }

@@ -61,7 +61,7 @@ pub(crate) fn invalid(what: &str, why: impl Into<String>) -> Rejection {
 
 pub(crate) fn wrong_state(row: &Conversation, needs: &str) -> Rejection {
     Rejection::WrongState {
-        is: row.stage.word().to_owned(),
+        is: row.stage.as_str().to_owned(),
         needs: needs.to_owned(),
     }
 }
@@ -161,7 +161,7 @@ pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
     for (predicate, _) in &why.removed {
         at_most("predicate", predicate.len(), 2 * limits::NAME_MAX_BYTES)?;
     }
-    at_most("tie-break", why.tie_break.len(), limits::EXPLANATION_WORDS_MAX_BYTES)
+    at_most("tie-break", why.tie_break.len(), limits::EXPLANATION_TEXT_MAX_BYTES)
 }
 
 /// The parts that hold whenever it is used; whether its queues exist is asked by the caller.

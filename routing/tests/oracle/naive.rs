@@ -76,10 +76,10 @@ impl Naive {
             && (asked_for || (serves && skilled))
             && !demand.excluded.contains(&supply.agent)
             && match asked_for {
-                true => self.with_reserved(supply).no_room(&demand.channel).is_none(),
+                true => self.with_reserved(supply).no_capacity_for(&demand.channel).is_none(),
                 false => self
                     .with_reserved(supply)
-                    .no_room_at(&demand.channel, self.now_ms)
+                    .no_capacity_at(&demand.channel, self.now_ms)
                     .is_none(),
             }
     }

@@ -26,7 +26,7 @@ pub(super) struct Step {
 }
 
 impl Step {
-    fn in_care(&self) -> bool {
+    fn is_active_in_queue(&self) -> bool {
         matches!(
             self.phase,
             Phase::Waiting | Phase::Offered | Phase::Assigned | Phase::Paused
@@ -50,7 +50,8 @@ pub(super) fn count(courses: &Courses, targets: &BTreeMap<QueueId, u64>, rows: &
 }
 
 fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, rows: &mut BTreeMap<RowKey, Metrics>) {
-    let together = |a: &Step, b: &Step| a.in_care() && b.in_care() && (!by_queue || a.queue == b.queue);
+    let together =
+        |a: &Step, b: &Step| a.is_active_in_queue() && b.is_active_in_queue() && (!by_queue || a.queue == b.queue);
     let channel = Arc::new(steps[0].channel.clone());
     let mut row = |at_ms: Millis, queue: Option<QueueId>, add: &dyn Fn(&mut Metrics)| {
         let channel = channel.clone();
@@ -67,7 +68,7 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
     let mut first = 0;
     while first < steps.len() {
         let begun = &steps[first];
-        if !begun.in_care() {
+        if !begun.is_active_in_queue() {
             if begun.phase != Phase::Scheduled {
                 (open_before, came, answered_in_life) = (false, None, false);
             }
@@ -82,7 +83,7 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         let answer = steps[first..=last].iter().position(Step::answers).map(|at| at + first);
         let counts = by_queue || !answered_in_life;
         answered_in_life |= answer.is_some();
-        let moved = by_queue && first > 0 && steps[first - 1].in_care();
+        let moved = by_queue && first > 0 && steps[first - 1].is_active_in_queue();
         if moved || came.is_some_and(|(_, queue)| by_queue && queue != begun.queue) {
             came = None;
         }
@@ -133,18 +134,18 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         let life = steps[..=last]
             .iter()
             .rev()
-            .take_while(|step| step.in_care() || step.phase == Phase::Scheduled);
+            .take_while(|step| step.is_active_in_queue() || step.phase == Phase::Scheduled);
         let is_kept = |step: &Step| match step.phase {
             Phase::Scheduled => true,
             Phase::Waiting | Phase::Offered => step.unanswered && step.left_at_ms.is_some(),
             _ => false,
         };
-        let need_not_stay = steps[last].callback || life.into_iter().any(is_kept);
-        let left_at_ms = end.left_at_ms.filter(|_| !need_not_stay);
+        let is_served_when_absent = steps[last].callback || life.into_iter().any(is_kept);
+        let left_at_ms = end.left_at_ms.filter(|_| !is_served_when_absent);
         let waited_ms = left_at_ms.unwrap_or(end.at_ms).saturating_sub(begun.at_ms);
         row(begun.at_ms, queue, &|row| match end.phase {
             Phase::Scheduled => row.visits.put_off += 1,
-            _ if end.in_care() => row.visits.moved_out += 1,
+            _ if end.is_active_in_queue() => row.visits.moved_out += 1,
             _ if gave_up => {
                 row.visits.abandoned += 1;
                 row.visits.short_abandoned += u64::from(outcome == Some(CloseOutcome::ShortAbandoned));

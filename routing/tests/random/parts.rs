@@ -5,7 +5,7 @@ use proptest::option;
 use proptest::prelude::*;
 use routing::channels::{ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::*;
-use routing::customers::ContactUpdate;
+use routing::contacts::ContactUpdate;
 use routing::event::ConversationView;
 use routing::features::{BotState, PushSubscription};
 use routing::files::Blob;
@@ -175,7 +175,10 @@ fn platform() -> impl Strategy<Value = Command> {
         (customer(), customer()).prop_map(|(visitor, customer)| Command::Identify { visitor, customer }),
         (customer(), customer(), any::<bool>()).prop_map(move |(customer, other, merged)| {
             let news = vec![(customer, ContactUpdate::Merge { other, merged })];
-            Command::UpdateContacts { news, by: by() }
+            Command::UpdateContacts {
+                updates: news,
+                by: by(),
+            }
         }),
         (file(), conversation(), bytes()).prop_map(move |(file, conversation, bytes)| Command::BeginFile {
             file,
@@ -212,7 +215,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 conversation,
                 agent,
                 body,
-                whom,
+                recipients: whom,
             }
         }),
         (agent(), 0u64..40).prop_map(|(agent, until)| Command::MarkMentionsSeen { agent, until }),
@@ -226,8 +229,8 @@ fn platform() -> impl Strategy<Value = Command> {
                 },
                 provider,
                 thread: goes_on.then_some(conversation),
-                goes_on,
-                stops: goes_on,
+                continues_recent: goes_on,
+                is_opt_out: goes_on,
                 conversation,
                 channel: Channel("chat".to_owned()),
                 customer,
@@ -251,7 +254,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 attributes: Default::default(),
                 queue: QueueId(1),
                 body,
-                answers_ms: minutes * 60_000,
+                reply_window_ms: minutes * 60_000,
                 pace_ms: 1_000,
             }
         }),
@@ -269,7 +272,7 @@ fn platform() -> impl Strategy<Value = Command> {
         feature_command(),
         (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, fate)| Command::UpdateDelivery {
             sent: SentMessage::Entry { conversation, seq },
-            fate: [
+            status: [
                 DeliveryStatus::Accepted(Some(seq)),
                 DeliveryStatus::Delivered,
                 DeliveryStatus::Read,

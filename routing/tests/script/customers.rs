@@ -2,7 +2,7 @@
 
 use routing::channels::{ACCOUNT_KIND, ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::{Command, Principal, Value};
-use routing::customers::ContactUpdate;
+use routing::contacts::ContactUpdate;
 use routing::ids::{Channel, CustomerId};
 use routing::resources::{ResourceChange, ResourceContent, ResourceId};
 use routing::settings::Classification;
@@ -25,8 +25,8 @@ pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comm
         },
         provider: words.number("id", 0)?,
         thread: words.key("thread").map(|name| names.conversation(name)),
-        goes_on: words.flag("goes_on"),
-        stops: words.flag("stops"),
+        continues_recent: words.flag("goes_on"),
+        is_opt_out: words.flag("stops"),
         conversation,
         channel: Channel(account.to_owned()),
         customer: CustomerId(customer.to_owned()),
@@ -77,7 +77,7 @@ pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<
         customer: CustomerId(customer.to_owned()),
         attributes: attributes(words),
         queue: names.queue(words.key("queue").ok_or("queue")?),
-        answers_ms: words.duration("answers", 86_400_000)?,
+        reply_window_ms: words.duration("answers", 86_400_000)?,
         pace_ms: words.duration("pace", 0)?,
         body: body(words.next("text")?),
     })
@@ -124,7 +124,7 @@ pub(super) fn fate(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command
         "missed" => DeliveryStatus::Missed("driver: away".to_owned()),
         why => DeliveryStatus::Failed(why.to_owned()),
     };
-    Ok(Command::UpdateDelivery { sent, fate })
+    Ok(Command::UpdateDelivery { sent, status: fate })
 }
 
 /// `customer hana field=plan@gold`, `customer hana address=email@hana@example.org`, `customer hana other=guest`; `not` takes the last two back.
@@ -153,7 +153,7 @@ pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
         },
     };
     let news = vec![(customer, known)];
-    Ok(Command::UpdateContacts { news, by })
+    Ok(Command::UpdateContacts { updates: news, by })
 }
 
 /// `turn c1 by=bot epoch=1 after=2 say="one,two" to=people first=mia`; a model's has no `by`.

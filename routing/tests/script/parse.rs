@@ -528,7 +528,7 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
         "mention" => Command::Mention {
             conversation: names.conversation(words.next("conversation")?),
             agent: names.agent(words.next("by whom")?),
-            whom: parts(words.key("whom")).map(|agent| names.agent(agent)).collect(),
+            recipients: parts(words.key("whom")).map(|agent| names.agent(agent)).collect(),
             body: body(words.next("text")?),
         },
         "receive" => customers::receive(names, words)?,

@@ -20,6 +20,7 @@ use goldenscript::{Command as Line, Context};
 use routing::audit::AuditVerifier;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, WaitEstimate};
 use routing::event::{Event, Receipt, TenantEvent};
+use routing::explanation;
 use routing::ids::{AgentId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants::{self, History};
 use routing::queue_manager::{DecisionOutcome, QueueManager};
@@ -27,7 +28,6 @@ use routing::rejection::Rejection;
 use routing::settings::Policy;
 use routing::state::State;
 use routing::view::Views;
-use routing::words;
 
 use super::parse::{self, Names, Words};
 use super::{policy, trace};
@@ -51,7 +51,7 @@ fn through_bytes(state: &State) -> Fallible<State> {
 
 struct Said<'a>(&'a Names);
 
-impl words::Names for Said<'_> {
+impl explanation::Names for Said<'_> {
     fn agent(&self, agent: AgentId) -> String {
         self.0.a(agent).to_owned()
     }
@@ -503,20 +503,20 @@ impl Runner {
         }
         let names = Said(&self.names);
         let said = match queue_manager.explain(conversation, agent) {
-            Some(why) => words::why_waiting(&why, self.now_ms, &names),
+            Some(why) => explanation::explain_waiting(&why, self.now_ms, &names),
             None => {
                 let tenant = self.state.tenant(TENANT).ok_or("no tenant yet")?;
                 let view = tenant.conversation(conversation).ok_or("no such conversation")?;
                 match (view.explanation, view.agent, view.queue) {
                     (Some(why), Some(agent), Some(queue)) => {
                         let (tier, relaxed) = (0, view.relaxed);
-                        let offer = words::Offer {
+                        let offer = explanation::Offer {
                             agent,
                             queue,
                             tier,
                             relaxed,
                         };
-                        words::why_this(&offer, &why, &names)
+                        explanation::explain_assignment(&offer, &why, &names)
                     }
                     _ => vec!["nobody has it".to_owned()],
                 }

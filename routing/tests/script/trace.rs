@@ -549,7 +549,7 @@ impl Names {
             }
             Event::Customer(fact) => {
                 let (customer, by) = (&fact.customer.0, self.principal(&fact.by));
-                format!("of customer {customer} {by} says {:?}", fact.known)
+                format!("of customer {customer} {by} says {:?}", fact.update)
             }
             Event::KeysChanged => "other keys".to_owned(),
             Event::Erased { conversation } => format!("forgot {}", self.c(*conversation)),

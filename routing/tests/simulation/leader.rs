@@ -301,7 +301,7 @@ impl Leader {
         for manager in [&mut self.manager, &mut anew] {
             manager.decide(self.told.now_ms, 0);
         }
-        let (kept, made) = (self.manager.picture(), anew.picture());
+        let (kept, made) = (self.manager.canonical_state(), anew.canonical_state());
         must('I', kept == made, || {
             format!("a new queue manager knows something else:\n{kept}\n{made}")
         })

@@ -6,7 +6,7 @@ use engine::feedback::{self, FeedbackRow};
 use engine::http::input::moment;
 use engine::reports::{Grouping, ReportQuery, within};
 use engine::{AppState, Reply, query};
-use routing::customers::FeedbackKind;
+use routing::contacts::FeedbackKind;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
 use routing::report::Ratio;
 use runtime::limits::{FEEDBACK_HOURS_MAX, FEEDBACK_WORDS, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
@@ -120,7 +120,7 @@ pub struct FeedbackReport {
 impl FeedbackMetrics {
     /// Rows of one conversation come one after another.
     fn add(&mut self, heard: &FeedbackRow) {
-        match &heard.feedback.verdict {
+        match &heard.feedback.kind {
             FeedbackKind::Survey { rating, nps, .. } => {
                 self.ratings += u64::from(rating.is_some());
                 self.satisfied += u64::from(matches!(rating, Some(4..)));
@@ -177,7 +177,12 @@ impl FeedbackReport {
             .entry(heard.started_at_ms - into_step_ms)
             .or_default()
             .add(&heard);
-        if let FeedbackKind::Survey { rating, nps, words, .. } = heard.feedback.verdict
+        if let FeedbackKind::Survey {
+            rating,
+            nps,
+            comments: words,
+            ..
+        } = heard.feedback.kind
             && !words.is_empty()
         {
             self.comments.push_front(FeedbackComment {

@@ -14,7 +14,7 @@ use routing::ids::{CustomerId, TenantId};
 use routing::limits::ATTRIBUTES_MAX;
 use routing::resources::ResourceVersion;
 use routing::settings::Classification;
-use routing::turn::{INTENT, LABELLED, LABELS, LANGUAGE, RAISED, SENTIMENT};
+use routing::turn::{INTENT, LABELED, LABELS, LANGUAGE, RAISED, SENTIMENT};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
@@ -180,13 +180,13 @@ impl LlmClient<'_> {
                 format!("no: there was no answer within {} ms", set.classification_timeout_ms)
             }
         };
-        start.attributes.insert(LABELLED.to_owned(), attribute(&record));
+        start.attributes.insert(LABELED.to_owned(), attribute(&record));
     }
 
     /// After the rules.
     pub(crate) fn raise(&self, start: &mut Start, given: &mut Classification) {
         let is_angry =
-            start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELLED);
+            start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELED);
         if let Some(priority) = self
             .set
             .negative_sentiment_priority

@@ -240,7 +240,7 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
         seq: 1,
     };
     let fate = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
-    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, fate });
+    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status: fate });
     assert_eq!(unsent(&rig, &id, 1), None);
     let merge = json!({"merged_id": "guest"});
     rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();

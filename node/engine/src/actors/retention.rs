@@ -76,8 +76,8 @@ fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
             let Some(newest_ms) = before_ms.checked_sub(1) else {
                 continue;
             };
-            let newest = rule.keeps(ConversationId(u128::from(newest_ms) << 80));
-            if keys.any() && !keys.forgot(newest) {
+            let newest = rule.tag_id(ConversationId(u128::from(newest_ms) << 80));
+            if keys.any() && !keys.is_erased(newest) {
                 old.push((tenant, Command::PurgeBefore { rule, before_ms }));
             }
         }

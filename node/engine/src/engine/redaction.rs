@@ -18,7 +18,7 @@ use futures::future::join_all;
 use parking_lot::RwLock;
 use policy::resources::{RedactionRule, Redactor, Resource};
 use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
-use routing::customers::{ContactUpdate, FeedbackKind};
+use routing::contacts::{ContactUpdate, FeedbackKind};
 use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -88,7 +88,7 @@ fn user_text(command: &mut Command) -> Vec<&mut String> {
         } => initial_user_text(attributes, message.as_mut()),
         Command::StartOutbound(start) => initial_user_text(&mut start.attributes, start.message.as_mut()),
         Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
-        Command::UpdateContacts { news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
+        Command::UpdateContacts { updates: news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
         Command::ApplyTurn(turn) => {
             let bodies = turn
                 .owner
@@ -118,7 +118,7 @@ fn initial_user_text<'a>(
 /// To a survey.
 fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
     if let ContactUpdate::Feedback(feedback) = told
-        && let FeedbackKind::Survey { words, .. } = &mut feedback.verdict
+        && let FeedbackKind::Survey { comments: words, .. } = &mut feedback.kind
     {
         return words.values_mut().collect();
     }

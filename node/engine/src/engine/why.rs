@@ -1,11 +1,11 @@
-//! Why a conversation went to whom it went, and why it still waits; the words are [`routing::words`]'s, the names are the
+//! Why a conversation went to whom it went, and why it still waits; the words are [`routing::explanation`]'s, the names are the
 //! tenant's.
 
 use routing::event::{ConversationView, Phase};
+use routing::explanation::{self, Offer, explain_assignment, explain_not_chosen, explain_waiting};
 use routing::ids::{AgentId, Millis, QueueId};
 use routing::queue_manager::{FailedPredicate, WaitDiagnosis};
 use routing::state::Tenant;
-use routing::words::{self, Offer, why_not_chosen, why_this, why_waiting};
 
 use crate::query::RoutingExplanation;
 
@@ -20,7 +20,7 @@ pub(crate) fn explain_routing(
     let names = Names(tenant);
     match waiting {
         Some(not) => {
-            let sentences = why_waiting(not, now_ms, &names);
+            let sentences = explain_waiting(not, now_ms, &names);
             let removed = match &not.agent {
                 Some(asked) => asked.failed.iter().map(|predicate| (predicate.clone(), 1)).collect(),
                 None => not.removed.clone(),
@@ -69,9 +69,14 @@ fn decided(tenant: &Tenant, view: &ConversationView, asked: Option<AgentId>) -> 
         relaxed: view.relaxed,
     };
     let names = Names(tenant);
-    let mut sentences = why_this(&offer, why, &names);
+    let mut sentences = explain_assignment(&offer, why, &names);
     if let Some(asked) = asked.filter(|asked| *asked != agent) {
-        sentences.extend(why_not_chosen(asked, why, &lacking(tenant, view, queue, asked), &names));
+        sentences.extend(explain_not_chosen(
+            asked,
+            why,
+            &lacking(tenant, view, queue, asked),
+            &names,
+        ));
     }
     sentences
 }
@@ -110,7 +115,7 @@ fn lacking(tenant: &Tenant, view: &ConversationView, queue: QueueId, asked: Agen
 
 struct Names<'a>(&'a Tenant);
 
-impl words::Names for Names<'_> {
+impl explanation::Names for Names<'_> {
     fn agent(&self, id: AgentId) -> String {
         let found = self.0.agent(id);
         found.map_or_else(|| id.to_string(), |view| view.settings.name.clone())

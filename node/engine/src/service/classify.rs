@@ -84,7 +84,7 @@ pub async fn classify(
         let number = said.number(&rule.resource.name);
         (number != RuleNumber::default() && said.fits(queue, &start.channel)).then_some(number)
     });
-    start.conversation = kept_by.unwrap_or_default().keeps(start.conversation);
+    start.conversation = kept_by.unwrap_or_default().tag_id(start.conversation);
     Ok(classification)
 }
 

@@ -12,7 +12,7 @@ use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, 
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use routing::command::Command;
-use routing::customers::{ContactUpdate, Feedback, FeedbackKind};
+use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::{
     AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
 };
@@ -244,9 +244,9 @@ impl RowWriter<'_> {
                     let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
-                Event::Customer(fact) if !matches!(fact.known, ContactUpdate::Feedback(_)) => {
+                Event::Customer(fact) if !matches!(fact.update, ContactUpdate::Feedback(_)) => {
                     // Whoever reads one of two that are the same finds the other.
-                    let other = match &fact.known {
+                    let other = match &fact.update {
                         ContactUpdate::Merge { other, .. } => Some(other),
                         _ => None,
                     };
@@ -255,7 +255,7 @@ impl RowWriter<'_> {
                         let sealed = self.encrypt(tenant, KeyPath::customer(number), fact);
                         self.put(CUSTOMERS, fact_key(tenant, number, index, place), sealed);
                     }
-                    if let ContactUpdate::Address { channel, address, .. } = &fact.known {
+                    if let ContactUpdate::Address { channel, address, .. } = &fact.update {
                         let sealed = self.encrypt(tenant, KeyPath::customer(number(&fact.customer)), fact);
                         self.put(ADDRESSES, address_key(tenant, channel, address, index, place), sealed);
                     }
@@ -289,22 +289,22 @@ impl RowWriter<'_> {
                         survey: None,
                         rating: Some(rating),
                         nps: None,
-                        words: comment.into_iter().map(|text| ("comment".to_owned(), text)).collect(),
+                        comments: comment.into_iter().map(|text| ("comment".to_owned(), text)).collect(),
                     };
                     (
                         seq,
                         Feedback {
                             conversation,
                             agent,
-                            verdict,
+                            kind: verdict,
                         },
                     )
                 }
                 Event::Customer(fact) => {
-                    let ContactUpdate::Feedback(feedback) = &fact.known else {
+                    let ContactUpdate::Feedback(feedback) = &fact.update else {
                         continue;
                     };
-                    let (kind, name) = match &feedback.verdict {
+                    let (kind, name) = match &feedback.kind {
                         FeedbackKind::Survey { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
                         FeedbackKind::Order { id, .. } => (1, id.as_str()),
                     };

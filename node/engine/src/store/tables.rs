@@ -279,7 +279,7 @@ impl Decryptor {
     /// # Errors
     /// As [`Self::open`].
     pub fn decrypt_for<T: DeserializeOwned>(&self, conversation: ConversationId, row: &[u8]) -> io::Result<Option<T>> {
-        match self.keys.forgot(conversation) {
+        match self.keys.is_erased(conversation) {
             true => Ok(None),
             false => self.open(row),
         }

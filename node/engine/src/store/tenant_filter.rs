@@ -28,7 +28,7 @@ impl Part for TenantFilter {
             return metadata::write_single_tenant(self.0, whole, part);
         }
         let mut state = State::read(whole)?;
-        state.keep_alone(self.0);
+        state.retain_only_tenant(self.0);
         state.capture().write(part)
     }
 }

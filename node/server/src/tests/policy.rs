@@ -120,7 +120,7 @@ async fn a_policy_that_was_saved_is_answered_as_saved_though_the_leader_is_gone(
 
 /// A text that hardly deflates, nor beside another.
 fn noise(seed: u64, length: usize) -> String {
-    let mut numbers = routing::numbers::SplitMix64::new(seed);
+    let mut numbers = routing::random::SplitMix64::new(seed);
     (0..length)
         .map(|_| char::from(b'0' + (numbers.draw() % 75) as u8))
         .collect()

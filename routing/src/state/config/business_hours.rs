@@ -76,11 +76,11 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
     }
     let at_closing = d.queue(queue)?.settings.at_closing.clone();
     if !at_closing.text.is_empty() {
-        message::system_says(d, id, at_closing.text)?;
+        message::post_system_text(d, id, at_closing.text)?;
     }
     match at_closing.then {
         ClosingAction::Serve => Ok(()),
-        ClosingAction::Snooze => deferred_admission::put_by(d, id, queue),
+        ClosingAction::Snooze => deferred_admission::defer(d, id, queue),
         // The other queue lets in whom it has room for: all at once would be counted as none.
         ClosingAction::MoveQueue(to) => {
             d.conversation_mut(id)?
@@ -98,7 +98,7 @@ impl Conversation {
 }
 
 /// Who waits in a queue that is closed, or is offered there, is served whether they are here or not.
-pub(crate) fn need_not_stay(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if let (true, Some(queue)) = (row.in_queue(), row.queue)
         && !d.queue(queue)?.open

@@ -86,14 +86,14 @@ pub(crate) fn closed_since_ms(d: &Draft<'_>, calendar: Option<CalendarId>) -> Op
 /// Hours that say by which rules of time zones they were made are hours of what is there: made anew, and nothing else changes.
 pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result<Receipt, Rejection> {
     if !given.zones_release.is_empty() && d.calendar(id)?.given.settings != given.settings {
-        return Err(changed_meanwhile("calendar"));
+        return Err(changed_concurrently("calendar"));
     }
     place(d, id, given)?;
     names_differ(d)?;
     Ok(d.receipt())
 }
 
-pub(crate) fn changed_meanwhile(what: &str) -> Rejection {
+pub(crate) fn changed_concurrently(what: &str) -> Rejection {
     validate::invalid(
         "zones_release",
         format!("the {what} is not the one that this was made for any more"),
@@ -138,7 +138,7 @@ pub(crate) fn remove(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejec
         });
     }
     d.put_calendar(id, None);
-    d.tell(Event::SettingsChanged);
+    d.emit(Event::SettingsChanged);
     Ok(d.receipt())
 }
 
@@ -199,7 +199,7 @@ fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
     }
     let open = row.open;
     d.put_calendar(id, Some(row));
-    d.tell(Event::CalendarChanged { calendar: id, open });
+    d.emit(Event::CalendarChanged { calendar: id, open });
     for (queue, row) in d.queues() {
         if row.settings.calendar == Some(id) && row.open != open {
             let row = Queue {

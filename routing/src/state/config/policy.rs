@@ -73,7 +73,7 @@ fn skills(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
     }
     validate::at_most("number of skills", policy.skills.len(), limits::SKILLS_MAX)?;
     for (skill, description) in &policy.skills {
-        put::skill_words(skill, description)?;
+        put::validate_skill_text(skill, description)?;
     }
     let gone = d
         .kept()
@@ -128,7 +128,7 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
             settings.zones_release.clone_from(&now.zones_release);
         }
     } else if without_days(&settings) != without_days(&now) {
-        return Err(calendar::changed_meanwhile("routing"));
+        return Err(calendar::changed_concurrently("routing"));
     }
     if *now != settings {
         d.put_routing(settings);
@@ -195,7 +195,7 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
         replaced: Arc::new(replaced),
     };
     d.changes.policies = Some(Arc::new(versions[oldest..].iter().cloned().chain([new]).collect()));
-    d.tell(Event::PolicyActivated { version });
+    d.emit(Event::PolicyActivated { version });
 }
 
 /// What the changes take the place of; nothing when they are none of the policy.
@@ -292,12 +292,12 @@ fn of_version(kept: &TenantRows, version: u64) -> Option<Policy> {
     kept.policies.iter().find(|one| one.version == version)?;
     let mut policy = in_force(kept);
     for later in kept.policies.iter().rev().take_while(|one| one.version > version) {
-        take_back(&mut policy, &later.replaced);
+        undo_version(&mut policy, &later.replaced);
     }
     Some(policy)
 }
 
-fn take_back(policy: &mut Policy, replaced: &Replaced) {
+fn undo_version(policy: &mut Policy, replaced: &Replaced) {
     fn put<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, key: &K, before: Option<V>) {
         match before {
             Some(before) => _ = map.insert(key.clone(), before),

@@ -102,7 +102,7 @@ pub(crate) fn queue_is_empty(d: &Draft<'_>, id: QueueId) -> Result<(), Rejection
     if agents.any(|(_, agent)| agent.settings.queues.contains_key(&id)) {
         return Err(queue_in_use(id, "agents"));
     }
-    match resources::who_needs(d, &Needed::Queue(id)) {
+    match resources::first_dependent(d, &Needed::Queue(id)) {
         Some(resource) => Err(queue_in_use(id, &resource.to_string())),
         None => Ok(()),
     }
@@ -114,7 +114,7 @@ fn classifications(rules: &Rules) -> impl Iterator<Item = &Classification> {
 }
 
 pub(crate) fn skill(d: &mut Draft<'_>, skill: &SkillName, description: &str) -> Result<Receipt, Rejection> {
-    skill_words(skill, description)?;
+    validate_skill_text(skill, description)?;
     let mut skills = (*d.kept().skills).clone();
     skills.insert(skill.clone(), description.to_owned());
     validate::at_most("number of skills", skills.len(), limits::SKILLS_MAX)?;
@@ -122,7 +122,7 @@ pub(crate) fn skill(d: &mut Draft<'_>, skill: &SkillName, description: &str) -> 
     Ok(d.receipt())
 }
 
-pub(crate) fn skill_words(skill: &SkillName, description: &str) -> Result<(), Rejection> {
+pub(crate) fn validate_skill_text(skill: &SkillName, description: &str) -> Result<(), Rejection> {
     validate::name("skill", &skill.0)?;
     validate::at_most("description", description.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES)
 }
@@ -176,7 +176,7 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
             let supervises = settings.supervisor;
             let row = d.agent_mut(id)?;
             row.settings = settings;
-            row.forget_recent();
+            row.trim_recent();
             if !supervises {
                 participants::loses_rights(d, id)?;
             }
@@ -238,7 +238,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
 pub(crate) fn remove_agent(d: &mut Draft<'_>, id: AgentId) -> Result<Receipt, Rejection> {
     let row = d.agent(id)?;
     if row.presence != Presence::Offline {
-        let is = agent::presence_word(&row.presence).to_owned();
+        let is = agent::presence_name(&row.presence).to_owned();
         return Err(Rejection::WrongPresence {
             is,
             needs: "offline".to_owned(),

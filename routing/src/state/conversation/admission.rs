@@ -25,10 +25,10 @@ pub(crate) enum Admission {
 
 /// Whether the queue takes one more newcomer now.
 pub(crate) fn admits(d: &Draft<'_>, queue: QueueId) -> bool {
-    d.queue(queue).is_ok_and(|row| row.open) && has_room(d, queue)
+    d.queue(queue).is_ok_and(|row| row.open) && has_capacity(d, queue)
 }
 
-fn has_room(d: &Draft<'_>, queue: QueueId) -> bool {
+fn has_capacity(d: &Draft<'_>, queue: QueueId) -> bool {
     let Ok(row) = d.queue(queue) else { return false };
     // While it is closed nobody gets older there.
     let closed_ms = match row.open {
@@ -55,7 +55,7 @@ pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Reje
 }
 
 /// For who has been somewhere, and is to go there: the queue itself, or the one that stands in while it is closed.
-pub(crate) fn instead(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {
+pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Admission::Queue(queue)) => Ok(queue),
         Some(Admission::Offline { .. }) | None => Err(refusal(d, queue)),
@@ -93,7 +93,7 @@ fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Admission>, R
     };
     let may_wait = row.open || row.settings.when_closed == WhenClosed::Wait;
     Ok(match (&row.settings.when_closed, &row.settings.when_full) {
-        _ if may_wait && has_room(d, queue) => Some(Admission::Queue(queue)),
+        _ if may_wait && has_capacity(d, queue) => Some(Admission::Queue(queue)),
         (_, WhenFull::Offline { text }) if may_wait => offline(text),
         _ if may_wait => None,
         (WhenClosed::Offline { text }, _) => offline(text),

@@ -36,7 +36,7 @@ pub(crate) fn close(
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
         Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
     }
-    let (outcome, resolved) = judged(d, id, by, resolved)?;
+    let (outcome, resolved) = classify_outcome(d, id, by, resolved)?;
     note_disposition(d, id, disposition)?;
     d.conversation_mut(id)?.resolved = resolved;
     end(d, id, outcome)?;
@@ -49,7 +49,7 @@ pub(crate) fn close(
 
 /// How it counts, and whether the customer was helped: nobody has answered, and no agent has solved anything, without a
 /// word to the customer; and who goes while they wait for one has given up.
-fn judged(
+fn classify_outcome(
     d: &Draft<'_>,
     id: ConversationId,
     by: &Author,
@@ -57,14 +57,14 @@ fn judged(
 ) -> Result<(CloseOutcome, bool), Rejection> {
     let row = d.conversation(id)?;
     let gave_up = *by == Author::Customer || row.held();
-    let outcome = match row.had_a_word() {
-        _ if gave_up && row.waits_for_a_word() => outcome_without_answer(d, id)?,
+    let outcome = match row.has_agent_reply() {
+        _ if gave_up && row.awaits_first_reply() => outcome_without_answer(d, id)?,
         true => CloseOutcome::Answered,
         false => CloseOutcome::Canceled,
     };
     let by_agent = matches!(by, Author::Agent { .. });
     let resolved = match said {
-        Some(said) => said && (row.had_a_word() || !by_agent),
+        Some(said) => said && (row.has_agent_reply() || !by_agent),
         // Who had an answer and waits again was not helped by it.
         None => outcome == CloseOutcome::Answered && !(gave_up && row.in_queue()),
     };
@@ -81,8 +81,8 @@ fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -
 /// How it counts when the customer stops waiting, or has stopped when they left.
 pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
     let row = d.conversation(id)?;
-    let waited_ms = waited_in_vain_ms(d, row)?;
-    if !row.waits_for_a_word() {
+    let waited_ms = unserved_wait_ms(d, row)?;
+    if !row.awaits_first_reply() {
         return Ok(CloseOutcome::Answered);
     }
     let short_ms = match row.queue {
@@ -96,12 +96,12 @@ pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Resul
     })
 }
 
-fn waited_in_vain_ms(d: &Draft<'_>, row: &Conversation) -> Result<u64, Rejection> {
+fn unserved_wait_ms(d: &Draft<'_>, row: &Conversation) -> Result<u64, Rejection> {
     let calendar = match row.queue {
         Some(queue) => d.queue(queue)?.settings.calendar,
         None => None,
     };
-    Ok(row.waited_in_vain_ms(d.at_ms, calendar::closed_since_ms(d, calendar)))
+    Ok(row.unserved_wait_ms(d.at_ms, calendar::closed_since_ms(d, calendar)))
 }
 
 /// Ends an open conversation: an outstanding offer is withdrawn, its owner goes into wrap-up where the queue has one.
@@ -115,7 +115,7 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
             },
         )?;
     }
-    participants::all_leave(d, id)?;
+    participants::remove_all_participants(d, id)?;
     let row = d.conversation(id)?;
     let (stage, epoch) = (row.stage, row.epoch);
     let settings = match row.queue {
@@ -132,7 +132,7 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     let owner = stage.agent();
     if let (Some(agent), Some((queue, _))) = (owner, &settings) {
         let (reason, queue) = (UnassignReason::Closed, *queue);
-        d.tell(Event::Unassigned {
+        d.emit(Event::Unassigned {
             conversation: id,
             queue,
             agent,
@@ -172,16 +172,16 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
         Stage::Assigned { agent, assigned_at_ms } | Stage::Paused { agent, assigned_at_ms } => {
             if let Some((queue, _)) = settings {
                 let handled_ms = d.at_ms.saturating_sub(assigned_at_ms);
-                d.tell(Event::Handled {
+                d.emit(Event::Handled {
                     conversation: id,
                     queue,
                     agent,
                     handled_ms,
                 });
             }
-            shut(d, id, outcome, kept_ms)
+            close_immediately(d, id, outcome, kept_ms)
         }
-        _ => shut(d, id, outcome, kept_ms),
+        _ => close_immediately(d, id, outcome, kept_ms),
     }
 }
 
@@ -189,20 +189,20 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
 /// as long as an answer may still be tried, or a provider repeat itself.
 fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Rejection> {
     let recorded_until_ms = match d.conversation(id)?.is_call() {
-        true => d.at_ms.saturating_add(limits::CALL_KEPT_MS),
+        true => d.at_ms.saturating_add(limits::CALL_RETENTION_MS),
         false => 0,
     };
     let row = d.enter(id, Stage::Closed { until_ms })?;
     let leaves_ms = match row.delivery().last_message_ms {
         0 => until_ms,
-        told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHED_FOR_MS)),
+        told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHABLE_FOR_MS)),
     };
     row.set_alarm(Alarm::Archive, leaves_ms.max(recorded_until_ms));
     Ok(())
 }
 
 /// Closed at once, kept for so long.
-pub(crate) fn shut(
+pub(crate) fn close_immediately(
     d: &mut Draft<'_>,
     id: ConversationId,
     outcome: CloseOutcome,
@@ -217,8 +217,8 @@ fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     d.entry(id, EntryKind::Closed { outcome })?;
     let row = d.conversation(id)?;
     let queue = row.queue;
-    let waited_ms = waited_in_vain_ms(d, row)?;
-    d.tell(Event::Closed {
+    let waited_ms = unserved_wait_ms(d, row)?;
+    d.emit(Event::Closed {
         conversation: id,
         queue,
         outcome,
@@ -247,7 +247,7 @@ pub(crate) fn end_wrap_up(d: &mut Draft<'_>, id: ConversationId) -> Result<(), R
     };
     if let Some(queue) = queue {
         let handled_ms = d.at_ms.saturating_sub(assigned_at_ms);
-        d.tell(Event::Handled {
+        d.emit(Event::Handled {
             conversation: id,
             queue,
             agent,
@@ -266,7 +266,7 @@ pub(crate) fn end_wrap_up(d: &mut Draft<'_>, id: ConversationId) -> Result<(), R
 
 /// By its deadline.
 pub(crate) fn wrap_up_end(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
-    d.must_ring(id, Some(epoch), Alarm::WrapUpEnd)?;
+    d.must_be_alarm_due(id, Some(epoch), Alarm::WrapUpEnd)?;
     end_wrap_up(d, id)?;
     Ok(d.receipt_for(id))
 }
@@ -356,7 +356,7 @@ pub(crate) fn extend_wrap_up(
 }
 
 /// Whether a word of the customer could still belong to it.
-pub(crate) fn may_go_on(d: &Draft<'_>, row: &Conversation) -> bool {
+pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
     match row.stage {
         Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => {
             d.at_ms <= until_ms && row.queue.is_some() && !row.is_call()
@@ -402,7 +402,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         .map_or(0, |ended_ms| d.at_ms.saturating_sub(ended_ms));
     end_wrap_up(d, id)?;
     let (at_ms, arrival) = (d.at_ms, d.next_arrival());
-    start::ask_as_before(d, id)?;
+    start::reset_priority(d, id)?;
     let row = d.conversation_mut(id)?;
     row.update_queueing(|queueing| queueing.excluded_ms = queueing.excluded_ms.saturating_add(closed_ms));
     row.since_ms = at_ms;
@@ -417,7 +417,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     row.notes.disposition = None;
     if let Some(rare) = &mut row.rare {
         (rare.callback, rare.promised) = (None, false);
-        row.tidy();
+        row.compact();
     }
     if *by == Author::Customer {
         row.left_at_ms = None;
@@ -430,8 +430,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Admission::Queue(queue) => queue,
         Admission::Offline { queue, text, .. } => {
             d.enter(id, Stage::Waiting)?;
-            message::system_says(d, id, text)?;
-            deferred_admission::put_by(d, id, queue)?;
+            message::post_system_text(d, id, text)?;
+            deferred_admission::defer(d, id, queue)?;
             return Ok(Receipt {
                 seq: Some(d.conversation(id)?.last_seq),
                 ..d.receipt_for(id)
@@ -442,7 +442,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         d.entry(id, EntryKind::Moved { queue })?;
     }
     d.enter(id, Stage::Waiting)?;
-    let last = last.filter(|agent| start::may_come(d, *agent));
+    let last = last.filter(|agent| start::may_be_awaited(d, *agent));
     start::prefer(d, id, last.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS)))?;
     start::join(d, id, queue)?;
     start::wait(d, id)?;
@@ -454,7 +454,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
 
 /// The window to reopen is over: it leaves the state.
 pub(crate) fn archive(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::Archive)?;
+    d.must_be_alarm_due(id, None, Alarm::Archive)?;
     outbox::expire_all(d, id)?;
     leave(d, id)?;
     Ok(d.receipt_for(id))
@@ -462,7 +462,7 @@ pub(crate) fn archive(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
 
 pub(crate) fn leave(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let view = Box::new(d.conversation(id)?.view());
-    d.tell(Event::Archived { conversation: id, view });
+    d.emit(Event::Archived { conversation: id, view });
     d.remove_conversation(id);
     Ok(())
 }
@@ -494,7 +494,7 @@ pub(crate) fn rate(
     d.conversation_mut(id)?.rare_mut().rating = Some(rating);
     let comment = comment.map(str::to_owned);
     let seq = d.entry(id, EntryKind::Rated { rating, comment })?;
-    d.tell(Event::Rated {
+    d.emit(Event::Rated {
         conversation: id,
         queue,
         agent,

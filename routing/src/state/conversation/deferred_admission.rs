@@ -2,7 +2,7 @@
 //!
 //! Two kinds of conversation wait for admission: those that were snoozed because the queue was closed or full, and those in another queue
 //! whose move failed because this one was full. As soon as the queue is open and has space, its [`crate::command::Timer::AdmitDeferred`] timer is
-//! due. It admits all that fit, oldest first, and at most [`LET_IN_MAX`] at a time.
+//! due. It admits all that fit, oldest first, and at most [`ADMIT_BATCH_MAX`] at a time.
 
 use super::{snooze, start};
 use crate::command::{Due, Schedule, ScheduleUntil, Timer};
@@ -16,10 +16,10 @@ use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
 /// How long a queue whose oldest has waited for too long is left alone.
-const AGAIN_MS: u64 = 1_000;
+const RETRY_MS: u64 = 1_000;
 
 /// The others come with the next command: it is due at once, too.
-const LET_IN_MAX: usize = 1_000;
+const ADMIT_BATCH_MAX: usize = 1_000;
 
 impl Conversation {
     /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
@@ -34,7 +34,7 @@ impl Conversation {
 
 impl Tenant {
     /// Somebody wants into the queue, and it is open and has room.
-    fn lets_in(&self, id: QueueId, row: &Queue) -> bool {
+    fn can_admit(&self, id: QueueId, row: &Queue) -> bool {
         let length_max = row.settings.length_max;
         self.index.wanting.contains_key(&id)
             && row.open
@@ -42,10 +42,10 @@ impl Tenant {
     }
 
     /// Deadlines of all queues that somebody may come into.
-    pub(crate) fn let_in_timers(&self) -> Vec<Due> {
+    pub(crate) fn admission_timers(&self) -> Vec<Due> {
         let wanted = self.index.wanting.keys();
         let rows = wanted.filter_map(|id| Some((*id, self.kept.queues.get(id)?)));
-        rows.filter(|(id, row)| self.lets_in(*id, row))
+        rows.filter(|(id, row)| self.can_admit(*id, row))
             .map(|(queue, _)| Due {
                 at_ms: 0,
                 timer: Timer::AdmitDeferred { queue },
@@ -55,7 +55,7 @@ impl Tenant {
 }
 
 /// Put off until the queue takes it.
-pub(crate) fn put_by(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
+pub(crate) fn defer(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     let row = d.queue(queue)?;
     let opens_ms = crate::state::config::calendar::opens_ms(d, row.settings.calendar);
     let schedule = Schedule {
@@ -74,21 +74,21 @@ pub(crate) fn put_by(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> R
 }
 
 /// The queue has room: whoever wants in comes, as many as fit.
-pub(crate) fn let_in(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
+pub(crate) fn admit_deferred(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
     let row = d.queue(queue).map_err(|_| Rejection::NothingOutstanding)?;
-    if !d.base().lets_in(queue, &row) {
+    if !d.base().can_admit(queue, &row) {
         return Err(Rejection::NothingOutstanding);
     }
     if !row.admits(d.base().index.queues.get(&queue), d.at_ms) {
-        let due_ms = d.at_ms.saturating_add(AGAIN_MS);
+        let due_ms = d.at_ms.saturating_add(RETRY_MS);
         return Err(Rejection::NotDue { due_ms, at_ms: d.at_ms });
     }
     let room = match row.settings.length_max {
-        0 => LET_IN_MAX,
+        0 => ADMIT_BATCH_MAX,
         most => most.saturating_sub(d.base().queue_counts(queue).in_queue()) as usize,
     };
     let wanting = d.base().index.wanting.get(&queue).into_iter().flatten();
-    let next: Vec<ConversationId> = wanting.take(room.min(LET_IN_MAX)).map(|(_, _, id)| *id).collect();
+    let next: Vec<ConversationId> = wanting.take(room.min(ADMIT_BATCH_MAX)).map(|(_, _, id)| *id).collect();
     for id in next {
         d.conversation_mut(id)?
             .update_queueing(|queueing| queueing.pending_queue = None);
@@ -97,6 +97,6 @@ pub(crate) fn let_in(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejec
             _ => start::move_to(d, id, queue)?,
         }
     }
-    d.has_let_in();
+    d.mark_deferred_admitted();
     Ok(d.receipt())
 }

@@ -54,7 +54,7 @@ pub(crate) fn by_length(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -
 /// A step by time. Steps that were due before it are taken first, so that they compose in the order of their deadlines whatever the
 /// order in which those were noticed: after an outage many are noticed at once.
 pub(crate) fn by_time(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<Receipt, Rejection> {
-    let due_ms = d.must_ring(id, None, Alarm::Escalation(step))?;
+    let due_ms = d.must_be_alarm_due(id, None, Alarm::Escalation(step))?;
     let row = d.conversation(id)?;
     let queue = row.queue.ok_or(Rejection::NothingOutstanding)?;
     business_hours::must_be_open(d, queue)?;
@@ -86,7 +86,7 @@ fn take(d: &mut Draft<'_>, id: ConversationId, queue: QueueId, step: u8) -> Resu
         Some(EscalateAction::RaisePriority(to)) => raise(d, id, *to),
         Some(EscalateAction::MoveQueue(to)) if *to != queue => start::move_when_admitted(d, id, *to),
         Some(EscalateAction::Close { text }) => close(d, id, text),
-        Some(EscalateAction::Reclassify { required, preferred }) => ask_anew(d, id, required, preferred),
+        Some(EscalateAction::Reclassify { required, preferred }) => change_requirements(d, id, required, preferred),
         Some(EscalateAction::MoveQueue(_)) | None => Ok(()),
     }
 }
@@ -102,9 +102,9 @@ fn raise(d: &mut Draft<'_>, id: ConversationId, to: u8) -> Result<(), Rejection>
 }
 
 fn close(d: &mut Draft<'_>, id: ConversationId, text: &str) -> Result<(), Rejection> {
-    message::system_says(d, id, text.to_owned())?;
+    message::post_system_text(d, id, text.to_owned())?;
     let row = d.conversation(id)?;
-    let outcome = match row.had_a_word() {
+    let outcome = match row.has_agent_reply() {
         true => CloseOutcome::Answered,
         false => CloseOutcome::Canceled,
     };
@@ -112,7 +112,7 @@ fn close(d: &mut Draft<'_>, id: ConversationId, text: &str) -> Result<(), Reject
 }
 
 /// Who waits asks for something else from now on; relaxations begin anew.
-pub(crate) fn ask_anew(
+pub(crate) fn change_requirements(
     d: &mut Draft<'_>,
     id: ConversationId,
     required: &[Requirement],

@@ -7,14 +7,19 @@
 use crate::command::{Author, Command};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::Millis;
-use crate::state::commit::tell_timers;
+use crate::state::commit::emit_timer_changes;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
 
 impl Tenant {
     /// Applies the command if it is the usual one. `None`: it is not, and nothing has changed.
-    pub(crate) fn short_way(&mut self, command: &Command, at_ms: Millis, told: &mut Vec<Event>) -> Option<Receipt> {
+    pub(crate) fn apply_fast_path(
+        &mut self,
+        command: &Command,
+        at_ms: Millis,
+        told: &mut Vec<Event>,
+    ) -> Option<Receipt> {
         let Command::PostMessage {
             conversation,
             author,
@@ -25,7 +30,7 @@ impl Tenant {
         };
         validate::body(body).ok()?;
         let row = self.kept.conversations.get_mut(conversation)?;
-        if !is_usual(row, author) {
+        if !is_eligible(row, author) {
             return None;
         }
         let settings = &self.kept.queues.get(&row.queue?)?.settings;
@@ -46,7 +51,7 @@ impl Tenant {
         }
         let (author, body) = (author.clone(), body.clone());
         told.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
-        tell_timers(&timers, &row.timers().collect::<Vec<_>>(), told);
+        emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), told);
         Some(Receipt {
             at_ms,
             conversation: Some(*conversation),
@@ -57,7 +62,7 @@ impl Tenant {
 }
 
 /// Customer and owner have both spoken before, one of them speaks, and there is no external participant.
-fn is_usual(row: &Conversation, author: &Author) -> bool {
+fn is_eligible(row: &Conversation, author: &Author) -> bool {
     let Stage::Assigned { agent: owner, .. } = row.stage else {
         return false;
     };
@@ -66,7 +71,7 @@ fn is_usual(row: &Conversation, author: &Author) -> bool {
         Author::Agent { agent, epoch } => (*agent, *epoch) == (owner, row.epoch),
         _ => false,
     };
-    let has_begun = row.customer_spoke && row.replied && !row.waits_for_a_word();
+    let has_begun = row.customer_spoke && row.replied && !row.awaits_first_reply();
     speaks && has_begun && row.delivery().reach.is_none() && row.features().external_participants.is_empty()
 }
 

@@ -63,11 +63,11 @@ pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reje
 
 /// Nobody has said anything for long.
 pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
-    d.must_ring(id, Some(epoch), Alarm::IdlePause)?;
+    d.must_be_alarm_due(id, Some(epoch), Alarm::IdlePause)?;
     let speak = d.conversation(id)?.attributes.get(IN_CALL) == Some(&Value::Number(epoch.0.cast_signed()));
     // A paused conversation stays with an owner who goes offline, so a message that came after they disconnected would be stuck.
     let row = d.conversation(id)?;
-    let is_gone = |owner| d.agent(owner).is_ok_and(|owner| !owner.here());
+    let is_gone = |owner| d.agent(owner).is_ok_and(|owner| !owner.is_connected());
     let unseen = row.awaiting_reply && row.owner().is_some_and(is_gone);
     match unseen || speak {
         true => broken(d, id)?,
@@ -78,7 +78,7 @@ pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Resul
 
 /// The customer has not answered.
 pub(crate) fn abandoned(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
-    d.must_ring(id, Some(epoch), Alarm::SilentAbandon)?;
+    d.must_be_alarm_due(id, Some(epoch), Alarm::SilentAbandon)?;
     d.conversation_mut(id)?.resolved = false;
     close::end(d, id, CloseOutcome::SilentAbandoned)?;
     Ok(d.receipt_for(id))

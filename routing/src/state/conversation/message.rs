@@ -22,7 +22,7 @@ pub(crate) fn message(
     validate::body(body)?;
     let (author, body) = (author.clone(), body.clone());
     let is_back = author == Author::Customer && d.conversation(id)?.delivery().reach.is_some();
-    let receipt = says(d, id, EntryKind::Message { author, body })?;
+    let receipt = post(d, id, EntryKind::Message { author, body })?;
     if is_back {
         // On a page again, after some mails: answers go there.
         d.conversation_mut(id)?
@@ -32,7 +32,7 @@ pub(crate) fn message(
 }
 
 /// Whether somebody could say something now.
-pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
+pub(crate) fn may_post(d: &Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     match author {
         Author::Customer | Author::System => {}
@@ -47,12 +47,12 @@ pub(crate) fn may_say(d: &Draft<'_>, id: ConversationId, author: &Author) -> Res
 }
 
 /// Somebody says something, in words or with a file.
-pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Receipt, Rejection> {
+pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Receipt, Rejection> {
     let author = match &said {
         EntryKind::Message { author, .. } | EntryKind::File { author, .. } => author.clone(),
         _ => Author::System,
     };
-    may_say(d, id, &author)?;
+    may_post(d, id, &author)?;
     let row = d.conversation(id)?;
     let is_recording = author == Author::System && row.is_call();
     if !row.open() && !is_recording {
@@ -68,7 +68,7 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         Author::Customer | Author::Supervisor(_) | Author::System | Author::External { .. } => false,
     };
     let seq = match &author {
-        Author::Customer => customer_says(d, id, said)?,
+        Author::Customer => post_from_customer(d, id, said)?,
         _ => d.entry(id, said)?,
     };
     if answers {
@@ -89,18 +89,22 @@ pub(crate) fn says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
 }
 
 /// The customer writes: they are here, they want an answer, and what was paused or put off goes on.
-fn customer_says(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
-    let seq = heard(d, id, said)?;
+fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
+    let seq = record_customer_message(d, id, said)?;
     match d.conversation(id)?.stage {
-        Stage::Paused { .. } => resume::go_on(d, id)?,
-        Stage::Scheduled => snooze::wanted_now(d, id)?,
+        Stage::Paused { .. } => resume::continue_conversation(d, id)?,
+        Stage::Scheduled => snooze::wake_on_message(d, id)?,
         _ => {}
     }
     Ok(seq)
 }
 
 /// The customer's words, also their first ones.
-pub(crate) fn heard(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
+pub(crate) fn record_customer_message(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    said: EntryKind,
+) -> Result<Seq, Rejection> {
     start::is_present(d, id)?;
     let seq = d.entry(id, said)?;
     idle::answered(d, id)?;
@@ -122,13 +126,13 @@ fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
     let row = d.conversation_mut(id)?;
     row.awaiting_reply = false;
     row.clear_alarm(Alarm::NoReply);
-    if row.waits_for_a_word() {
+    if row.awaits_first_reply() {
         row.update_waits(|waits| waits.end());
     }
     if let (false, Some(queue)) = (row.replied, row.queue) {
         row.replied = true;
         let after_ms = row.unanswered_ms(at_ms);
-        d.tell(Event::FirstReply {
+        d.emit(Event::FirstReply {
             conversation: id,
             queue,
             after_ms,
@@ -180,7 +184,7 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
         Ok(at) if row.notes.read[at].1 >= seq => {}
         Ok(at) => {
             d.conversation_mut(id)?.notes.read[at].1 = seq;
-            d.tell(Event::Read {
+            d.emit(Event::Read {
                 conversation: id,
                 reader,
                 seq,
@@ -189,7 +193,7 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
         Err(at) => {
             validate::at_most("number of readers", row.notes.read.len() + 1, limits::READERS_MAX)?;
             d.conversation_mut(id)?.notes.read.insert(at, (reader, seq));
-            d.tell(Event::Read {
+            d.emit(Event::Read {
                 conversation: id,
                 reader,
                 seq,
@@ -208,12 +212,12 @@ pub(crate) fn attributes(
     changes: &BTreeMap<String, Option<Value>>,
 ) -> Result<Receipt, Rejection> {
     validate::editable(d.conversation(id)?)?;
-    learn(d, id, changes)?;
+    update_attributes(d, id, changes)?;
     Ok(d.receipt_for(id))
 }
 
 /// Changes attributes, whatever the conversation's state.
-pub(crate) fn learn(
+pub(crate) fn update_attributes(
     d: &mut Draft<'_>,
     id: ConversationId,
     changes: &BTreeMap<String, Option<Value>>,
@@ -233,12 +237,12 @@ pub(crate) fn learn(
 }
 
 /// Words of the settings, in plain text.
-pub(crate) fn system_says(d: &mut Draft<'_>, id: ConversationId, text: String) -> Result<(), Rejection> {
+pub(crate) fn post_system_text(d: &mut Draft<'_>, id: ConversationId, text: String) -> Result<(), Rejection> {
     let media_type = "text/plain".to_owned();
-    system_says_this(d, id, Body { media_type, text })
+    post_system_message(d, id, Body { media_type, text })
 }
 
-pub(crate) fn system_says_this(d: &mut Draft<'_>, id: ConversationId, body: Body) -> Result<(), Rejection> {
+pub(crate) fn post_system_message(d: &mut Draft<'_>, id: ConversationId, body: Body) -> Result<(), Rejection> {
     let author = Author::System;
     d.entry(id, EntryKind::Message { author, body }).map(drop)
 }

@@ -18,8 +18,8 @@ use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{AssignmentMethod, CrossQueue};
-use crate::state::draft::{Draft, must_be_here};
-use crate::state::rows::agent::{Agent, presence_word};
+use crate::state::draft::{Draft, must_be_connected};
+use crate::state::rows::agent::{Agent, presence_name};
 use crate::state::rows::conversation::{Alarm, Conversation, OfferTerms, Stage};
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::OfferTurn;
@@ -98,7 +98,7 @@ fn make(
         let at_ms = d.at_ms;
         d.agent_mut(*agent)?.paced(at_ms);
     }
-    had_turn(d, id, queue, &of, asked.last().copied().filter(|_| counted))?;
+    record_offer_turn(d, id, queue, &of, asked.last().copied().filter(|_| counted))?;
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
     row.notes.explanation = Some(Arc::new(explanation.clone()));
@@ -145,7 +145,7 @@ fn make(
 }
 
 /// What the next choice will ask of this one, so that a new leader's goes on from here; the turn has gone round to `last`.
-fn had_turn(
+fn record_offer_turn(
     d: &mut Draft<'_>,
     id: ConversationId,
     queue: QueueId,
@@ -160,7 +160,7 @@ fn had_turn(
         expedited: d.conversation(id)?.expedited,
     };
     if turn.agent.is_some() || turn.weight.is_some() {
-        d.had_turn(turn);
+        d.record_offer_turn(turn);
     }
     Ok(())
 }
@@ -170,7 +170,7 @@ fn had_turn(
 fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_ms: Millis) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     if who.presence != Presence::Available {
-        let is = presence_word(&who.presence).to_owned();
+        let is = presence_name(&who.presence).to_owned();
         return Err(Rejection::WrongPresence {
             is,
             needs: "available".to_owned(),
@@ -196,8 +196,8 @@ fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_m
     }
     // The rate is for what comes of itself.
     match row.offers.only {
-        Some(_) => must_have_room(who, agent, &row.channel),
-        None => no_capacity(who.supply(agent).no_room_at(&row.channel, at_ms)),
+        Some(_) => must_have_capacity(who, agent, &row.channel),
+        None => no_capacity(who.supply(agent).no_capacity_at(&row.channel, at_ms)),
     }
 }
 
@@ -227,8 +227,8 @@ pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Re
 }
 
 /// No command raises a load above its capacity.
-pub(crate) fn must_have_room(who: &Agent, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
-    no_capacity(who.supply(agent).no_room(channel))
+pub(crate) fn must_have_capacity(who: &Agent, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
+    no_capacity(who.supply(agent).no_capacity_for(channel))
 }
 
 fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
@@ -308,9 +308,9 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         // Of the life before, if it was reopened: this one has a first reply and a rating of its own.
         row.replied = false;
         row.rare_mut().rating = None;
-        row.tidy();
+        row.compact();
     }
-    row.replied |= row.by_telephone();
+    row.replied |= row.is_voice_call();
     row.answered = true;
     row.service.answered_at_ms = row.service.answered_at_ms.or(Some(at_ms));
     row.offers.last_agent = Some(agent);
@@ -328,7 +328,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     idle::broken(d, id)?;
     d.agent_mut(agent)?.idle_since_ms = at_ms;
     d.entry(id, announcement)?;
-    d.tell(Event::Assigned {
+    d.emit(Event::Assigned {
         conversation: id,
         queue,
         agent,
@@ -392,7 +392,7 @@ fn announce_end(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, outcome: 
             outcome: outcome.clone(),
         },
     )?;
-    d.tell(Event::OfferEnded {
+    d.emit(Event::OfferEnded {
         conversation: id,
         queue,
         agent,
@@ -476,7 +476,7 @@ pub(crate) fn decline(
     };
     end_for(d, id, agent, outcome)?;
     let for_ms = d.conversation(id)?.offers.terms.exclude_ms;
-    keep_from(d, id, agent, for_ms)?;
+    exclude_agent(d, id, agent, for_ms)?;
     Ok(Receipt {
         epoch: Some(epoch),
         ..d.receipt_for(id)
@@ -484,7 +484,12 @@ pub(crate) fn decline(
 }
 
 /// Not offered to them again for so long.
-pub(crate) fn keep_from(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, for_ms: u64) -> Result<(), Rejection> {
+pub(crate) fn exclude_agent(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    for_ms: u64,
+) -> Result<(), Rejection> {
     let until_ms = d.at_ms.saturating_add(for_ms);
     let row = d.conversation_mut(id)?;
     if for_ms > 0 {
@@ -500,12 +505,12 @@ pub(crate) fn keep_from(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, f
 
 /// No answer in time.
 pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
-    d.must_ring(id, Some(epoch), Alarm::OfferDeadline)?;
+    d.must_be_alarm_due(id, Some(epoch), Alarm::OfferDeadline)?;
     let row = d.conversation(id)?;
     let (agents, terms) = (row.offered_to(), row.offers.terms);
     end(d, id, OfferOutcome::Expired)?;
     for agent in agents {
-        keep_from(d, id, agent, terms.exclude_ms)?;
+        exclude_agent(d, id, agent, terms.exclude_ms)?;
         let who = d.agent_mut(agent)?;
         who.timeouts_in_a_row = who.timeouts_in_a_row.saturating_add(1);
         let often = terms.auto_away_after_timeouts > 0 && who.timeouts_in_a_row >= terms.auto_away_after_timeouts;
@@ -521,14 +526,14 @@ pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Res
 pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let who = d.agent(agent)?;
-    must_be_here(who)?;
+    must_be_connected(who)?;
     if !(who.settings.can_self_assign || who.settings.supervisor) {
         return Err(Rejection::NotPermitted {
             why: "the agent may not pull".to_owned(),
         });
     }
-    let put_by = row.stage == Stage::Scheduled;
-    if row.stage != Stage::Waiting && !put_by {
+    let defer = row.stage == Stage::Scheduled;
+    if row.stage != Stage::Waiting && !defer {
         return Err(validate::wrong_state(row, "waiting"));
     }
     if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !who.settings.supervisor {
@@ -536,7 +541,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
             why: "does not serve the queue".to_owned(),
         });
     }
-    must_have_room(who, agent, &row.channel)?;
+    must_have_capacity(who, agent, &row.channel)?;
     explain(d, id, agent, "taken from the queue by themself".to_owned())?;
     let epoch = d.next_epoch(id)?;
     assign(d, id, agent)?;
@@ -547,7 +552,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
 }
 
 /// Given by hand, also when somebody else has it or is offered it.
-pub(crate) fn assign_by_hand(
+pub(crate) fn assign_manually(
     d: &mut Draft<'_>,
     id: ConversationId,
     agent: AgentId,
@@ -562,7 +567,7 @@ pub(crate) fn assign_by_hand(
     if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {
         return Err(validate::wrong_state(row, "with another agent"));
     }
-    must_be_here(d.agent(agent)?)?;
+    must_be_connected(d.agent(agent)?)?;
     let stays = participants::is_in_conference(d, id, agent)?;
     match stage {
         Stage::Offered { .. } => end(
@@ -573,7 +578,7 @@ pub(crate) fn assign_by_hand(
             },
         )?,
         Stage::Assigned { .. } | Stage::Paused { .. } => {
-            participants::guests_leave(d, id, &UnassignReason::Reassigned, stays.then_some(agent))?;
+            participants::remove_guests(d, id, &UnassignReason::Reassigned, stays.then_some(agent))?;
             start::lose_owner(d, id, UnassignReason::Reassigned)?;
             let at_ms = d.at_ms;
             d.conversation_mut(id)?.waiting_since_ms = at_ms;
@@ -583,7 +588,7 @@ pub(crate) fn assign_by_hand(
     // Asked after the offer's end: it may have been to them. An agent in the conference already holds a slot for it.
     if !stays {
         let channel = d.conversation(id)?.channel.clone();
-        must_have_room(d.agent(agent)?, agent, &channel)?;
+        must_have_capacity(d.agent(agent)?, agent, &channel)?;
     }
     let by = match by {
         Principal::Agent(by) => name_of(d, *by),

@@ -18,8 +18,8 @@ use crate::event::{AgentItemKind, EntryKind, Event, OfferOutcome, Receipt, Unass
 use crate::ids::{AgentId, ConversationId, Epoch, Millis};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::state::draft::{Draft, must_be_here};
-use crate::state::rows::agent::presence_word;
+use crate::state::draft::{Draft, must_be_connected};
+use crate::state::rows::agent::presence_name;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
 
@@ -78,7 +78,7 @@ pub(crate) fn invite(
     if role.supervises() {
         let why = format!(
             "{} is a supervisor's; an invitation is to consult or to confer",
-            role.word()
+            role.as_str()
         );
         return Err(validate::invalid("role", why));
     }
@@ -87,11 +87,11 @@ pub(crate) fn invite(
         return Err(not_eligible("the agent owns the conversation"));
     }
     let who = d.agent(agent)?;
-    must_be_here(who)?;
+    must_be_connected(who)?;
     let row = d.conversation(id)?;
     let deadline_ms = match (row.role_of(agent), row.invitation_of(agent)) {
         (Some(is), _) if is == role || is.supervises() => {
-            return Err(not_eligible(format!("the agent takes part already: {}", is.word())));
+            return Err(not_eligible(format!("the agent takes part already: {}", is.as_str())));
         }
         (Some(_), _) => {
             change_role(d, id, agent, role)?;
@@ -101,12 +101,12 @@ pub(crate) fn invite(
             });
         }
         (None, Some((is, until_ms))) => {
-            let why = format!("the agent is asked in already: {}, until {until_ms}", is.word());
+            let why = format!("the agent is asked in already: {}, until {until_ms}", is.as_str());
             return Err(not_eligible(why));
         }
         (None, None) => {
             row.must_have_place()?;
-            offer::must_have_room(who, agent, &row.channel)?;
+            offer::must_have_capacity(who, agent, &row.channel)?;
             let queue = row.queue.ok_or(Rejection::NothingOutstanding)?;
             let timeout_ms = match d.queue(queue)?.settings.offer_timeout_ms {
                 0 => limits::INVITATION_MS,
@@ -157,10 +157,10 @@ pub(crate) fn answer(
         end_invitation(d, id, agent, OfferOutcome::Declined { reason })?;
         return Ok(d.receipt_for(id));
     }
-    must_be_here(who)?;
-    offer::must_have_room(who, agent, &row.channel)?;
+    must_be_connected(who)?;
+    offer::must_have_capacity(who, agent, &row.channel)?;
     end_invitation(d, id, agent, OfferOutcome::Accepted)?;
-    come_in(d, id, agent, role)?;
+    add_participant(d, id, agent, role)?;
     let at_ms = d.at_ms;
     d.agent_mut(agent)?.idle_since_ms = at_ms;
     let seq = d.conversation(id)?.last_seq;
@@ -172,7 +172,7 @@ pub(crate) fn answer(
 
 /// No answer in time.
 pub(crate) fn invitation_end(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::InvitationEnd(agent))?;
+    d.must_be_alarm_due(id, None, Alarm::InvitationEnd(agent))?;
     end_invitation(d, id, agent, OfferOutcome::Expired)?;
     Ok(d.receipt_for(id))
 }
@@ -217,15 +217,15 @@ pub(crate) fn complete_transfer(
         Some(role) if role.supervises() => {
             let why = format!(
                 "the agent takes part as {}; a warm transfer goes to who was invited",
-                role.word()
+                role.as_str()
             );
             return Err(not_eligible(why));
         }
-        Some(_) => must_be_here(d.agent(to)?)?,
+        Some(_) => must_be_connected(d.agent(to)?)?,
     }
     let how = format!("handed over by {}, who had asked them in", offer::name_of(d, by));
     offer::explain(d, id, to, how)?;
-    hand_to(d, id, to, UnassignReason::Transferred)?;
+    transfer_ownership(d, id, to, UnassignReason::Transferred)?;
     let row = d.conversation(id)?;
     Ok(Receipt {
         seq: Some(row.last_seq),
@@ -235,13 +235,13 @@ pub(crate) fn complete_transfer(
 }
 
 /// From its owner to one who takes part.
-pub(crate) fn hand_to(
+pub(crate) fn transfer_ownership(
     d: &mut Draft<'_>,
     id: ConversationId,
     to: AgentId,
     reason: UnassignReason,
 ) -> Result<(), Rejection> {
-    end_invitations(d, id, &format!("the owner has left ({})", reason_word(&reason)))?;
+    end_invitations(d, id, &format!("the owner has left ({})", reason_name(&reason)))?;
     start::lose_owner(d, id, reason)?;
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.waiting_since_ms = at_ms;
@@ -254,7 +254,7 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
     if !role.supervises() {
         let why = format!(
             "{} is by invitation; a supervisor joins to monitor, whisper or barge",
-            role.word()
+            role.as_str()
         );
         return Err(validate::invalid("role", why));
     }
@@ -264,7 +264,7 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
             why: "only a supervisor may join without an invitation".to_owned(),
         });
     }
-    must_be_here(who)?;
+    must_be_connected(who)?;
     let row = d.conversation(id)?;
     if !row.open() {
         return Err(validate::wrong_state(row, "open"));
@@ -278,13 +278,13 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
     match row.role_of(agent) {
         Some(is) if is == role => return Ok(d.receipt_for(id)),
         Some(is) if !is.supervises() => {
-            let why = format!("the agent takes part as {}: to be left first", is.word());
+            let why = format!("the agent takes part as {}: to be left first", is.as_str());
             return Err(not_eligible(why));
         }
         Some(_) => change_role(d, id, agent, role)?,
         None => {
             row.must_have_place()?;
-            come_in(d, id, agent, role)?;
+            add_participant(d, id, agent, role)?;
         }
     }
     Ok(Receipt {
@@ -352,7 +352,7 @@ pub(crate) fn may_speak(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Re
         Some(role) => Err(Rejection::NotPermitted {
             why: format!(
                 "who takes part as {} does not write to the customer: conference and barge do",
-                role.word()
+                role.as_str()
             ),
         }),
     }
@@ -361,13 +361,13 @@ pub(crate) fn may_speak(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Re
 // ---- when something happens to the conversation or to them
 
 /// The owner's guests leave with the owner, except for `next_owner`.
-pub(crate) fn guests_leave(
+pub(crate) fn remove_guests(
     d: &mut Draft<'_>,
     id: ConversationId,
     reason: &UnassignReason,
     next_owner: Option<AgentId>,
 ) -> Result<(), Rejection> {
-    let why = reason_word(reason);
+    let why = reason_name(reason);
     end_invitations(d, id, why)?;
     for (agent, role) in d.conversation(id)?.participants() {
         if !role.supervises() && Some(agent) != next_owner {
@@ -378,7 +378,7 @@ pub(crate) fn guests_leave(
 }
 
 /// It is closed.
-pub(crate) fn all_leave(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+pub(crate) fn remove_all_participants(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     end_invitations(d, id, "closed")?;
     for (agent, _) in d.conversation(id)?.participants() {
         go(d, id, agent, "closed")?;
@@ -391,19 +391,19 @@ pub(crate) fn succeed(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignRe
     let conferring = d.conversation(id)?.participants();
     let next = conferring
         .into_iter()
-        .find(|(agent, role)| *role == Role::Conference && d.agent(*agent).is_ok_and(|row| row.here()));
+        .find(|(agent, role)| *role == Role::Conference && d.agent(*agent).is_ok_and(|row| row.is_connected()));
     if let Some((next, _)) = next {
-        let (owner, why) = (d.conversation(id)?.owner(), reason_word(reason));
+        let (owner, why) = (d.conversation(id)?.owner(), reason_name(reason));
         let owner = owner.map_or_else(String::new, |owner| offer::name_of(d, owner));
         offer::explain(d, id, next, format!("was conferring when {owner} was lost ({why})"))?;
-        hand_to(d, id, next, reason.clone())?;
+        transfer_ownership(d, id, next, reason.clone())?;
     }
     Ok(next.is_some())
 }
 
 /// Returns whether the agent is connected and takes part in the conversation's conference.
 pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
-    Ok(d.conversation(id)?.role_of(agent) == Some(Role::Conference) && d.agent(agent)?.here())
+    Ok(d.conversation(id)?.role_of(agent) == Some(Role::Conference) && d.agent(agent)?.is_connected())
 }
 
 /// Ends the new owner's role as a participant, if they have one. Returns the transcript entry that announces the new owner.
@@ -423,7 +423,7 @@ pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentI
 
 /// They are gone, by their own wish or not: from a part, or from an invitation.
 pub(crate) fn is_offline(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
-    let is = presence_word(&d.agent(agent)?.presence);
+    let is = presence_name(&d.agent(agent)?.presence);
     if d.conversation(id)?.invitation_of(agent).is_some() {
         let why = format!("agent is {is}");
         end_invitation(d, id, agent, OfferOutcome::Withdrawn { why })?;
@@ -444,7 +444,7 @@ pub(crate) fn loses_rights(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
 
 // ---- steps
 
-fn come_in(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
+fn add_participant(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
     d.occupying(id, |row| row.rare_mut().participants.push((agent, role)))?;
     announce(d, id, agent, role)
 }
@@ -466,7 +466,7 @@ fn change_role(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role
 
 fn announce(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
     d.entry(id, EntryKind::ParticipantJoined { agent, role })?;
-    d.tell(Event::Participant {
+    d.emit(Event::Participant {
         conversation: id,
         agent,
         role,
@@ -488,9 +488,9 @@ fn go(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, why: &str) -> Resul
 fn end_role(d: &mut Draft<'_>, id: ConversationId, (agent, role): (AgentId, Role), why: &str) -> Result<(), Rejection> {
     d.occupying(id, |row| {
         row.rare_mut().participants.retain(|(who, _)| *who != agent);
-        row.tidy();
+        row.compact();
     })?;
-    d.tell(Event::Participant {
+    d.emit(Event::Participant {
         conversation: id,
         agent,
         role,
@@ -526,7 +526,7 @@ fn end_invitation(
 ) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     row.rare_mut().invited.retain(|(who, _, _)| *who != agent);
-    row.tidy();
+    row.compact();
     row.clear_alarm(Alarm::InvitationEnd(agent));
     d.agent_item(
         agent,
@@ -537,7 +537,7 @@ fn end_invitation(
     )
 }
 
-fn reason_word(reason: &UnassignReason) -> &'static str {
+fn reason_name(reason: &UnassignReason) -> &'static str {
     match reason {
         UnassignReason::Closed => "closed",
         UnassignReason::Transferred => "transferred",
@@ -551,7 +551,11 @@ fn reason_word(reason: &UnassignReason) -> &'static str {
 }
 
 /// Changes nothing but the audit log. The conversation may have left the state long ago.
-pub(crate) fn look(d: &mut Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Receipt, Rejection> {
+pub(crate) fn record_view(
+    d: &mut Draft<'_>,
+    conversation: ConversationId,
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
     match by {
         Principal::Agent(agent) => _ = d.agent(*agent)?,
         Principal::Admin(_) => {}

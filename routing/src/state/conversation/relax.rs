@@ -109,7 +109,7 @@ fn rings(settings: &QueueSettings) -> impl Iterator<Item = (u8, RingOpens)> + '_
 /// A step is due. Steps before it that are due as well are taken first, so that they compose in their order whatever the order in
 /// which their deadlines were noticed.
 pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::Relaxation(step))?;
+    d.must_be_alarm_due(id, None, Alarm::Relaxation(step))?;
     let at_ms = d.at_ms;
     let row = d.conversation(id)?;
     let queue = row.queue.ok_or(Rejection::NothingOutstanding)?;
@@ -135,7 +135,7 @@ pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<R
         left.take(relaxation, &row.needs.asked_preferred);
         let needs = Arc::make_mut(&mut row.needs);
         (needs.required, needs.preferred) = (left.required.into(), left.preferred.into());
-        d.tell(Event::Relaxed {
+        d.emit(Event::Relaxed {
             conversation: id,
             queue,
             step,
@@ -146,14 +146,14 @@ pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<R
 
 /// A ring opens for a conversation.
 pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::RingOpens(ring))?;
+    d.must_be_alarm_due(id, None, Alarm::RingOpens(ring))?;
     let queue = d.conversation(id)?.queue.ok_or(Rejection::NothingOutstanding)?;
     business_hours::must_be_open(d, queue)?;
     d.conversation_mut(id)?.clear_alarm(Alarm::RingOpens(ring));
     let opens = rings(&d.queue(queue)?.settings).find(|(tier, _)| *tier == ring);
     if let Some((_, RingOpens::AfterMs(_))) = opens {
         d.conversation_mut(id)?.rings |= 1 << ring;
-        d.tell(Event::RingOpened {
+        d.emit(Event::RingOpened {
             conversation: id,
             queue,
             ring,
@@ -197,7 +197,7 @@ pub(crate) fn share_ring(
                 ..Queue::clone(&row)
             })),
         );
-        d.tell(Event::RingShared {
+        d.emit(Event::RingShared {
             queue: id,
             ring,
             shared,

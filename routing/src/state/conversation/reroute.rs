@@ -35,7 +35,7 @@ pub(crate) fn reroute(
     }
     let queue = match classification {
         Some(classification) => classify(d, id, classification)?,
-        None => last_resort(d, row).ok_or(Rejection::QueueDeleted(id))?,
+        None => fallback_queue(d, row).ok_or(Rejection::QueueDeleted(id))?,
     };
     d.conversation_mut(id)?.queue = Some(queue);
     d.entry(id, EntryKind::Moved { queue })?;
@@ -74,7 +74,7 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
 }
 
 /// Picks a queue when the rules name none: one of the last agent's, else one that has a member, else the first.
-fn last_resort(d: &Draft<'_>, row: &Conversation) -> Option<QueueId> {
+fn fallback_queue(d: &Draft<'_>, row: &Conversation) -> Option<QueueId> {
     let kept = d.kept();
     let last = row.offers.last_agent.and_then(|agent| kept.agents.get(&agent));
     let agents = last.into_iter().chain(kept.agents.iter().map(|(_, agent)| agent));

@@ -17,16 +17,16 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::view::Presence;
 
-pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Paused { agent, .. }, Some(queue)) = (row.stage, row.queue) else {
         return Ok(());
     };
     if fits(d, id, agent)? {
-        return to_the_owner(d, id);
+        return return_to_owner(d, id);
     }
     let owner = d.agent(agent)?;
-    let (gone, here) = (!will_have_room(owner, &row.channel), at_work(owner));
+    let (gone, here) = (!can_ever_fit(owner, &row.channel), at_work(owner));
     let wait_ms = match d.queue(queue)?.settings.return_when_full {
         ReturnWhenFull::StayPaused if !gone => {
             d.conversation_mut(id)?.returns = true;
@@ -45,7 +45,7 @@ pub(crate) fn go_on(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     }
     start::unassign(d, id, reason)?;
     start::prefer(d, id, Some((agent, wait_ms)))?;
-    start::wait_anew(d, id)
+    start::requeue(d, id)
 }
 
 /// Available or finishing what is theirs; a suspect as before.
@@ -56,15 +56,15 @@ fn at_work(owner: &Agent) -> bool {
     )
 }
 
-fn will_have_room(owner: &Agent, channel: &Channel) -> bool {
+fn can_ever_fit(owner: &Agent, channel: &Channel) -> bool {
     at_work(owner) && owner.serves(channel)
 }
 
 /// Nothing goes on waiting for the room of an owner who will never have any for it.
-pub(crate) fn in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+pub(crate) fn abandon_futile_return(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
-        if row.returns && !d.agent(agent).is_ok_and(|owner| will_have_room(owner, &row.channel)) {
+        if row.returns && !d.agent(agent).is_ok_and(|owner| can_ever_fit(owner, &row.channel)) {
             lose_owner(d, id, &UnassignReason::Reassigned)?;
         }
     }
@@ -73,11 +73,11 @@ pub(crate) fn in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection
 
 fn fits(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
     let owner = d.agent(agent)?;
-    let here = owner.here() && at_work(owner);
-    Ok(here && offer::must_have_room(owner, agent, &d.conversation(id)?.channel).is_ok())
+    let here = owner.is_connected() && at_work(owner);
+    Ok(here && offer::must_have_capacity(owner, agent, &d.conversation(id)?.channel).is_ok())
 }
 
-fn to_the_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+fn return_to_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let Stage::Paused { agent, assigned_at_ms } = row.stage else {
         return Ok(());
@@ -113,12 +113,12 @@ fn to_the_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> 
 }
 
 /// Something of the agent has changed: those that wait for their room, the oldest first.
-pub(crate) fn to_whom_there_is_room(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+pub(crate) fn resume_when_capacity_frees(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
         let theirs = matches!(row.stage, Stage::Paused { agent: owner, .. } if owner == agent);
         if theirs && row.returns && fits(d, id, agent)? {
-            to_the_owner(d, id)?;
+            return_to_owner(d, id)?;
         }
     }
     Ok(())
@@ -142,7 +142,7 @@ fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) ->
     }
     start::unassign(d, id, reason.clone())?;
     d.conversation_mut(id)?.expedited = true;
-    start::wait_anew(d, id)
+    start::requeue(d, id)
 }
 
 fn returning(d: &Draft<'_>, agent: AgentId) -> Vec<ConversationId> {

@@ -68,7 +68,7 @@ pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection>
 }
 
 /// The agent whose return is waited for is available now: who, and for how long alone.
-pub(crate) fn here_already(d: &Draft<'_>, schedule: &Schedule) -> Option<(AgentId, u64)> {
+pub(crate) fn already_available(d: &Draft<'_>, schedule: &Schedule) -> Option<(AgentId, u64)> {
     let ScheduleUntil::AgentReturns { agent, latest_ms } = schedule.until else {
         return None;
     };
@@ -80,7 +80,7 @@ fn alone_ms(d: &Draft<'_>, latest_ms: Millis) -> u64 {
     latest_ms.saturating_sub(d.at_ms).min(limits::RETURNED_AGENT_WAIT_MS)
 }
 
-pub(crate) fn put_off(
+pub(crate) fn snooze_until(
     d: &mut Draft<'_>,
     id: ConversationId,
     by: &Author,
@@ -129,7 +129,7 @@ pub(crate) fn enter(d: &mut Draft<'_>, id: ConversationId, schedule: &Schedule) 
     row.rare_mut().schedule = Some(schedule);
     row.update_queueing(|queueing| queueing.pending_queue = None); // whatever has room before then: it has a time of its own now
     row.set_alarm(Alarm::Scheduled, schedule.latest_ms());
-    d.tell(Event::Scheduled {
+    d.emit(Event::Scheduled {
         conversation: id,
         schedule: Some(schedule),
     });
@@ -163,14 +163,14 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
 
 /// The time has come: for anybody.
 pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::Scheduled)?;
+    d.must_be_alarm_due(id, None, Alarm::Scheduled)?;
     begin(d, id, None)?;
     Ok(d.receipt_for(id))
 }
 
 /// The customer has written: it waits again, in its old place, for whoever had it last first. What waits for its queue has a place in
 /// that one's order.
-pub(crate) fn wanted_now(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if row.queueing().pending_queue.is_some() {
         return Ok(());
@@ -232,7 +232,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, first: Option<(AgentI
         row.since_ms = at_ms;
     }
     row.rare_mut().promised = true;
-    start::ask_as_before(d, id)?;
+    start::reset_priority(d, id)?;
     d.enter(id, Stage::Waiting)?;
     start::prefer(d, id, first)?;
     start::join(d, id, queue)?;

@@ -38,7 +38,7 @@ pub(crate) struct NewConversation<'a> {
     pub recipient: Option<&'a ChannelAddress>,
 }
 
-pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
+pub(crate) fn validate_new_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
     if d.conversation(who.id).is_ok() {
         return Err(Rejection::AlreadyExists {
             what: format!("conversation {}", who.id),
@@ -54,9 +54,9 @@ pub(crate) fn valid_newcomer(d: &Draft<'_>, who: &NewConversation<'_>) -> Result
 }
 
 pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
-    valid_newcomer(d, &who)?;
+    validate_new_conversation(d, &who)?;
     message.map(validate::body).transpose()?;
-    if let Some(open) = goes_on_with(d, &who) {
+    if let Some(open) = existing_conversation(d, &who) {
         let called = (who.callback)
             .map(|contact| snooze::note_callback(d, open, contact))
             .transpose()?;
@@ -75,7 +75,7 @@ pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
 pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     // `receive` adds an asynchronous message to an open conversation of a customer who is at the limit.
     if !d.asynchronous {
-        own_measure(d, &who)?;
+        check_customer_limits(d, &who)?;
     }
     let open = d.base().counts().open() as usize;
     if open >= limits::CONVERSATIONS_MAX {
@@ -95,7 +95,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
         d.queue(*queue)?;
     }
     let id = who.id;
-    let mut row = newcomer_row(d, &who);
+    let mut row = new_conversation_row(d, &who);
     if let Some(to) = who.recipient {
         row.update_delivery(|delivery| (delivery.reach, delivery.last_message_ms) = (Some(to.clone()), d.at_ms));
     }
@@ -103,7 +103,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if !who.tags.is_empty() {
         features::update(d, id, |state| state.tags.clone_from(who.tags))?;
     }
-    let here = who.schedule.and_then(|given| snooze::here_already(d, given));
+    let here = who.schedule.and_then(|given| snooze::already_available(d, given));
     if let (Some(given), None) = (who.schedule, here) {
         return start_later(d, &who, given, message);
     }
@@ -112,7 +112,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     let (called, said);
     match place {
         Admission::Queue(queue) => {
-            d.tell(Event::Started {
+            d.emit(Event::Started {
                 conversation: id,
                 customer,
                 channel,
@@ -124,7 +124,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
             said = take_message(d, id, message)?;
             let greeting = d.queue(queue)?.settings.greeting.clone();
             if !greeting.is_empty() && who.recipient.is_none() {
-                message::system_says(d, id, greeting)?;
+                message::post_system_text(d, id, greeting)?;
             }
             let preferred = who.classification.preferred_agent.as_ref();
             let preference = here.or(preferred.map(|p| (p.agent, p.wait_ms)));
@@ -134,22 +134,22 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
         }
         Admission::Offline { queue, text, kept_ms } => {
             let served_later = !d.queue(queue)?.settings.close_when_offline;
-            d.tell(Event::Started {
+            d.emit(Event::Started {
                 conversation: id,
                 customer,
                 channel,
                 queue: served_later.then_some(queue),
             });
             if who.recipient.is_none() {
-                message::system_says(d, id, text)?;
+                message::post_system_text(d, id, text)?;
             }
             if let Some(contact) = who.callback {
                 snooze::note_callback(d, id, contact)?;
             }
             take_message(d, id, message)?;
             match served_later {
-                true => deferred_admission::put_by(d, id, queue)?,
-                false => close::shut(d, id, CloseOutcome::Offline, kept_ms)?,
+                true => deferred_admission::defer(d, id, queue)?,
+                false => close::close_immediately(d, id, CloseOutcome::Offline, kept_ms)?,
             }
             return Ok(Receipt {
                 seq: Some(d.conversation(id)?.last_seq),
@@ -165,8 +165,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
 
 /// A customer who has a conversation open on the channel goes on with that, unless the tenant lets them have more; two tabs that
 /// start at once get the same. What staff begins for a customer, and what is put off, is a conversation of its own.
-fn goes_on_with(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<ConversationId> {
-    if !by_themselves(d, who) || who.schedule.is_some() {
+fn existing_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<ConversationId> {
+    if !is_customer_initiated(d, who) || who.schedule.is_some() {
         return None;
     }
     // Put off on purpose, and not until the queue has room for it.
@@ -179,13 +179,13 @@ fn goes_on_with(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<Conversation
 }
 
 /// Returns whether the customer started it.
-fn by_themselves(d: &Draft<'_>, who: &NewConversation<'_>) -> bool {
+fn is_customer_initiated(d: &Draft<'_>, who: &NewConversation<'_>) -> bool {
     matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
 }
 
 /// What belongs to all is not for one customer to fill: queues, reports by channel, the memory of every node.
-pub(crate) fn own_measure(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
-    if !by_themselves(d, who) {
+pub(crate) fn check_customer_limits(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
+    if !is_customer_initiated(d, who) {
         return Ok(());
     }
     if !d.asynchronous && !may_choose(d, who.channel) {
@@ -227,7 +227,7 @@ fn start_later(
         business_hours::must_be_open_at(d, queue, at_ms)?;
     }
     d.conversation_mut(id)?.queue = queue;
-    d.tell(Event::Started {
+    d.emit(Event::Started {
         conversation: id,
         customer: who.customer.clone(),
         channel: who.channel.clone(),
@@ -250,7 +250,7 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
     let author = match d.by() {
         None | Some(Principal::Customer(_)) => {
             let (author, body) = (Author::Customer, body.clone());
-            return message::heard(d, id, EntryKind::Message { author, body }).map(Some);
+            return message::record_customer_message(d, id, EntryKind::Message { author, body }).map(Some);
         }
         Some(by @ Principal::Agent(agent)) => match validate::supervisor(d, by) {
             Ok(()) => Author::Supervisor(by.clone()),
@@ -265,7 +265,7 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
     d.entry(id, EntryKind::Message { author, body }).map(Some)
 }
 
-pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Conversation {
+pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Conversation {
     let index = &d.base().index;
     let now = d.at_ms;
     let asked = who.classification;
@@ -318,7 +318,7 @@ pub(crate) fn newcomer_row(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Conv
     }
 }
 
-/// Reserves the conversation for one agent for the given time, as long as that agent could take it ([`can_come`]).
+/// Reserves the conversation for one agent for the given time, as long as that agent could take it ([`can_become_available`]).
 pub(crate) fn prefer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -327,7 +327,7 @@ pub(crate) fn prefer(
     let until_ms = d.at_ms.saturating_add(preference.map_or(0, |(_, wait_ms)| wait_ms));
     let asked = preference.filter(|(agent, wait_ms)| *wait_ms > 0 && d.agent(*agent).is_ok());
     let channel = d.conversation(id)?.channel.clone();
-    let known = asked.filter(|(agent, _)| can_come(d, *agent, &channel));
+    let known = asked.filter(|(agent, _)| can_become_available(d, *agent, &channel));
     let in_vain = asked.filter(|_| known.is_none()).map(|(agent, _)| agent);
     let row = d.conversation_mut(id)?;
     row.update_queueing(|queueing| queueing.not_awaited = in_vain);
@@ -340,13 +340,13 @@ pub(crate) fn prefer(
 }
 
 /// Whether somebody could be offered something of the channel once they are idle: they are available, or were when their connections went.
-fn can_come(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> bool {
+fn can_become_available(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> bool {
     let who = d.agent(agent);
     who.is_ok_and(|who| snooze::behind(&who.presence) == &Presence::Available && who.serves(channel))
 }
 
 /// An agent has changed: who waits for them alone, and in vain, waits for anybody from now on.
-pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     // Whether they can come is a matter of presence and settings: offers and assignments, the usual changes, need no look at all who wait.
     let before = d.kept().agents.get(&agent);
     let as_before = |now: &Agent| {
@@ -359,14 +359,14 @@ pub(crate) fn wait_in_vain(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
     let waiting: Vec<ConversationId> = d.base().index.awaited.range(waiting).map(|(_, id)| *id).collect();
     for id in waiting {
         let row = d.conversation(id)?;
-        if row.offers.only == Some(agent) && !can_come(d, agent, &row.channel) {
+        if row.offers.only == Some(agent) && !can_become_available(d, agent, &row.channel) {
             let row = d.conversation_mut(id)?;
             row.offers.only = None;
             row.clear_alarm(Alarm::PreferenceEnd);
             row.update_queueing(|queueing| queueing.not_awaited = Some(agent));
         }
     }
-    resume::in_vain(d, agent)
+    resume::abandon_futile_return(d, agent)
 }
 
 /// Goes to another queue. Whom the first one preferred is not waited for there. Who is in it already begins a new stay, and has not come
@@ -377,7 +377,7 @@ pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> 
     let row = d.conversation_mut(id)?;
     if row.queue == Some(queue) {
         row.update_queueing(|queueing| queueing.pending_queue = None);
-        stay_anew(d, id)?;
+        restart_queue_segment(d, id)?;
         return wait(d, id);
     }
     join(d, id, queue)?;
@@ -395,7 +395,7 @@ pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: Q
 }
 
 /// A new wait: the priority that an earlier one had raised it to is over.
-pub(crate) fn ask_as_before(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+pub(crate) fn reset_priority(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     if let Some(asked) = row.queueing().requested_priority {
         row.priority = asked;
@@ -436,7 +436,7 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     let Some(queue) = d.enter(id, Stage::Waiting)?.queue else {
         return Ok(());
     };
-    business_hours::need_not_stay(d, id)?;
+    business_hours::is_served_when_absent(d, id)?;
     keep_if_unanswered(d, id)?;
     let settings = d.queue(queue)?.settings.clone();
     let row = d.conversation_mut(id)?;
@@ -454,15 +454,15 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
 }
 
 /// Waits again in its queue after it had an agent: the age is kept, the stay in the queue and the wait for an agent are new.
-pub(crate) fn wait_anew(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    ask_as_before(d, id)?;
+pub(crate) fn requeue(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    reset_priority(d, id)?;
     d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
-    stay_anew(d, id)?;
+    restart_queue_segment(d, id)?;
     wait(d, id)
 }
 
 /// A new stay in its queue: steps by time begin anew.
-fn stay_anew(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+fn restart_queue_segment(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     row.queue_since_ms = at_ms;
@@ -473,7 +473,7 @@ fn stay_anew(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
 
 /// An owner loses it (assigned or paused), and their guests leave; where it goes next is the caller's.
 pub(crate) fn unassign(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
-    participants::guests_leave(d, id, &reason, None)?;
+    participants::remove_guests(d, id, &reason, None)?;
     lose_owner(d, id, reason)
 }
 
@@ -490,7 +490,7 @@ pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: Unassign
             reason: reason.clone(),
         },
     )?;
-    d.tell(Event::Unassigned {
+    d.emit(Event::Unassigned {
         conversation: id,
         queue,
         agent,
@@ -513,7 +513,7 @@ pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: Unassign
 
 /// The preferred agent's time is over.
 pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::PreferenceEnd)?;
+    d.must_be_alarm_due(id, None, Alarm::PreferenceEnd)?;
     let row = d.conversation(id)?;
     if let (Some(queue), true) = (row.queue, row.for_opening()) {
         business_hours::must_be_open(d, queue)?; // nobody could have had it yet
@@ -526,7 +526,7 @@ pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Re
 
 /// Exclusions that have ended are forgotten.
 pub(crate) fn exclusion_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::ExclusionEnd)?;
+    d.must_be_alarm_due(id, None, Alarm::ExclusionEnd)?;
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.end_exclusions(at_ms);
     Ok(d.receipt_for(id))
@@ -539,7 +539,7 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
         return Ok(d.receipt_for(id));
     }
     row.left_at_ms = Some(at_ms);
-    business_hours::need_not_stay(d, id)?;
+    business_hours::is_served_when_absent(d, id)?;
     keep_if_unanswered(d, id)?;
     let row = d.conversation(id)?;
     match row.stage {
@@ -591,7 +591,7 @@ pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
 
 /// Who left has not come back.
 pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::AbandonHold)?;
+    d.must_be_alarm_due(id, None, Alarm::AbandonHold)?;
     // The customer or the last agent may have changed since the hold started.
     keep_if_unanswered(d, id)?;
     if d.conversation(id)?.held() {
@@ -604,6 +604,6 @@ pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
 }
 
 /// Whether an agent may be waited for alone: they exist and are not gone.
-pub(crate) fn may_come(d: &Draft<'_>, agent: AgentId) -> bool {
+pub(crate) fn may_be_awaited(d: &Draft<'_>, agent: AgentId) -> bool {
     d.agent(agent).is_ok_and(|row| row.presence != Presence::Offline)
 }

@@ -43,11 +43,11 @@ pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
         Author::Agent { agent, epoch } => {
             validate::owner(d, id, *agent, *epoch)?;
-            crate::state::draft::must_be_here(d.agent(owner)?)?;
-            offer::must_have_room(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
+            crate::state::draft::must_be_connected(d.agent(owner)?)?;
+            offer::must_have_capacity(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
         }
     }
-    resume::go_on(d, id)?;
+    resume::continue_conversation(d, id)?;
     let row = d.conversation(id)?;
     Ok(Receipt {
         seq: Some(row.last_seq),
@@ -79,7 +79,7 @@ pub(crate) fn transfer(
         TransferTarget::Agent { agent, .. } if participants::is_in_conference(d, id, agent)? => {
             let how = format!("transferred by {} during a conference", offer::name_of(d, by));
             offer::explain(d, id, agent, how)?;
-            participants::hand_to(d, id, agent, UnassignReason::Transferred)?;
+            participants::transfer_ownership(d, id, agent, UnassignReason::Transferred)?;
         }
         TransferTarget::Agent { agent, wait_ms } => {
             d.agent(agent)?;
@@ -95,19 +95,19 @@ pub(crate) fn transfer(
             // A decline of long ago does not stand against being asked for by name.
             let row = d.conversation_mut(id)?;
             row.readmit(agent);
-            start::wait_anew(d, id)?;
+            start::requeue(d, id)?;
         }
         TransferTarget::Queue(queue) => {
             d.queue(queue)?;
             let queue = match queue == old_queue {
                 true => queue,
-                false => admission::instead(d, queue)?,
+                false => admission::substitute_queue(d, queue)?,
             };
             start::unassign(d, id, UnassignReason::Transferred)?;
             transfer_exclusion::begin(d, id, from, exclude_ms)?;
             let at_ms = d.at_ms;
             d.conversation_mut(id)?.waiting_since_ms = at_ms;
-            start::ask_as_before(d, id)?;
+            start::reset_priority(d, id)?;
             start::move_to(d, id, queue)?;
         }
     }
@@ -147,7 +147,7 @@ pub(crate) fn change(
                 return Err(validate::wrong_state(row, "waiting"));
             }
             validate::asked(d, required, preferred)?;
-            escalate::ask_anew(d, id, required, preferred)?;
+            escalate::change_requirements(d, id, required, preferred)?;
         }
         _ if !waits => return Err(validate::wrong_state(row, "waiting")),
         Override::Expedite => d.conversation_mut(id)?.expedited = true,
@@ -170,7 +170,7 @@ pub(crate) fn change(
 
 /// The agent has not answered: back to the queue, in the old place.
 pub(crate) fn no_reply(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
-    d.must_ring(id, Some(epoch), Alarm::NoReply)?;
+    d.must_be_alarm_due(id, Some(epoch), Alarm::NoReply)?;
     let row = d.conversation(id)?;
     let (Stage::Assigned { agent, .. }, Some(queue)) = (row.stage, row.queue) else {
         return Err(Rejection::NothingOutstanding);
@@ -186,6 +186,6 @@ pub(crate) fn no_reply(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> R
         let until_ms = d.at_ms.saturating_add(exclude_ms);
         d.conversation_mut(id)?.exclude(agent, until_ms);
     }
-    start::wait_anew(d, id)?;
+    start::requeue(d, id)?;
     Ok(d.receipt_for(id))
 }

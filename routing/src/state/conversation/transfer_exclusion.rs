@@ -28,7 +28,7 @@ impl Conversation {
 
 /// Excludes the sender of a transfer for at most `for_ms` milliseconds.
 pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, sender: AgentId, for_ms: u64) -> Result<(), Rejection> {
-    offer::keep_from(d, id, sender, for_ms)?;
+    offer::exclude_agent(d, id, sender, for_ms)?;
     if !d.agent(sender)?.settings.is_bot() {
         d.conversation_mut(id)?
             .update_queueing(|queueing| queueing.transferred_by.push(sender));

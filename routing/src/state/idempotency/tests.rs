@@ -87,8 +87,8 @@ fn answers_take_little_room_and_come_back_as_they_were() {
 fn a_window_is_kept_for_a_day() {
     let mut window = Window::default();
     window.remember(1, &receipt(1_000), CommandFingerprint(1));
-    assert!(!window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS - 1));
-    assert!(window.unused_at(1_000 + limits::IDEMPOTENCY_KEPT_MS));
+    assert!(!window.unused_at(1_000 + limits::IDEMPOTENCY_TTL_MS - 1));
+    assert!(window.unused_at(1_000 + limits::IDEMPOTENCY_TTL_MS));
 }
 
 fn body(text: &str) -> Body {
@@ -123,7 +123,7 @@ fn start(id: u128, customer: &str, attributes: [(&str, i64); 1], priority: u8) -
     }
 }
 
-fn says(conversation: ConversationId, author: Author, text: &str) -> Command {
+fn post(conversation: ConversationId, author: Author, text: &str) -> Command {
     Command::PostMessage {
         conversation,
         author,
@@ -187,8 +187,8 @@ fn a_number_is_for_one_deed() {
         comment: None,
     };
     let others = [
-        (says(C, OWNER, "yes"), says(C, OWNER, "no")),
-        (says(C, OWNER, "yes"), says(ConversationId(2), OWNER, "yes")),
+        (post(C, OWNER, "yes"), post(C, OWNER, "no")),
+        (post(C, OWNER, "yes"), post(ConversationId(2), OWNER, "yes")),
         (start(5, "ann", [("topic", 1)], 5), start(5, "bob", [("topic", 1)], 5)),
         (start(5, "ann", [("topic", 1)], 5), start(5, "ann", [("topic", 2)], 5)),
         (transfer(1, 1), transfer(1, 2)),
@@ -231,7 +231,7 @@ fn a_retry_through_another_node_is_the_same_deed() {
             start(5, "ann", [("token.basket", 1)], 5),
             start(5, "ann", [("token.basket", 2)], 5),
         ),
-        (says(C, OWNER, "yes"), says(C, participant.clone(), "yes")),
+        (post(C, OWNER, "yes"), post(C, participant.clone(), "yes")),
         (close(OWNER, true), close(participant, true)),
         (transfer(1, 1), transfer(2, 1)),
         (calendar("Asia/Tokyo", 1), calendar("Asia/Tokyo", 2)),

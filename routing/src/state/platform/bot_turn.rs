@@ -17,7 +17,7 @@ pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection>
     if let Some(expected) = turn.after.filter(|after| *after != current) {
         return Err(Rejection::StaleVersion { expected, current });
     }
-    message::learn(d, id, &turn.attributes)?;
+    message::update_attributes(d, id, &turn.attributes)?;
     features::update(d, id, |state| {
         state.tags.extend(turn.tags.iter().cloned());
         if let Some((_, _, moves)) = &turn.owner {
@@ -72,16 +72,16 @@ fn hand_over(
     d.queue(queue)?;
     let own = d.agent(bot)?.settings.clone();
     // What stands in for a closed queue is often the bot's own.
-    let instead = admission::instead(d, queue).ok();
+    let instead = admission::substitute_queue(d, queue).ok();
     let queue = instead.filter(|other| !own.queues.contains_key(other)).unwrap_or(queue);
     start::unassign(d, id, UnassignReason::Transferred)?;
     if own.queues.contains_key(&queue) {
         // It would get it again at once. Whoever asks it back by name lifts this.
-        offer::keep_from(d, id, bot, limits::DURATION_MAX_MS)?;
+        offer::exclude_agent(d, id, bot, limits::DURATION_MAX_MS)?;
     }
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.waiting_since_ms = at_ms;
-    start::ask_as_before(d, id)?;
+    start::reset_priority(d, id)?;
     start::move_to(d, id, queue)?;
     match to.filter(|to| *to != bot) {
         Some(to) if d.conversation(id)?.in_queue() => start::prefer(d, id, Some((to, limits::LAST_AGENT_WAIT_MS))),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::Principal;
-use crate::customers::{ContactUpdate, ContactUpdateRecord, FeedbackKind};
+use crate::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::CustomerId;
 use crate::limits;
@@ -11,13 +11,13 @@ use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::validate;
 
-pub(crate) fn learn(
+pub(crate) fn update(
     d: &mut Draft<'_>,
-    news: &[(CustomerId, ContactUpdate)],
+    updates: &[(CustomerId, ContactUpdate)],
     by: &Principal,
 ) -> Result<Receipt, Rejection> {
-    validate::at_most("number of customers", news.len(), limits::CUSTOMERS_AT_ONCE_MAX)?;
-    for (customer, known) in news {
+    validate::at_most("number of customers", updates.len(), limits::CONTACT_UPDATES_MAX)?;
+    for (customer, known) in updates {
         validate::customer(customer)?;
         match known {
             ContactUpdate::Fields(fields) => {
@@ -34,9 +34,9 @@ pub(crate) fn learn(
                 validate::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
             }
             ContactUpdate::Merge { other, .. } => others(customer, other)?,
-            ContactUpdate::Feedback(feedback) => valid_verdict(&feedback.verdict)?,
+            ContactUpdate::Feedback(feedback) => validate_feedback(&feedback.kind)?,
         }
-        tell(d, customer, by, known.clone());
+        emit(d, customer, by, known.clone());
     }
     Ok(d.receipt())
 }
@@ -54,18 +54,18 @@ pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &Custo
     }
     let other = visitor.clone();
     let by = Principal::Customer(customer.clone());
-    tell(d, customer, &by, ContactUpdate::Merge { other, merged: true });
+    emit(d, customer, &by, ContactUpdate::Merge { other, merged: true });
     Ok(d.receipt())
 }
 
-fn valid_verdict(verdict: &FeedbackKind) -> Result<(), Rejection> {
-    match verdict {
-        FeedbackKind::Survey { survey, words, .. } => {
+fn validate_feedback(kind: &FeedbackKind) -> Result<(), Rejection> {
+    match kind {
+        FeedbackKind::Survey { survey, comments, .. } => {
             validate::name("survey", survey.as_deref().unwrap_or_default())?;
-            validate::at_most("number of answers", words.len(), limits::SURVEY_WORDS_MAX)?;
-            words.iter().try_for_each(|(question, answer)| {
+            validate::at_most("number of answers", comments.len(), limits::SURVEY_COMMENTS_MAX)?;
+            comments.iter().try_for_each(|(question, answer)| {
                 validate::name("question", question)?;
-                validate::at_most("length of an answer", answer.len(), limits::SURVEY_WORDS_MAX_BYTES)
+                validate::at_most("length of an answer", answer.len(), limits::SURVEY_COMMENT_MAX_BYTES)
             })
         }
         FeedbackKind::Order { id, currency, .. } => {
@@ -82,12 +82,12 @@ fn others(customer: &CustomerId, other: &CustomerId) -> Result<(), Rejection> {
     }
 }
 
-fn tell(d: &mut Draft<'_>, customer: &CustomerId, by: &Principal, known: ContactUpdate) {
+fn emit(d: &mut Draft<'_>, customer: &CustomerId, by: &Principal, known: ContactUpdate) {
     let fact = ContactUpdateRecord {
         customer: customer.clone(),
         at_ms: d.at_ms,
         by: by.clone(),
-        known,
+        update: known,
     };
-    d.tell(Event::Customer(Arc::new(fact)));
+    d.emit(Event::Customer(Arc::new(fact)));
 }

@@ -23,7 +23,7 @@ pub(crate) enum KeyChange {
     Before(RuleNumber, Millis, Vec<ConversationId>),
 }
 
-pub(crate) fn begin_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, Rejection> {
+pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, Rejection> {
     if d.kept().keys.any() {
         let what = "the tenant's keys".to_owned();
         return Err(Rejection::AlreadyExists { what });
@@ -41,7 +41,7 @@ pub(crate) fn these(
 ) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
     has_keys(d)?;
-    let most = limits::FORGOTTEN_AT_ONCE_MAX;
+    let most = limits::ERASE_BATCH_MAX;
     validate::at_most("number of conversations", conversations.len(), most)?;
     validate::at_most("number of customers", customers.len(), most)?;
     let mut all: BTreeSet<_> = conversations.iter().copied().collect();
@@ -57,14 +57,14 @@ pub(crate) fn these(
             close::leave(d, id)?;
         }
         change(d, KeyChange::Conversation(id));
-        d.tell(Event::Erased { conversation: id });
+        d.emit(Event::Erased { conversation: id });
     }
     let mut windows = Vec::new();
     for principal in customers.iter().cloned().map(Principal::Customer) {
         windows.extend(d.kept().windows_of(&principal).map(|(key, _)| key.clone()));
     }
     if !windows.is_empty() {
-        d.forget_windows(windows);
+        d.expire_windows(windows);
     }
     if !customers.is_empty() {
         change(d, KeyChange::Customers(customers.to_vec()));
@@ -95,7 +95,7 @@ fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
 
 fn change(d: &mut Draft<'_>, change: KeyChange) {
     if d.changes.keys.is_empty() {
-        d.tell(Event::KeysChanged);
+        d.emit(Event::KeysChanged);
     }
     d.changes.keys.push(change);
 }
@@ -105,16 +105,16 @@ impl TenantRows {
         let keys = Arc::make_mut(&mut self.keys);
         match change {
             KeyChange::Begin(seed) => *keys = Keys::of(seed),
-            KeyChange::Conversation(id) => keys.forget_conversation(id),
-            KeyChange::Before(rule, before_ms, still) => keys.forget_before(rule, before_ms, &still),
+            KeyChange::Conversation(id) => keys.erase_conversation(id),
+            KeyChange::Before(rule, before_ms, still) => keys.purge_before(rule, before_ms, &still),
             KeyChange::Customers(customers) => {
                 for customer in &customers {
-                    keys.forget_customer(customer);
-                    self.report.resolutions.forget(customer);
+                    keys.erase_customer(customer);
+                    self.report.resolutions.erase(customer);
                 }
                 let streams = self.streams.iter().filter(|(_, stream)| stream.names(&customers));
                 for agent in streams.map(|(agent, _)| *agent).collect::<Vec<_>>() {
-                    self.streams.change(agent, |stream| stream.forget(&customers));
+                    self.streams.change(agent, |stream| stream.erase(&customers));
                 }
             }
         }

@@ -33,7 +33,7 @@ pub(crate) fn update(
         check(&state)?;
         let row = d.conversation_mut(id)?;
         row.rare_mut().features = state.into();
-        row.tidy();
+        row.compact();
     }
     Ok(())
 }

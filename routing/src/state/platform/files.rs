@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::inbound::keep_last;
+use super::inbound::push_bounded;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::files::{Blob, FileHead, Upload};
@@ -20,7 +20,7 @@ pub(crate) fn begin(
     by: &Principal,
     (name, bytes): (&str, u64),
 ) -> Result<Receipt, Rejection> {
-    message::may_say(d, conversation, &author(d, conversation, by)?)?;
+    message::may_post(d, conversation, &author(d, conversation, by)?)?;
     validate::name("name of the file", name)?;
     if bytes == 0 {
         return Err(validate::invalid("file", "it is empty"));
@@ -32,12 +32,12 @@ pub(crate) fn begin(
     }
     let mut all = kept.files_bytes;
     let stale = kept.uploads.iter();
-    let stale = stale.filter(|(_, upload)| upload.at_ms + limits::UPLOAD_KEPT_MS <= d.at_ms);
+    let stale = stale.filter(|(_, upload)| upload.at_ms + limits::UPLOAD_TTL_MS <= d.at_ms);
     if let Some((file, upload)) = stale.min_by_key(|(id, upload)| (upload.at_ms, **id)) {
         let (file, bytes) = (*file, upload.received);
         all = all.saturating_sub(upload.bytes);
         d.changes.uploads.push((file, None));
-        d.tell(Event::FileRemoved { file, bytes });
+        d.emit(Event::FileRemoved { file, bytes });
     }
     let uploads = kept.uploads.len() + 1 - d.changes.uploads.len();
     validate::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
@@ -79,7 +79,7 @@ pub(crate) fn append(d: &mut Draft<'_>, file: FileId, offset: u64, content: &Blo
     };
     d.changes.uploads.push((file, Some(upload)));
     let content = content.clone();
-    d.tell(Event::FilePart {
+    d.emit(Event::FilePart {
         file,
         conversation,
         offset,
@@ -114,22 +114,22 @@ pub(crate) fn finish(
         media_type: media_type.clone(),
         bytes,
     };
-    let receipt = message::says(d, conversation, said)?;
+    let receipt = message::post(d, conversation, said)?;
     if let Some(seq) = receipt.seq {
         // It came with what a program wrote.
         let before = (seq - 1, by);
         d.conversation_mut(conversation)?.update_delivery(|delivery| {
-            if delivery.by_programs.last() == Some(&before) {
-                keep_last(&mut delivery.by_programs, (seq, before.1));
+            if delivery.automatic_replies.last() == Some(&before) {
+                push_bounded(&mut delivery.automatic_replies, (seq, before.1));
             }
         });
     }
     d.changes.uploads.push((file, None));
     if elsewhere {
         d.changes.files_bytes = Some(d.kept().files_bytes.saturating_sub(bytes));
-        d.tell(Event::FileRemoved { file, bytes });
+        d.emit(Event::FileRemoved { file, bytes });
     }
-    d.tell(Event::File(Arc::new(FileHead {
+    d.emit(Event::File(Arc::new(FileHead {
         file,
         conversation,
         by: upload.by,
@@ -177,7 +177,7 @@ pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Rece
     d.changes.files_bytes = Some(kept.files_bytes.saturating_sub(length));
     d.changes.uploads.push((file, None));
     let bytes = received;
-    d.tell(Event::FileRemoved { file, bytes });
+    d.emit(Event::FileRemoved { file, bytes });
     Ok(d.receipt())
 }
 

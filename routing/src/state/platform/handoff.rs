@@ -19,7 +19,7 @@ use crate::state::validate;
 /// Rules and agents see it by this name.
 const WANTED: &str = "wants_person";
 
-pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     if !row.open() {
         return Err(validate::wrong_state(row, "open"));
@@ -32,7 +32,7 @@ pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rej
         stage.agent().is_some_and(is_bot) || row.offers.also_offered.iter().any(|agent| is_bot(*agent)),
         row.queue.and_then(|queue| d.queue(queue).ok()?.settings.handoff_queue),
     );
-    only_people(d, id)?;
+    require_human(d, id)?;
     match stage {
         Stage::Offered { .. } if has_bot => {
             let why = "the customer wants a person".to_owned();
@@ -41,7 +41,7 @@ pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rej
         Stage::Assigned { .. } | Stage::Paused { .. } if has_bot => {
             start::unassign(d, id, UnassignReason::Transferred)?;
             start::prefer(d, id, None)?;
-            start::wait_anew(d, id)?;
+            start::requeue(d, id)?;
         }
         Stage::Waiting => {}
         _ => return Ok(d.receipt_for(id)),
@@ -53,7 +53,7 @@ pub(crate) fn want(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rej
 }
 
 /// What it asks for changes with this; an offer that stands is not taken back.
-fn only_people(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+fn require_human(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     let is_none = Selector::not_a_bot();
     if !row.needs.selectors.contains(&is_none) {

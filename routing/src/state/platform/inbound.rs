@@ -24,9 +24,9 @@ pub(crate) struct Received<'a> {
     /// The conversation that it answers, as far as the message says so.
     pub thread: Option<ConversationId>,
     /// Goes on with what was closed a short time ago; otherwise only when the message names it.
-    pub goes_on: bool,
+    pub continues_recent: bool,
     /// Nobody has to read it, if it answers a campaign.
-    pub stops: bool,
+    pub is_opt_out: bool,
     pub body: &'a Body,
 }
 
@@ -53,40 +53,40 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         Some(thread) => Some(thread),
         // A mail that answers none of ours is about something else.
         None if who.attributes.contains_key(SUBJECT) => None,
-        None => told_last(d, &beside, &theirs, came.from),
+        None => last_addressed(d, &beside, &theirs, came.from),
     };
-    if let Some((id, author)) = place.and_then(|id| Some((id, beside_customer(d, id, came.from)?)))
+    if let Some((id, author)) = place.and_then(|id| Some((id, external_author(d, id, came.from)?)))
         && d.conversation(id)?.open()
     {
         let said = EntryKind::Message {
             author: author.clone(),
             body: came.body.clone(),
         };
-        let receipt = message::says(d, id, said)?;
+        let receipt = message::post(d, id, said)?;
         let by_program = receipt.seq.filter(|_| by_program);
-        came_in(d, id, came.provider, by_program.map(|seq| (seq, author)))?;
+        record_inbound(d, id, came.provider, by_program.map(|seq| (seq, author)))?;
         return Ok(receipt);
     }
     // What is over, and was somebody else's, is not theirs to go on with.
-    let thread = thread.filter(|id| beside_customer(d, *id, came.from).is_none());
-    let goes_on = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| close::may_go_on(d, row));
+    let thread = thread.filter(|id| external_author(d, *id, came.from).is_none());
+    let continues_recent = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| close::may_continue(d, row));
     let is_last = |id: &&ConversationId| {
         let row = d.conversation(**id);
         row.is_ok_and(|row| {
             let is_about_it = who.attributes.get(SUBJECT) == row.attributes.get(SUBJECT);
-            *row.channel == *who.channel && (row.open() || came.goes_on) && is_about_it
-        }) && goes_on(id)
+            *row.channel == *who.channel && (row.open() || came.continues_recent) && is_about_it
+        }) && continues_recent(id)
     };
     let on_channel = |id: &&ConversationId| {
         let row = d.conversation(**id);
         row.is_ok_and(|row| row.open() && *row.channel == *who.channel)
     };
     let place = thread
-        .filter(goes_on)
+        .filter(continues_recent)
         .or_else(|| theirs.iter().rev().find(is_last).copied())
         // Who has as many as one may have is heard all the same.
         .or_else(|| {
-            let is_full = start::own_measure(d, &who).is_err();
+            let is_full = start::check_customer_limits(d, &who).is_err();
             theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
         });
     let customer = who.customer;
@@ -94,63 +94,63 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let receipt = match place {
         Some(id) => {
             // What a message says of itself (its subject, whether a program wrote it) is known before anybody, or any bot, reads it.
-            let by_customer = is_theirs(d.conversation(id)?, customer, came);
+            let by_customer = is_from_customer(d.conversation(id)?, customer, came);
             let said = who
                 .attributes
                 .iter()
                 .filter(|(name, _)| by_customer || *name == AUTOMATIC);
             let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
             // No room for them costs the details, not the message.
-            _ = message::learn(d, id, &said);
+            _ = message::update_attributes(d, id, &said);
             let said = EntryKind::Message {
                 author: Author::Customer,
                 body: came.body.clone(),
             };
             let row = d.conversation(id)?;
-            match came.stops && !row.open() && row.attributes.contains_key(CAMPAIGN) {
+            match came.is_opt_out && !row.open() && row.attributes.contains_key(CAMPAIGN) {
                 true => Receipt {
                     seq: Some(d.entry(id, said)?),
                     ..d.receipt_for(id)
                 },
-                false => message::says(d, id, said)?,
+                false => message::post(d, id, said)?,
             }
         }
         None => {
-            start::valid_newcomer(d, &who)?;
+            start::validate_new_conversation(d, &who)?;
             start::begin(d, who, Some(came.body))?
         }
     };
     let id = receipt.conversation.ok_or(Rejection::NothingOutstanding)?;
     // Somebody to whom a mail was passed on is heard, and answers still go to the customer; a program's address is nobody's.
-    let reach = (is_theirs(d.conversation(id)?, customer, came) && !is_automatic).then(|| came.from.clone());
+    let reach = (is_from_customer(d.conversation(id)?, customer, came) && !is_automatic).then(|| came.from.clone());
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.update_delivery(|delivery| {
         delivery.reach = reach.or(delivery.reach.take());
         delivery.last_message_ms = at_ms;
     });
     let by_program = receipt.seq.filter(|_| by_program);
-    came_in(d, id, came.provider, by_program.map(|seq| (seq, Author::Customer)))?;
+    record_inbound(d, id, came.provider, by_program.map(|seq| (seq, Author::Customer)))?;
     Ok(receipt)
 }
 
 /// It is known when it comes again; and what a program has said.
-fn came_in(
+fn record_inbound(
     d: &mut Draft<'_>,
     id: ConversationId,
     provider: ProviderId,
     by_program: Option<(Seq, Author)>,
 ) -> Result<(), Rejection> {
     d.conversation_mut(id)?.update_delivery(|delivery| {
-        keep_last(&mut delivery.received, provider);
+        push_bounded(&mut delivery.received, provider);
         if let Some(said) = by_program {
-            keep_last(&mut delivery.by_programs, said);
+            push_bounded(&mut delivery.automatic_replies, said);
         }
     });
     Ok(())
 }
 
 /// Of the conversations in which somebody takes part, and of their own, the one in which they were told something last.
-fn told_last(
+fn last_addressed(
     d: &Draft<'_>,
     beside: &[ConversationId],
     theirs: &[ConversationId],
@@ -169,7 +169,7 @@ fn told_last(
 }
 
 /// As whom somebody writes who takes part in this conversation, and is not its customer.
-fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> Option<Author> {
+fn external_author(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> Option<Author> {
     let row = d.conversation(id).ok()?;
     let participants = &row.features().external_participants;
     let name = participants.iter().find(|one| one.reach == *from)?.name.clone();
@@ -177,7 +177,7 @@ fn beside_customer(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> 
 }
 
 /// Whether its customer writes, as far as one can know.
-fn is_theirs(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
+fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
     let is_given =
         |value: &Value| matches!(value, Value::Text(address) if address.eq_ignore_ascii_case(&came.from.address));
     *row.customer == *customer
@@ -186,43 +186,52 @@ fn is_theirs(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> 
 }
 
 /// What became of a message that went out.
-pub(crate) fn fate(d: &mut Draft<'_>, sent: &SentMessage, fate: &DeliveryStatus) -> Result<Receipt, Rejection> {
-    if let DeliveryStatus::Failed(why) | DeliveryStatus::Missed(why) = fate {
+pub(crate) fn update_delivery_status(
+    d: &mut Draft<'_>,
+    sent: &SentMessage,
+    status: &DeliveryStatus,
+) -> Result<Receipt, Rejection> {
+    if let DeliveryStatus::Failed(why) | DeliveryStatus::Missed(why) = status {
         validate::at_most("reason", why.len(), limits::REMARK_MAX_BYTES)?;
     }
     match (find(d, sent), sent) {
-        (Some((id, seq)), _) => came_to(d, id, seq, fate),
+        (Some((id, seq)), _) => apply_delivery_status(d, id, seq, status),
         (None, SentMessage::ByProviderId { customer, id }) => {
             let theirs = d.base().conversations_of_customer(customer);
             let reached = theirs.filter(|one| d.conversation(*one).is_ok_and(|row| row.delivery().reach.is_some()));
             let last = reached.last().ok_or(Rejection::NothingOutstanding)?;
-            let early = (*id, fate.clone());
+            let early = (*id, status.clone());
             d.conversation_mut(last)?
-                .update_delivery(|delivery| keep_last(&mut delivery.early, early));
+                .update_delivery(|delivery| push_bounded(&mut delivery.early, early));
             Ok(d.receipt_for(last))
         }
         (None, SentMessage::Entry { .. }) => Err(Rejection::NothingOutstanding),
     }
 }
 
-fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &DeliveryStatus) -> Result<Receipt, Rejection> {
-    let is_theirs = !matches!(fate, DeliveryStatus::Missed(_));
-    if is_theirs && d.conversation(id)?.delivery().failed.contains(&seq) {
+fn apply_delivery_status(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    seq: Seq,
+    status: &DeliveryStatus,
+) -> Result<Receipt, Rejection> {
+    let concerns_customer = !matches!(status, DeliveryStatus::Missed(_));
+    if concerns_customer && d.conversation(id)?.delivery().failed.contains(&seq) {
         // What comes after a failure is about another part of it, or wrong.
         return Ok(d.receipt_for(id));
     }
-    if is_theirs {
+    if concerns_customer {
         outbox::remove(d, id, seq)?;
     }
     let undelivered = |d: &Draft<'_>, entry| Receipt {
         seq: Some(entry),
         ..d.receipt_for(id)
     };
-    match fate {
+    match status {
         DeliveryStatus::Accepted(None) => message::read(d, id, Reader::Provider, seq),
         DeliveryStatus::Accepted(Some(known)) => {
             d.conversation_mut(id)?
-                .update_delivery(|delivery| keep_last(&mut delivery.sent, (*known, seq)));
+                .update_delivery(|delivery| push_bounded(&mut delivery.sent, (*known, seq)));
             let customer = d.conversation(id)?.customer.clone();
             let is_told = |one: &ConversationId| {
                 let row = d.conversation(*one);
@@ -235,8 +244,8 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &DeliveryStatu
                     .update_delivery(|delivery| early = delivery.early.extract_if(.., |(id, _)| id == known).collect());
             }
             let mut receipt = message::read(d, id, Reader::Provider, seq)?;
-            for (_, fate) in early {
-                receipt = came_to(d, id, seq, &fate)?;
+            for (_, status) in early {
+                receipt = apply_delivery_status(d, id, seq, &status)?;
             }
             Ok(receipt)
         }
@@ -251,9 +260,9 @@ fn came_to(d: &mut Draft<'_>, id: ConversationId, seq: Seq, fate: &DeliveryStatu
     }
 }
 
-pub(crate) fn keep_last<T>(all: &mut Vec<T>, next: T) {
+pub(crate) fn push_bounded<T>(all: &mut Vec<T>, next: T) {
     all.push(next);
-    all.drain(..all.len().saturating_sub(limits::RECEIVED_KNOWN));
+    all.drain(..all.len().saturating_sub(limits::INBOUND_DEDUP_WINDOW));
 }
 
 fn find(d: &Draft<'_>, sent: &SentMessage) -> Option<(ConversationId, Seq)> {
@@ -286,9 +295,9 @@ impl crate::state::Tenant {
     }
 
     /// Whether a program has said this for somebody: nobody is told of it.
-    pub fn is_by_program(&self, conversation: ConversationId, seq: Seq) -> bool {
+    pub fn is_automatic_reply(&self, conversation: ConversationId, seq: Seq) -> bool {
         let row = self.kept.conversations.get(&conversation);
-        row.is_some_and(|row| row.delivery().by_programs.iter().any(|(said, _)| *said == seq))
+        row.is_some_and(|row| row.delivery().automatic_replies.iter().any(|(said, _)| *said == seq))
     }
 
     /// Whether the customer's provider has taken this, as far as is known.

@@ -27,19 +27,23 @@ pub(crate) fn mention(
     d: &mut Draft<'_>,
     id: ConversationId,
     by: AgentId,
-    (body, whom): (&Body, &[AgentId]),
+    (body, recipients): (&Body, &[AgentId]),
 ) -> Result<Receipt, Rejection> {
-    validate::at_most("number of colleagues mentioned", whom.len(), limits::MENTIONED_MAX)?;
+    validate::at_most(
+        "number of colleagues mentioned",
+        recipients.len(),
+        limits::MENTIONED_MAX,
+    )?;
     let receipt = message::note(d, id, by, body)?;
     let seq = receipt.seq.unwrap_or_default();
-    for (at, agent) in whom.iter().enumerate() {
-        if whom[..at].contains(agent) {
+    for (at, agent) in recipients.iter().enumerate() {
+        if recipients[..at].contains(agent) {
             continue;
         }
         d.agent(*agent)?;
         add(d, *agent, (id, seq), by)?;
     }
-    features::update(d, id, |state| state.mentioned.extend(whom))?;
+    features::update(d, id, |state| state.mentioned.extend(recipients))?;
     Ok(receipt)
 }
 

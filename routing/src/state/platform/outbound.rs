@@ -22,7 +22,7 @@ pub(crate) struct Outbound<'a> {
     pub queue: QueueId,
     pub body: &'a Body,
     /// For so long an answer belongs to it.
-    pub answers_ms: u64,
+    pub reply_window_ms: u64,
     /// So long after it the next may leave that the same queue answers for; 0: somebody has asked for this one, and the others do not matter.
     pub pace_ms: u64,
 }
@@ -31,11 +31,11 @@ pub(crate) struct Outbound<'a> {
 pub(crate) type Pace = (QueueId, Millis);
 
 pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
-    start::valid_newcomer(d, &who)?;
+    start::validate_new_conversation(d, &who)?;
     validate::name("account", &said.to.account)?;
     validate::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
     validate::body(said.body)?;
-    validate::duration("answers_ms", said.answers_ms)?;
+    validate::duration("answers_ms", said.reply_window_ms)?;
     validate::duration("pace_ms", said.pace_ms)?;
     d.queue(said.queue)?;
     let at_ms = d.at_ms;
@@ -44,22 +44,22 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
     if let Some(due_ms) = (paces.get(&said.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
         return Err(Rejection::NotDue { due_ms, at_ms });
     }
-    let until_ms = at_ms.saturating_add(said.answers_ms);
+    let until_ms = at_ms.saturating_add(said.reply_window_ms);
     let id = who.id;
-    let mut row = start::newcomer_row(d, &who);
+    let mut row = start::new_conversation_row(d, &who);
     row.queue = Some(said.queue);
     row.stage = Stage::Closed { until_ms };
     row.service.ended_at_ms = Some(at_ms);
     row.set_alarm(Alarm::Archive, until_ms);
     row.update_delivery(|delivery| delivery.reach = Some(said.to.clone()));
     d.put_conversation(row);
-    d.tell(Event::Started {
+    d.emit(Event::Started {
         conversation: id,
         customer: who.customer.clone(),
         channel: who.channel.clone(),
         queue: None,
     });
-    message::system_says_this(d, id, said.body.clone())?;
+    message::post_system_message(d, id, said.body.clone())?;
     d.changes.outbound = is_one_of_many.then(|| (said.queue, at_ms.saturating_add(said.pace_ms)));
     Ok(Receipt {
         seq: Some(d.conversation(id)?.last_seq),
@@ -80,7 +80,7 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
         callback: start.callback.as_deref(),
         recipient: Some(&start.to),
     };
-    start::valid_newcomer(d, &who)?;
+    start::validate_new_conversation(d, &who)?;
     validate::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
     start.message.as_ref().map(validate::body).transpose()?;
     let account = outbox::account_of(&start.to);

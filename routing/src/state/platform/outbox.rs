@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::inbound::keep_last;
+use super::inbound::push_bounded;
 use super::mentions;
 use crate::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState};
 use crate::command::{Author, Principal, Value};
@@ -75,7 +75,7 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     let is_automatic = *author == Author::System || agent.is_some_and(|agent| is_bot(d, agent));
     let row = d.conversation(id)?;
     let delivery = row.delivery();
-    let is_auto_reply = delivery.by_programs.iter().any(|(said, _)| *said == seq);
+    let is_auto_reply = delivery.automatic_replies.iter().any(|(said, _)| *said == seq);
     let answers_program = (row.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
     let is_full = delivery.outbox.unsent.len() >= limits::UNSENT_MAX;
     let reach = delivery.reach.clone();
@@ -103,7 +103,7 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
         let message = Unsent {
             seq,
             to,
-            deadline_ms: d.at_ms.saturating_add(limits::REACHED_FOR_MS),
+            deadline_ms: d.at_ms.saturating_add(limits::REACHABLE_FOR_MS),
         };
         change(d.conversation_mut(id)?, |unsent| unsent.push(message));
         return Ok(());
@@ -121,18 +121,18 @@ pub(crate) fn remove(d: &mut Draft<'_>, id: ConversationId, seq: Seq) -> Result<
 
 /// Fails the messages whose delivery deadline has passed.
 pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_ring(id, None, Alarm::DeliveryDeadline)?;
+    d.must_be_alarm_due(id, None, Alarm::DeliveryDeadline)?;
     let now_ms = d.at_ms;
-    fail_unsent(d, id, |message| message.deadline_ms <= now_ms, NOT_IN_TIME)?;
+    fail_unsent(d, id, |message| message.deadline_ms <= now_ms, DELIVERY_TIMED_OUT)?;
     Ok(d.receipt_for(id))
 }
 
 /// Fails all unsent messages of a conversation that is about to be archived.
 pub(crate) fn expire_all(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    fail_unsent(d, id, |_| true, NOT_IN_TIME)
+    fail_unsent(d, id, |_| true, DELIVERY_TIMED_OUT)
 }
 
-const NOT_IN_TIME: &str =
+const DELIVERY_TIMED_OUT: &str =
     "it could not be sent in time: the channel account was paused or its provider was unavailable";
 
 fn fail_unsent(
@@ -152,7 +152,7 @@ fn fail_unsent(
 /// Records that message `of` will never reach the customer. Returns the position of the new entry.
 pub(crate) fn mark_failed(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     d.conversation_mut(id)?
-        .update_delivery(|delivery| keep_last(&mut delivery.failed, of));
+        .update_delivery(|delivery| push_bounded(&mut delivery.failed, of));
     report(d, id, of, why)
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn change(
                 checkpoint,
             }),
         );
-        d.tell(Event::Resource(Arc::new(ResourceVersion {
+        d.emit(Event::Resource(Arc::new(ResourceVersion {
             resource: resource.clone(),
             version,
             at_ms: d.at_ms,
@@ -79,7 +79,7 @@ pub(crate) fn change(
         })));
     }
     validate::at_most("number of resources", d.resources().count(), limits::RESOURCES_MAX)?;
-    nothing_missing(d, changes)?;
+    check_dependencies(d, changes)?;
     Ok(Receipt {
         seq: Some(version),
         ..d.receipt()
@@ -136,7 +136,7 @@ fn within_limits(resource: &ResourceId, content: &ResourceContent) -> Result<(),
 }
 
 /// Whatever the resources name is there after all changes.
-fn nothing_missing(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
+fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
     for needed in changes
         .iter()
         .filter_map(|change| change.content.as_ref())
@@ -150,7 +150,7 @@ fn nothing_missing(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Reje
     }
     for gone in changes.iter().filter(|change| change.content.is_none()) {
         let gone = &gone.resource;
-        if let Some(by) = who_needs(d, &Needed::Resource(gone.clone())) {
+        if let Some(by) = first_dependent(d, &Needed::Resource(gone.clone())) {
             return Err(Rejection::InUse {
                 what: gone.to_string(),
                 by: by.to_string(),
@@ -161,7 +161,7 @@ fn nothing_missing(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Reje
 }
 
 /// The first resource that names it.
-pub(crate) fn who_needs<'d>(d: &'d Draft<'_>, needed: &Needed) -> Option<&'d ResourceId> {
+pub(crate) fn first_dependent<'d>(d: &'d Draft<'_>, needed: &Needed) -> Option<&'d ResourceId> {
     let mut all = d.resources();
     all.find(|(_, row)| row.needs.contains(needed)).map(|(id, _)| id)
 }

@@ -59,10 +59,10 @@ impl Leg {
             self.attention += attention.saturating_sub(self.attention_then);
             self.crowd_ms += crowd_ms.saturating_sub(self.crowd_then_ms);
         }
-        self.go_on(at_ms, (attention, crowd_ms));
+        self.continue_leg(at_ms, (attention, crowd_ms));
     }
 
-    fn go_on(&mut self, at_ms: Millis, (attention, crowd_ms): (u64, u64)) {
+    fn continue_leg(&mut self, at_ms: Millis, (attention, crowd_ms): (u64, u64)) {
         self.at_ms = at_ms;
         self.attention_then = attention;
         self.crowd_then_ms = crowd_ms;
@@ -91,7 +91,7 @@ impl ReportFold<'_> {
         let Some(after) = after else { return };
         if let (None, Some((agent, _))) = (&leg, is) {
             let mut new = Leg::default();
-            new.go_on(self.at_ms, self.clocks(agent));
+            new.continue_leg(self.at_ms, self.clocks(agent));
             leg = Some(new);
         }
         after.leg = leg.map(Box::new);

@@ -18,7 +18,7 @@ pub struct WaitingClass {
 }
 
 impl Tenant {
-    /// The KPIs that the state still has, by quarter hour: the current one, the last [`crate::limits::REPORT_QUARTERS_KEPT`],
+    /// The KPIs that the state still has, by quarter hour: the current one, the last [`crate::limits::REPORT_INTERVALS_KEPT`],
     /// and late news of older ones. Agents' time is counted up to their last change, or the quarter hour's beginning.
     pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {
         self.kept.report.rows.iter().map(|(key, row)| (key, &**row))

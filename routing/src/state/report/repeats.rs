@@ -51,7 +51,7 @@ impl Resolutions {
     }
 
     /// Whether both orders tell the same.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_consistent(&self) -> bool {
         self.by_customer.len() == self.by_age.len()
             && (self.by_customer.iter()).all(|(customer, last)| self.by_age.contains(&(last.at_ms, *customer)))
     }
@@ -63,7 +63,7 @@ impl Resolutions {
     }
 
     /// As if they had never been helped.
-    pub(crate) fn forget(&mut self, customer: &CustomerId) {
+    pub(crate) fn erase(&mut self, customer: &CustomerId) {
         self.take(key_of(customer));
     }
 
@@ -72,7 +72,7 @@ impl Resolutions {
         self.by_age.put((last.at_ms, customer), Arc::new(()));
         self.by_customer.put(customer, Arc::new(last));
         while self.by_customer.len() > limits::RESOLUTIONS_MAX {
-            self.forget_oldest();
+            self.evict_oldest();
         }
     }
 
@@ -80,7 +80,7 @@ impl Resolutions {
         self.by_age.iter().next().map(|(key, _)| *key)
     }
 
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         if let Some((_, customer)) = self.oldest() {
             self.take(customer);
         }
@@ -89,9 +89,9 @@ impl Resolutions {
 
 impl Report {
     /// Who has not come back within the window will not count as a repeat any more.
-    pub(super) fn forget_resolutions(&mut self, before_ms: Millis) {
+    pub(super) fn expire_resolutions(&mut self, before_ms: Millis) {
         while (self.resolutions.oldest()).is_some_and(|(at_ms, _)| at_ms < before_ms) {
-            self.resolutions.forget_oldest();
+            self.resolutions.evict_oldest();
         }
     }
 }
@@ -115,7 +115,7 @@ impl ReportFold<'_> {
     }
 
     /// A customer is here again: counted once, and against the resolution that did not hold, in its quarter hour.
-    pub(super) fn came_back(&mut self, customer: &CustomerId) {
+    pub(super) fn record_repeat_contact(&mut self, customer: &CustomerId) {
         let Some(last) = self.report.resolutions.take(key_of(customer)) else {
             return;
         };
@@ -135,8 +135,8 @@ impl ReportFold<'_> {
         }
     }
 
-    pub(super) fn forget_resolutions(&mut self) {
+    pub(super) fn expire_resolutions(&mut self) {
         let before_ms = self.at_ms.saturating_sub(self.window_ms());
-        self.report.forget_resolutions(before_ms);
+        self.report.expire_resolutions(before_ms);
     }
 }

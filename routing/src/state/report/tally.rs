@@ -28,7 +28,7 @@ impl ReportFold<'_> {
             // Who is written to first has not come back.
             Event::Started {
                 conversation, customer, ..
-            } if row(conversation).is_none_or(Conversation::open) => self.came_back(customer),
+            } if row(conversation).is_none_or(Conversation::open) => self.record_repeat_contact(customer),
             Event::Agent(AgentItem {
                 agent,
                 kind: AgentItemKind::Offered { conversation, .. },
@@ -118,7 +118,7 @@ impl ReportFold<'_> {
     }
 
     fn closed(&mut self, row: &Conversation, outcome: CloseOutcome) {
-        let (took_ms, answered) = (row.active_ms(self.at_ms), row.had_a_word());
+        let (took_ms, answered) = (row.active_ms(self.at_ms), row.has_agent_reply());
         let agent = row.offers.last_agent.filter(|_| answered);
         self.book_work(row, agent, |figures| {
             figures.work.closed += 1;

@@ -16,7 +16,7 @@ impl ReportFold<'_> {
             self.book(quarter_hour_of(after.since_ms), subject, |row| row.visits.offline += 1);
         }
         if after.open() && before.is_some_and(|before| !before.open()) {
-            self.came_back(&after.customer);
+            self.record_repeat_contact(&after.customer);
         }
         self.batch(before, after);
         self.waits(before, after);

@@ -88,7 +88,7 @@ impl From<PackedWaits> for Waits {
 }
 
 /// What people are told: whole seconds, rounded up, and "now" is kept within a second.
-fn told(estimate_ms: u64) -> u64 {
+fn rounded_estimate(estimate_ms: u64) -> u64 {
     estimate_ms.div_ceil(1_000).max(1).saturating_mul(1_000)
 }
 
@@ -112,17 +112,17 @@ impl WaitMark {
 impl Conversation {
     /// An agent has said something to the customer since it began, or was reopened. What is said on a telephone is not heard here: there it
     /// is enough that they met.
-    pub(crate) fn had_a_word(&self) -> bool {
+    pub(crate) fn has_agent_reply(&self) -> bool {
         self.answered && self.replied
     }
 
     /// Whoever has it speaks to the customer where nobody writes.
-    pub(crate) fn by_telephone(&self) -> bool {
+    pub(crate) fn is_voice_call(&self) -> bool {
         self.channel.is_spoken() || self.callback().is_some()
     }
 
     /// Somebody waits for a first word, in its queue or from an agent who has said nothing yet.
-    pub(crate) fn waits_for_a_word(&self) -> bool {
+    pub(crate) fn awaits_first_reply(&self) -> bool {
         self.began_to_wait().is_some()
     }
 
@@ -131,13 +131,13 @@ impl Conversation {
     }
 
     /// How long who gives up now has waited in the queue; `closed_since_ms`: of the queue, while it is closed.
-    pub(crate) fn waited_in_vain_ms(&self, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
+    pub(crate) fn unserved_wait_ms(&self, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let began = self.began_to_wait();
-        began.map_or(0, |began| self.in_vain_ms(began, at_ms, closed_since_ms))
+        began.map_or(0, |began| self.wait_until_abandoned_ms(began, at_ms, closed_since_ms))
     }
 
     /// Until they gave up: when they left, unless they need not stay, or now. Nobody waits for a queue to open.
-    fn in_vain_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
+    fn wait_until_abandoned_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let gave_up_ms = self.left_at_ms.filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);
         began.until(self, gave_up_ms.min(closed_ms))
@@ -160,7 +160,7 @@ impl Conversation {
     }
 
     /// In a queue's care: waiting, or with an agent.
-    fn in_care(&self) -> bool {
+    fn is_active_in_queue(&self) -> bool {
         self.in_queue() || self.owner().is_some()
     }
 }
@@ -177,8 +177,8 @@ impl ReportFold<'_> {
         let mut waits = row.waits().get();
         let spoken = std::mem::take(&mut waits.spoken);
         self.begin(before, row, &mut waits);
-        if spoken || (row.by_telephone() && row.owner().is_some()) {
-            self.end_with_a_word(row, &waits, spoken);
+        if spoken || (row.is_voice_call() && row.owner().is_some()) {
+            self.end_answered(row, &waits, spoken);
             (waits.customer, waits.queue) = (None, None);
         } else if row.stage == Stage::Scheduled {
             for (of, wait) in [
@@ -189,8 +189,8 @@ impl ReportFold<'_> {
                     self.book_wait(of, row, began.at_ms, |row| row.visits.put_off += 1);
                 }
             }
-        } else if !row.in_care() {
-            self.end_in_vain(before.unwrap_or(row), row, &waits);
+        } else if !row.is_active_in_queue() {
+            self.end_unanswered(before.unwrap_or(row), row, &waits);
             (waits.customer, waits.queue) = (None, None);
         }
         if waits != row.waits().get() {
@@ -204,7 +204,7 @@ impl ReportFold<'_> {
             at_ms: self.at_ms,
             rested_ms: row.queueing().excluded_ms,
         };
-        let was = before.filter(|before| before.in_care());
+        let was = before.filter(|before| before.is_active_in_queue());
         let moved_on = was.filter(|was| was.queue != row.queue);
         if let (Some(was), Some(began)) = (moved_on, waits.queue.and_then(|wait| wait.began)) {
             self.book_wait(RowScope::Queue(was.queue), row, began.at_ms, |row| {
@@ -214,7 +214,7 @@ impl ReportFold<'_> {
                 row.visits.moved_in += 1
             });
             waits.queue = Wait::begin(None, now);
-        } else if row.in_care() && (was.is_none() || moved_on.is_some()) {
+        } else if row.is_active_in_queue() && (was.is_none() || moved_on.is_some()) {
             self.book_wait(RowScope::Queue(row.queue), row, now.at_ms, |row| {
                 row.visits.arrived += 1
             });
@@ -223,15 +223,15 @@ impl ReportFold<'_> {
                 .filter(|_| before.is_some_and(|before| before.queue == row.queue));
             waits.queue = Wait::begin(here_before, now);
         }
-        let had_a_word = before.is_some_and(|before| before.open() && before.had_a_word());
-        if row.in_care() && was.is_none() && !had_a_word {
+        let has_agent_reply = before.is_some_and(|before| before.open() && before.has_agent_reply());
+        if row.is_active_in_queue() && was.is_none() && !has_agent_reply {
             self.book_wait(RowScope::Customers, row, now.at_ms, |row| row.visits.arrived += 1);
             waits.customer = Wait::begin(waits.customer, now);
         }
     }
 
     /// `spoken`: in writing.
-    fn end_with_a_word(&mut self, row: &Conversation, waits: &Waits, spoken: bool) {
+    fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) {
         let (met_ms, target_ms) = (
             row.stage.assigned_at_ms().unwrap_or(self.at_ms),
             self.target_ms(row.queue),
@@ -289,8 +289,8 @@ impl ReportFold<'_> {
                     Subject::Queue { queue, channel },
                     |figures| {
                         figures.visits.estimated += 1;
-                        figures.visits.within_p50 += u64::from(waited_ms <= told(estimate.p50_ms));
-                        figures.visits.within_p90 += u64::from(waited_ms <= told(estimate.p90_ms));
+                        figures.visits.within_p50 += u64::from(waited_ms <= rounded_estimate(estimate.p50_ms));
+                        figures.visits.within_p90 += u64::from(waited_ms <= rounded_estimate(estimate.p90_ms));
                     },
                 );
             }
@@ -298,7 +298,7 @@ impl ReportFold<'_> {
         }
     }
 
-    fn end_in_vain(&mut self, before: &Conversation, row: &Conversation, waits: &Waits) {
+    fn end_unanswered(&mut self, before: &Conversation, row: &Conversation, waits: &Waits) {
         let outcome = self.outcome(row);
         let short = outcome == Some(CloseOutcome::ShortAbandoned);
         let gave_up = short || outcome == Some(CloseOutcome::Abandoned);
@@ -314,7 +314,7 @@ impl ReportFold<'_> {
                 self.book_wait(of, row, began.at_ms, |row| row.visits.canceled += 1);
                 continue;
             }
-            let waited_ms = before.in_vain_ms(began, self.at_ms, closed_since_ms);
+            let waited_ms = before.wait_until_abandoned_ms(began, self.at_ms, closed_since_ms);
             self.book_wait(of, row, began.at_ms, |figures| {
                 figures.visits.abandoned += 1;
                 figures.visits.abandoned_within += u64::from(waited_ms <= target_ms);

@@ -125,11 +125,11 @@ impl Agent {
                 .retain(|made_ms| made_ms.saturating_add(rate.window_ms) > at_ms);
             self.recent.push(at_ms);
         }
-        self.forget_recent();
+        self.trim_recent();
     }
 
     /// No more are remembered than the rate counts.
-    pub(crate) fn forget_recent(&mut self) {
+    pub(crate) fn trim_recent(&mut self) {
         let counted = self.settings.rate.map_or(0, |rate| usize::from(rate.max));
         let surplus = self.recent.len().saturating_sub(counted);
         self.recent.drain(..surplus);
@@ -160,7 +160,7 @@ impl Agent {
     }
 
     /// Signed in, and not suspect.
-    pub(crate) fn here(&self) -> bool {
+    pub(crate) fn is_connected(&self) -> bool {
         !matches!(self.presence, Presence::Offline | Presence::Disconnected { .. })
     }
 
@@ -207,7 +207,7 @@ impl Agent {
 }
 
 /// A presence's name in refusals.
-pub(crate) fn presence_word(presence: &Presence) -> &'static str {
+pub(crate) fn presence_name(presence: &Presence) -> &'static str {
     match presence {
         Presence::Offline => "offline",
         Presence::Available => "available",
@@ -238,7 +238,7 @@ impl AgentStream {
     }
 
     /// They are nobody from now on.
-    pub(crate) fn forget(&mut self, customers: &[CustomerId]) {
+    pub(crate) fn erase(&mut self, customers: &[CustomerId]) {
         let named = self.items.iter_mut().filter_map(|item| item.kind.customer_mut());
         named
             .filter(|customer| customers.contains(customer))

@@ -141,7 +141,7 @@ impl Stage {
     }
 
     /// Which alarms may run here; entering a stage clears all others.
-    pub(crate) fn keeps(&self, alarm: Alarm) -> bool {
+    pub(crate) fn allows(&self, alarm: Alarm) -> bool {
         use Alarm::*;
         match self {
             _ if alarm == DeliveryDeadline => true,
@@ -162,7 +162,7 @@ impl Stage {
     }
 
     /// Its name in refusals.
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn as_str(&self) -> &'static str {
         match self {
             Self::Waiting => "waiting",
             Self::Offered { .. } => "offered",
@@ -494,13 +494,13 @@ impl Conversation {
         self.rare.as_ref().and_then(|rare| rare.callback.as_deref())
     }
 
-    /// What few have, to be changed; [`Self::tidy`] takes it away again when it says nothing.
+    /// What few have, to be changed; [`Self::compact`] takes it away again when it says nothing.
     pub(crate) fn rare_mut(&mut self) -> &mut ConversationExtras {
         self.rare.get_or_insert_default()
     }
 
     /// An empty [`ConversationExtras`] and none are the same: only none is kept, so that equal histories give equal bytes.
-    pub(crate) fn tidy(&mut self) {
+    pub(crate) fn compact(&mut self) {
         if self.rare.as_deref() == Some(&ConversationExtras::default()) {
             self.rare = None;
         }
@@ -512,9 +512,9 @@ impl Conversation {
             self.needs = shared.share(self.needs.clone());
         }
         self.alarms.shrink_to_fit();
-        self.offers.tidy();
-        self.notes.tidy();
-        self.service.tidy();
+        self.offers.compact();
+        self.notes.compact();
+        self.service.compact();
     }
 
     /// Whether a desk or a widget would show it otherwise than `before` (entries and cursors have events of their own).

@@ -55,7 +55,7 @@ impl Tenant {
         holds('C', sorted && apart, || {
             format!(
                 "{id} is {} and also offered to {:?}",
-                row.stage.word(),
+                row.stage.as_str(),
                 row.offers.also_offered
             )
         })?;
@@ -81,7 +81,7 @@ impl Tenant {
             _ => true,
         };
         holds('C', fit, || {
-            format!("{id} is {} and {agent} is {:?}", row.stage.word(), owner.presence)
+            format!("{id} is {} and {agent} is {:?}", row.stage.as_str(), owner.presence)
         })
     }
 
@@ -100,7 +100,7 @@ impl Tenant {
             });
             let here = if role.supervises() { row.open() } else { owned };
             holds('C', may && here && !seen.contains(agent), || {
-                format!("{id} is {} and has {agent} as {role:?}", row.stage.word())
+                format!("{id} is {} and has {agent} as {role:?}", row.stage.as_str())
             })?;
             seen.push(*agent);
         }
@@ -140,10 +140,11 @@ impl Tenant {
             let drained = agent.presence == Presence::Draining && agent.load.is_empty();
             let waits_for_room = self.index.returning.range((*id, 0, 0, ConversationId(0))..);
             let mut theirs = waits_for_room.take_while(|(owner, ..)| owner == id);
-            let has_room = |channel: &Channel| agent.here() && agent.supply(*id).no_room(channel).is_none();
+            let has_capacity =
+                |channel: &Channel| agent.is_connected() && agent.supply(*id).no_capacity_for(channel).is_none();
             let late = theirs.find(|(.., c)| {
                 let row = self.kept.conversations.get(c);
-                agent.presence == Presence::Offline || row.is_none_or(|row| has_room(&row.channel))
+                agent.presence == Presence::Offline || row.is_none_or(|row| has_capacity(&row.channel))
             });
             holds('I', late.is_none(), || {
                 format!("{id} has room and {late:?} has not gone on")
@@ -155,7 +156,7 @@ impl Tenant {
         }
         for (key, window) in self.kept.windows.iter() {
             bounded("answers of a window", window.len(), limits::IDEMPOTENCY_WINDOW)?;
-            holds('L', self.kept.forget_at_ms.is_some(), || {
+            holds('L', self.kept.expire_at_ms.is_some(), || {
                 format!("{key:?} would never be forgotten")
             })?;
         }
@@ -199,7 +200,7 @@ impl Tenant {
                 format!("{id} is {:?}, measured: {measured}", agent.presence)
             })?;
         }
-        holds('H', report.resolutions.is_sound(), || {
+        holds('H', report.resolutions.is_consistent(), || {
             "resolutions by age differ from those by customer".to_owned()
         })?;
         let some = report.rows.len() > 0 || report.meters.len() > 0;
@@ -273,8 +274,8 @@ fn check_capacity(id: AgentId, agent: &Agent) -> Result<(), Violation> {
 fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     for (alarm, _) in &row.alarms {
-        holds('I', row.stage.keeps(*alarm), || {
-            format!("{id} is {} and has {alarm:?}", row.stage.word())
+        holds('I', row.stage.allows(*alarm), || {
+            format!("{id} is {} and has {alarm:?}", row.stage.as_str())
         })?;
     }
     let sorted = row.alarms.windows(2).all(|pair| pair[0].0 < pair[1].0);
@@ -282,7 +283,10 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     let needs = |alarm: Alarm, due: Option<u64>| {
         let is = row.alarm(alarm);
         holds('I', is == due, || {
-            format!("{id} is {} and its {alarm:?} is {is:?}, not {due:?}", row.stage.word())
+            format!(
+                "{id} is {} and its {alarm:?} is {is:?}, not {due:?}",
+                row.stage.as_str()
+            )
         })
     };
     match row.stage {

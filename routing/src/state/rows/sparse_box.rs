@@ -6,21 +6,21 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// What most rows have.
 pub(crate) trait SharedDefault: Clone + PartialEq + 'static {
-    fn usual() -> &'static Self;
+    fn shared_default() -> &'static Self;
 }
 
 /// Most rows have the default of these.
-macro_rules! usually_default {
+macro_rules! impl_shared_default {
     ($($part:ty),+) => {$(
         impl $crate::state::rows::sparse_box::SharedDefault for $part {
-            fn usual() -> &'static Self {
+            fn shared_default() -> &'static Self {
                 static DEFAULT: std::sync::LazyLock<$part> = std::sync::LazyLock::new(<$part>::default);
                 &DEFAULT
             }
         }
     )+};
 }
-pub(crate) use usually_default;
+pub(crate) use impl_shared_default;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SparseBox<T>(Option<Box<T>>);
@@ -29,8 +29,8 @@ impl<T: SharedDefault> SparseBox<T> {
     pub(crate) const DEFAULT: Self = Self(None);
 
     /// Gives its memory back, if it is as usual again.
-    pub(crate) fn tidy(&mut self) {
-        self.0.take_if(|kept| **kept == *T::usual());
+    pub(crate) fn compact(&mut self) {
+        self.0.take_if(|kept| **kept == *T::shared_default());
     }
 }
 
@@ -38,13 +38,13 @@ impl<T: SharedDefault> Deref for SparseBox<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        self.0.as_deref().unwrap_or_else(|| T::usual())
+        self.0.as_deref().unwrap_or_else(|| T::shared_default())
     }
 }
 
 impl<T: SharedDefault> DerefMut for SparseBox<T> {
     fn deref_mut(&mut self) -> &mut T {
-        self.0.get_or_insert_with(|| Box::new(T::usual().clone()))
+        self.0.get_or_insert_with(|| Box::new(T::shared_default().clone()))
     }
 }
 
@@ -64,6 +64,6 @@ impl<T: SharedDefault + Serialize> Serialize for SparseBox<T> {
 
 impl<'de, T: SharedDefault + Deserialize<'de>> Deserialize<'de> for SparseBox<T> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        T::deserialize(from).map(|read| Self((read != *T::usual()).then(|| Box::new(read))))
+        T::deserialize(from).map(|read| Self((read != *T::shared_default()).then(|| Box::new(read))))
     }
 }

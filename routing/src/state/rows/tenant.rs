@@ -63,7 +63,7 @@ pub(crate) struct TenantRows {
     /// Arrivals given so far.
     pub arrivals: u64,
     /// When unused idempotency windows are looked through next.
-    pub forget_at_ms: Option<Millis>,
+    pub expire_at_ms: Option<Millis>,
     pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of resource changes so far.
     pub resources_version: u64,
@@ -123,7 +123,7 @@ impl TenantRows {
     }
 
     /// Drops the scheduling and pacing state of a deleted queue.
-    pub(crate) fn forget_queue(&mut self, queue: QueueId) {
+    pub(crate) fn remove_queue_state(&mut self, queue: QueueId) {
         let turns = Arc::make_mut(&mut self.turns);
         turns.last.remove(&queue);
         turns.passes.remove(&queue);
@@ -180,9 +180,9 @@ impl Tenant {
         let kept = &self.kept;
         let mut timers: Vec<_> = kept.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
         timers.extend(kept.agents.iter().filter_map(|(id, agent)| agent.lease_timer(*id)));
-        timers.extend(crate::state::idempotency::forget_timer(kept.forget_at_ms));
+        timers.extend(crate::state::idempotency::expiry_timer(kept.expire_at_ms));
         timers.extend(kept.report.timer());
-        timers.extend(self.let_in_timers());
+        timers.extend(self.admission_timers());
         timers.extend(kept.calendars.iter().filter_map(|(id, row)| row.timer(*id)));
         timers.sort_unstable();
         Views {

@@ -95,7 +95,7 @@ impl OnConversation<'_> {
                     conversation,
                     agent: self.agent()?,
                     body: body.into(),
-                    whom: mentions,
+                    recipients: mentions,
                 },
             },
             ClientFrame::Whisper { body, .. } => Command::PostWhisper {

@@ -150,8 +150,8 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             from: reach("hana"),
             provider: bits.into(),
             thread: Some(conversation),
-            goes_on: true,
-            stops: false,
+            continues_recent: true,
+            is_opt_out: false,
             conversation: ConversationId(2),
             channel: channel(),
             customer: customer(),
@@ -159,8 +159,8 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             classification: classification(),
             body: body("text/plain"),
         },
-        9 => says(Author::System),
-        10 => says(Author::Agent {
+        9 => post(Author::System),
+        10 => post(Author::Agent {
             agent: any,
             epoch: Epoch(epoch.0 ^ u64::from(bits >> 7)),
         }),
@@ -169,8 +169,8 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             agent,
             by: crate::command::Principal::Admin("key".into()),
         },
-        16..30 => says(Author::Customer),
-        _ => says(Author::Agent { agent, epoch }),
+        16..30 => post(Author::Customer),
+        _ => post(Author::Agent { agent, epoch }),
     })
 }
 
@@ -194,7 +194,11 @@ fn both_ways_give_the_same_answers_events_and_bytes() {
                 continue;
             };
             let mut told = Vec::new();
-            let came = match short.tenant_mut(TENANT).unwrap().short_way(&command, at_ms, &mut told) {
+            let came = match short
+                .tenant_mut(TENANT)
+                .unwrap()
+                .apply_fast_path(&command, at_ms, &mut told)
+            {
                 Some(receipt) => {
                     taken.update(|taken| taken + 1);
                     Ok((receipt, told))

@@ -9,7 +9,7 @@ use crate::command::{Explanation, Reader};
 use crate::event::CloseOutcome;
 use crate::ids::{AgentId, Millis, Seq};
 use crate::settings::{Requirement, Selector};
-use crate::state::rows::sparse_box::usually_default;
+use crate::state::rows::sparse_box::impl_shared_default;
 
 /// What it needs of an agent; each list is sorted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -87,4 +87,4 @@ pub(crate) struct Service {
     pub served_ms: u64,
 }
 
-usually_default!(Offers, Annotations, Service);
+impl_shared_default!(Offers, Annotations, Service);

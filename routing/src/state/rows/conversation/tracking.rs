@@ -11,7 +11,7 @@ use crate::command::Author;
 use crate::ids::{AgentId, Millis, QueueId, Seq};
 use crate::state::platform::outbox::Outbox;
 use crate::state::report::PackedWaits;
-use crate::state::rows::sparse_box::{SparseBox, usually_default};
+use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tracking {
@@ -55,11 +55,11 @@ pub(crate) struct Delivery {
     /// When the last message was written, if a participant is reached through a channel.
     pub last_message_ms: Millis,
     /// The latest automatic replies.
-    pub by_programs: Vec<(Seq, Author)>,
+    pub automatic_replies: Vec<(Seq, Author)>,
     pub outbox: Outbox,
 }
 
-usually_default!(Queueing, Delivery);
+impl_shared_default!(Queueing, Delivery);
 
 static EMPTY: Tracking = Tracking {
     queueing: SparseBox::USUAL,
@@ -99,8 +99,8 @@ impl Conversation {
     fn update_tracking(&mut self, change: impl FnOnce(&mut Tracking)) {
         let mut tracking = self.tracking.take().unwrap_or_else(|| Box::new(EMPTY.clone()));
         change(&mut tracking);
-        tracking.queueing.tidy();
-        tracking.delivery.tidy();
+        tracking.queueing.compact();
+        tracking.delivery.compact();
         self.tracking = Some(tracking).filter(|tracking| **tracking != EMPTY);
     }
 }

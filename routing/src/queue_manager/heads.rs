@@ -1,6 +1,6 @@
 //! The first class of each queue, and the first of all, kept from one decision of a burst to the next.
 //!
-//! Hopeful classes ([`Index::hopeful`]) stand in *lines*: a heap for each queue, and one for all those queues together whose keys are
+//! Hopeful classes ([`Index::candidate_classes`]) stand in *lines*: a heap for each queue, and one for all those queues together whose keys are
 //! the same within and across queues. The lines are ranked by the claims of their firsts. A decision moves one class in one line,
 //! and that line in the ranking. What no longer holds stays in its heap until it comes to the top.
 //!
@@ -45,9 +45,9 @@ pub(super) struct QueueHeads {
     /// Lines that have been stood in.
     used: BitSet,
     /// Classes that stand in their line with the head that they have now.
-    lined_up: BitSet,
+    in_line: BitSet,
     /// Lines whose first may be another by now.
-    stirred: BitSet,
+    dirty_lines: BitSet,
     /// Lines that have a first and no claim yet.
     unranked: Vec<u32>,
     /// The strongest claim last.
@@ -55,7 +55,7 @@ pub(super) struct QueueHeads {
     /// Pools that lines of the ranking have relied on.
     relied_on: BitSet,
     /// One of those has run empty, or a line takes a closer look: the ranking has to be gone through.
-    in_doubt: bool,
+    needs_review: bool,
     totals: Totals,
     /// No class has changed since the last look but those in `changed`.
     current: bool,
@@ -65,7 +65,7 @@ pub(super) struct QueueHeads {
 impl QueueHeads {
     /// The class has another head.
     pub(super) fn moved(&mut self, class: u32) {
-        self.lined_up.remove(class);
+        self.in_line.remove(class);
         self.review(class);
     }
 
@@ -83,19 +83,19 @@ impl QueueHeads {
     }
 
     /// Nobody is free in it any more.
-    pub(super) fn pool_ran_empty(&mut self, pool: u32) {
-        self.in_doubt |= self.relied_on.contains(pool);
+    pub(super) fn pool_emptied(&mut self, pool: u32) {
+        self.needs_review |= self.relied_on.contains(pool);
     }
 
     /// From here on anything may change.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn invalidate(&mut self) {
         for line in self.used.iter() {
             let line = &mut self.lines[line as usize];
             line.classes.clear();
             (line.first, line.claim) = (None, None);
         }
         self.used.clear();
-        self.lined_up.clear();
+        self.in_line.clear();
         self.unranked.clear();
         self.ranking.clear();
         self.relied_on.clear();
@@ -133,7 +133,7 @@ impl QueueHeads {
 
     fn rely_on(&mut self, front: RankedLine) {
         match front.pool {
-            NONE => self.in_doubt = true,
+            NONE => self.needs_review = true,
             pool => self.relied_on.insert(pool),
         }
     }
@@ -145,7 +145,7 @@ impl Index {
     /// before the next of its queue: it is given, to be found out.
     pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
         self.line_up_changes(now_ms);
-        while let Some(line) = self.firsts.stirred.pop_first() {
+        while let Some(line) = self.firsts.dirty_lines.pop_first() {
             let first = self.first_in_line(line, now_ms);
             self.firsts.put_first(line, first);
         }
@@ -155,17 +155,20 @@ impl Index {
             [] => self.firsts.ranking.last().map(|front| front.line),
             [hopeless] => Some(hopeless),
             // Which of them comes first tells where a batch ends (`take_rows`), and nothing else.
-            ref hopeless => hopeless.iter().copied().max_by_key(|line| self.least_hopeful(line - 1)),
+            ref hopeless => hopeless
+                .iter()
+                .copied()
+                .max_by_key(|line| self.first_candidate(line - 1)),
         };
         line.map(|line| self.firsts.class(line))
     }
 
     fn line_up_changes(&mut self, now_ms: Millis) {
         while let Some(class) = self.firsts.changed.pop() {
-            if self.is_hopeful(class) && !self.firsts.lined_up.contains(class) {
+            if self.is_candidate(class) && !self.firsts.in_line.contains(class) {
                 self.line_up(class, now_ms);
             }
-            self.firsts.stirred.insert(self.line_of(class));
+            self.firsts.dirty_lines.insert(self.line_of(class));
         }
         if std::mem::replace(&mut self.firsts.current, true) {
             return;
@@ -173,11 +176,11 @@ impl Index {
         self.firsts.lines.resize_with(self.queues.len() + 1, ClassLine::default);
         self.firsts.totals = self.totals();
         for word in 0..self.nonempty.word_count() {
-            let Members { bits, base } = self.hopeful(word);
-            let bits = bits & !self.firsts.lined_up.word(word);
+            let Members { bits, base } = self.candidate_classes(word);
+            let bits = bits & !self.firsts.in_line.word(word);
             Members { bits, base }.for_each(|class| self.line_up(class, now_ms));
         }
-        self.firsts.stirred.add_all(&self.firsts.used);
+        self.firsts.dirty_lines.add_all(&self.firsts.used);
     }
 
     fn line_up(&mut self, class: u32, now_ms: Millis) {
@@ -185,7 +188,7 @@ impl Index {
         self.firsts.lines[line as usize]
             .classes
             .push(Reverse((standing, class)));
-        self.firsts.lined_up.insert(class);
+        self.firsts.in_line.insert(class);
         self.firsts.used.insert(line);
     }
 
@@ -200,17 +203,17 @@ impl Index {
         self.heads[class as usize].standing(self.order_of(class), now_ms)
     }
 
-    fn is_hopeful(&self, class: u32) -> bool {
-        self.hopeful(class as usize / 64).bits & (1 << (class % 64)) != 0
+    fn is_candidate(&self, class: u32) -> bool {
+        self.candidate_classes(class as usize / 64).bits & (1 << (class % 64)) != 0
     }
 
     /// The least handle among the hopeful classes of a queue.
-    fn least_hopeful(&self, queue: u32) -> Option<u32> {
+    fn first_candidate(&self, queue: u32) -> Option<u32> {
         let classes = &self.queues[queue as usize].classes;
         (0..classes.word_count()).find_map(|word| {
-            let mut hopeful = self.hopeful(word);
-            hopeful.bits &= classes.word(word);
-            hopeful.next()
+            let mut candidate_classes = self.candidate_classes(word);
+            candidate_classes.bits &= classes.word(word);
+            candidate_classes.next()
         })
     }
 
@@ -219,11 +222,11 @@ impl Index {
         let mut dropped = 0;
         loop {
             if dropped == DROPS {
-                self.weed(line);
+                self.drop_non_candidates(line);
             }
             let &Reverse((standing, class)) = self.firsts.lines[line as usize].classes.peek()?;
-            if !self.is_hopeful(class) {
-                self.firsts.lined_up.remove(class);
+            if !self.is_candidate(class) {
+                self.firsts.in_line.remove(class);
             } else if standing == self.standing(class, now_ms) {
                 return Some((standing, class));
             }
@@ -233,21 +236,21 @@ impl Index {
     }
 
     /// Drops all that are hopeful no more.
-    fn weed(&mut self, line: u32) {
+    fn drop_non_candidates(&mut self, line: u32) {
         let mut classes = std::mem::take(&mut self.firsts.lines[line as usize].classes);
         classes.retain(|&Reverse((_, class))| {
-            let hopeful = self.is_hopeful(class);
-            if !hopeful {
-                self.firsts.lined_up.remove(class);
+            let candidate_classes = self.is_candidate(class);
+            if !candidate_classes {
+                self.firsts.in_line.remove(class);
             }
-            hopeful
+            candidate_classes
         });
         self.firsts.lines[line as usize].classes = classes;
     }
 
     /// Leaves those lines unranked, and only those, whose first is known to have nobody.
     fn rank_lines(&mut self, now_ms: Millis) {
-        let mut end = match std::mem::take(&mut self.firsts.in_doubt) {
+        let mut end = match std::mem::take(&mut self.firsts.needs_review) {
             true => self.firsts.ranking.len(),
             false => 0,
         };

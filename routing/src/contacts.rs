@@ -42,7 +42,7 @@ pub struct Feedback {
     /// Who had it last.
     pub agent: Option<AgentId>,
     /// What.
-    pub verdict: FeedbackKind,
+    pub kind: FeedbackKind,
 }
 
 /// What a customer says of a conversation, or does after it.
@@ -58,7 +58,7 @@ pub enum FeedbackKind {
         /// 0 to 10.
         nps: Option<u8>,
         /// By question.
-        words: BTreeMap<String, String>,
+        comments: BTreeMap<String, String>,
     },
     /// They bought something. It replaces an order of the same id.
     Order {
@@ -96,5 +96,5 @@ pub struct ContactUpdateRecord {
     /// By whom.
     pub by: Principal,
     /// What.
-    pub known: ContactUpdate,
+    pub update: ContactUpdate,
 }

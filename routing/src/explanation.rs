@@ -30,9 +30,9 @@ pub struct Offer {
 }
 
 /// Why this agent.
-pub fn why_this(offer: &Offer, why: &Explanation, names: &impl Names) -> Vec<String> {
+pub fn explain_assignment(offer: &Offer, why: &Explanation, names: &impl Names) -> Vec<String> {
     let (agent, queue) = (names.agent(offer.agent), names.queue(offer.queue));
-    if by_hand(why) {
+    if is_manual(why) {
         return vec![format!("{agent} has it: {}.", why.tie_break)];
     }
     let mut said = vec![format!(
@@ -76,20 +76,20 @@ pub fn why_this(offer: &Offer, why: &Explanation, names: &impl Names) -> Vec<Str
 }
 
 /// Nobody was compared: somebody gave it, took it, or went on with it.
-fn by_hand(why: &Explanation) -> bool {
+fn is_manual(why: &Explanation) -> bool {
     why.considered == 0 && why.removed.is_empty() && !why.tie_break.is_empty()
 }
 
 /// Why somebody else was not chosen for what has been decided: what of their settings (as they are now) keeps them from it, or what
 /// the explanation has of them.
-pub fn why_not_chosen(
+pub fn explain_not_chosen(
     asked: AgentId,
     why: &Explanation,
     lacking: &[FailedPredicate],
     names: &impl Names,
 ) -> Vec<String> {
     let who = names.agent(asked);
-    if by_hand(why) {
+    if is_manual(why) {
         return vec![format!(
             "{who} was not compared with anybody: that was no choice of the policy."
         )];
@@ -117,7 +117,7 @@ pub fn why_not_chosen(
 }
 
 /// Why it still waits, and why the agent that was asked about does not get it.
-pub fn why_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) -> Vec<String> {
+pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) -> Vec<String> {
     let queue = names.queue(why.queue);
     let mut said = vec![match why.ahead {
         0 => format!("It is the next in queue {queue}."),
@@ -334,7 +334,7 @@ mod tests {
             relaxed: 0b101,
         };
         assert_eq!(
-            why_this(&offer, &why, &Short),
+            explain_assignment(&offer, &why, &Short),
             [
                 "agent1 was chosen among 9 members of queue queue3, under version 7 of the policy.",
                 "Not in question: 5 are not available, 1 lacks the skill billing at the level needed.",
@@ -361,17 +361,17 @@ mod tests {
         };
         let lacking = [FailedPredicate::Queue { queue: QueueId(3) }, skill];
         assert_eq!(
-            why_not_chosen(AgentId(2), &why, &lacking, &Short),
+            explain_not_chosen(AgentId(2), &why, &lacking, &Short),
             ["agent2 could have taken it, and came 2nd in order, with 20."]
         );
         assert_eq!(
-            why_not_chosen(AgentId(7), &why, &lacking, &Short),
+            explain_not_chosen(AgentId(7), &why, &lacking, &Short),
             [
                 "agent7 does not serve queue queue3.",
                 "agent7 lacks billing, which is needed at level 3."
             ]
         );
-        let unclear = why_not_chosen(AgentId(7), &why, &[], &Short);
+        let unclear = explain_not_chosen(AgentId(7), &why, &[], &Short);
         assert!(unclear[0].starts_with("agent7 may serve it"), "{unclear:?}");
     }
 
@@ -414,7 +414,7 @@ mod tests {
             }),
         };
         assert_eq!(
-            why_waiting(&why, 0, &Short),
+            explain_waiting(&why, 0, &Short),
             [
                 "2 in queue queue3 are before it.",
                 "Its customer is gone; the place is kept.",

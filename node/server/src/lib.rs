@@ -79,11 +79,11 @@ pub struct StopCondition {
 /// use std::path::PathBuf;
 ///
 /// use server::config::NodeConfig;
-/// use server::server::{Until, run};
+/// use server::server::{StopCondition, run};
 ///
 /// # async fn node() -> anyhow::Result<()> {
 /// let file = PathBuf::from("node.toml");
-/// run(NodeConfig::load(&file)?, file, Until::default()).await
+/// run(NodeConfig::load(&file)?, file, StopCondition::default()).await
 /// # }
 /// ```
 ///

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use engine::metadata::MetadataCommand;
-use engine::store::codec;
+use engine::store::log_codec;
 use routing::command::{Envelope, FORMAT, VERSION};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -151,8 +151,8 @@ fn every_command_survives_the_log_encoding() {
         let Envelope {
             tenant, key, command, ..
         } = sample.value;
-        let bytes = codec::encode(tenant, key.clone(), command.clone()).unwrap();
-        let decoded = codec::decode(&bytes).unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        let bytes = log_codec::encode(tenant, key.clone(), command.clone()).unwrap();
+        let decoded = log_codec::decode(&bytes).unwrap_or_else(|error| panic!("{command:?}: {error}"));
         assert_eq!((decoded.tenant, decoded.key, decoded.command), (tenant, key, command));
     }
 }

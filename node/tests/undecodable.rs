@@ -7,7 +7,7 @@ use engine::metadata::MetadataCommand;
 use engine::metadata::SharedMetadata;
 use engine::replicas::METADATA_SHARD;
 use engine::replicas::Replicas;
-use engine::store::codec;
+use engine::store::log_codec;
 use routing::command::{COMMAND_SCHEMA, Command, IdempotencyKey, VERSION};
 use routing::ids::{QueueId, TenantId};
 use routing::settings::QueueSettings;
@@ -38,7 +38,7 @@ fn snapshot(machine: &mut dyn StateMachine) -> Vec<u8> {
 }
 
 fn encode(command: Command) -> Bytes {
-    codec::encode(TENANT, None, command).unwrap()
+    log_codec::encode(TENANT, None, command).unwrap()
 }
 
 fn put_tenant() -> Bytes {
@@ -56,7 +56,7 @@ fn put_queue() -> Command {
 fn json_command(change: impl FnOnce(&mut Value)) -> Bytes {
     let mut json = serde_json::to_value(put_queue()).unwrap();
     change(&mut json);
-    codec::encode(&(3u16, TENANT, NO_KEY, codec::pack(&json, 1 << 20).unwrap()))
+    codec::encode(&(3u16, TENANT, NO_KEY, log_codec::pack(&json, 1 << 20).unwrap()))
 }
 
 /// Checks that the validator refuses each bad command, and that a batch with it applies nothing, not even `good` before it.
@@ -80,7 +80,7 @@ fn assert_refused(shard: ShardId, good: &Bytes, mut bad: Vec<(&str, Bytes)>) {
 
 #[test]
 fn a_conversation_shard_applies_nothing_of_an_entry_with_an_undecodable_command() {
-    assert!(codec::decode(&json_command(|_| {})).is_ok());
+    assert!(log_codec::decode(&json_command(|_| {})).is_ok());
     let setting = |name: &'static str, value: Value| json_command(|json| json["PutQueue"]["settings"][name] = value);
     let not_deflated = Bytes::from_static(&[0xff; 8]);
     let bad = vec![

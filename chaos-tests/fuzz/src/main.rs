@@ -12,7 +12,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use engine::store::codec;
+use engine::store::log_codec;
 use policy::tenant_file::TenantFile;
 use protocol::frames::FromClient;
 use routing::command::{Author, Body, Command, Explanation, PresenceChange};
@@ -38,7 +38,7 @@ const DECODERS: [(&str, Decoder); 8] = [
     #[cfg(not(feature = "libfuzzer"))]
     ("node-frames", |_| {}),
     ("commands", |bytes| {
-        if let Ok(envelope) = codec::decode(bytes) {
+        if let Ok(envelope) = log_codec::decode(bytes) {
             let mut state = state();
             let _ = state.apply(state.index() + 1, 1_000_000, &envelope, &mut Vec::new());
         }
@@ -124,7 +124,7 @@ fn commands() -> Vec<Vec<u8>> {
             body,
         },
     ];
-    let encode = |command| codec::encode(TenantId(1), None, command).expect("a small command");
+    let encode = |command| log_codec::encode(TenantId(1), None, command).expect("a small command");
     commands.into_iter().map(|command| encode(command).to_vec()).collect()
 }
 
@@ -133,7 +133,7 @@ fn state() -> State {
     static COMMANDS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(commands);
     let mut state = State::new();
     for (index, bytes) in (1..).zip(COMMANDS.iter()) {
-        let envelope = codec::decode(bytes).expect("it was just encoded");
+        let envelope = log_codec::decode(bytes).expect("it was just encoded");
         state
             .apply(index, 1_000, &envelope, &mut Vec::new())
             .expect("a valid command");

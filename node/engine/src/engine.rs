@@ -45,11 +45,11 @@ use crate::rpc::{
     REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame,
 };
 use crate::service::access_log::AccessLogDedup;
-use crate::store::codec;
+use crate::store::log_codec;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
 use crate::subscriptions::Subscriptions;
 
-pub(crate) use crate::engine::search::has_words;
+pub use self::search::has_words;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -75,7 +75,7 @@ pub fn encoded(
         Command::ActivatePolicy { .. } => "the policy, in bytes as one command of the log,",
         _ => "the command, in bytes,",
     };
-    let bytes = codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?;
+    let bytes = log_codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?;
     if bytes.len() > COMMAND_MAX_BYTES {
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
@@ -410,7 +410,7 @@ impl Engine {
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());
         if query.class() == QueryClass::Settings {
             let reply = ask(QUERY_SETTINGS).await?;
-            return codec::unpack::<QueryReply>(&reply, REPLY_MAX_BYTES).map_err(unreadable)?;
+            return log_codec::unpack::<QueryReply>(&reply, REPLY_MAX_BYTES).map_err(unreadable)?;
         }
         codec::decode::<QueryReply>(&ask(QUERY).await?, cluster::limits::FRAME_MAX_BYTES).map_err(unreadable)?
     }
@@ -670,7 +670,7 @@ impl Service for NodeService {
                 }
                 Bytes::new()
             }
-            QUERY_SETTINGS => codec::pack(&self.query(&body).await, REPLY_MAX_BYTES).unwrap_or_default(),
+            QUERY_SETTINGS => log_codec::pack(&self.query(&body).await, REPLY_MAX_BYTES).unwrap_or_default(),
             _ => {
                 tracing::warn!(%from, kind, "a call of an unknown kind");
                 Bytes::new()

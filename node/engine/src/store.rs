@@ -1,6 +1,6 @@
 //! The routing state as a replicated state machine: its log encoding and its tables in the key-value store.
 
-pub mod codec;
+pub mod log_codec;
 pub mod state_machine;
 pub mod tables;
 pub mod tenant_filter;

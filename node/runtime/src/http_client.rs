@@ -39,7 +39,7 @@ pub fn client() -> Result<&'static Client, String> {
 }
 
 /// What it is told.
-pub(crate) type TemplateVars<'a> = [(&'a str, &'a Value)];
+pub type TemplateVars<'a> = [(&'a str, &'a Value)];
 
 /// A call, ready to be made.
 pub struct Request {
@@ -51,6 +51,7 @@ pub struct Request {
 
 /// The response to a [`Request`].
 pub struct HttpResponse {
+    /// The HTTP status code.
     pub status: u16,
     /// How long it asks to be left alone, in milliseconds.
     pub retry_after_ms: u64,

@@ -5,15 +5,18 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+/// A set of async locks, one per key. A key takes memory only while it is held or awaited.
 pub struct KeyedMutex<K>(parking_lot::Mutex<BTreeMap<K, Weak<Mutex<()>>>>);
 
 impl<K: Ord> KeyedMutex<K> {
-    pub(crate) const fn new() -> Self {
+    /// Creates a set with no key locked.
+    #[expect(clippy::new_without_default, reason = "only used in statics")]
+    pub const fn new() -> Self {
         Self(parking_lot::Mutex::new(BTreeMap::new()))
     }
 
-    /// In the order of asking.
-    pub(crate) async fn lock(&self, key: K) -> OwnedMutexGuard<()> {
+    /// Locks `key`. Waiters acquire the lock in FIFO order.
+    pub async fn lock(&self, key: K) -> OwnedMutexGuard<()> {
         let lock = {
             let mut all = self.0.lock();
             all.retain(|_, lock| lock.strong_count() > 0);

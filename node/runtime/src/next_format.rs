@@ -19,7 +19,7 @@ use cluster::state_machine::{Applied, Batch, SnapshotWriter, StateMachine, Valid
 use cluster::version::Versions;
 use routing::command::VERSION;
 
-/// Neither a schema of [`engine::store::codec`] nor a variant of [`engine::metadata::MetadataCommand`].
+/// Neither a schema of the log codec nor a variant of `MetadataCommand`.
 const MARKER: u8 = 250;
 
 /// Returns the version from which this process uses the next format, if it does.

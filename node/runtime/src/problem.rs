@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use policy::schema_reader::ValidationError;
 use protocol::access::Denied;
 use protocol::frames::{ErrorFrame, ServerFrame};
 use serde::Serialize;
@@ -9,6 +10,9 @@ use utoipa::ToSchema;
 
 use crate::error::EngineError;
 use crate::limits::DISK_FULL_RETRY_MS;
+
+/// Of all that is wrong with a body, so much is told.
+const FIELD_ERRORS_MAX: usize = 20;
 
 /// Media type of problems.
 pub const MEDIA_TYPE: &str = "application/problem+json";
@@ -186,3 +190,25 @@ impl IntoResponse for Problem {
         response
     }
 }
+
+impl FromIterator<ValidationError> for Problem {
+    /// The first says what it is; all are in its list.
+    fn from_iter<I: IntoIterator<Item = ValidationError>>(faults: I) -> Self {
+        let mut problem: Option<Self> = None;
+        for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {
+            let detail = match fault.right.as_str() {
+                "" => fault.wrong,
+                right => format!("{}: {right}", fault.wrong),
+            };
+            let field = FieldProblem {
+                pointer: fault.path,
+                detail,
+            };
+            let problem = problem
+                .get_or_insert_with(|| Self::new(StatusCode::UNPROCESSABLE_ENTITY, fault.code, field.detail.clone()));
+            problem.errors.push(field);
+        }
+        problem.unwrap_or_else(Self::internal)
+    }
+}
+

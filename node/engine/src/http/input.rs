@@ -7,18 +7,16 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
-use policy::schema_reader::{self, NoNames, ValidationError, json_tree};
+use policy::schema_reader::{self, NoNames, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::JSON_WHOLE_MAX;
 use runtime::limits::{BODY_DEADLINE, REQUEST_MAX_BYTES};
-use runtime::problem::{FieldProblem, Problem};
+use runtime::problem::Problem;
 use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
-/// Of all that is wrong with a body, so much is told.
-const FIELD_ERRORS_MAX: usize = 20;
 
 /// The JSON body of a request, of at most `MOST` bytes. An empty one is read as `{}`, but for PUT: nothing is replaced by nothing by mistake.
 pub struct JsonBody<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
@@ -173,27 +171,6 @@ fn parse_tree(bytes: &[u8]) -> Result<Item, Problem> {
         let place = format!("{text}, at line {}, column {}", error.line(), error.column());
         Problem::bad_request("malformed_json", format!("this is not JSON: {place}"))
     })
-}
-
-impl FromIterator<ValidationError> for Problem {
-    /// The first says what it is; all are in its list.
-    fn from_iter<I: IntoIterator<Item = ValidationError>>(faults: I) -> Self {
-        let mut problem: Option<Self> = None;
-        for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {
-            let detail = match fault.right.as_str() {
-                "" => fault.wrong,
-                right => format!("{}: {right}", fault.wrong),
-            };
-            let field = FieldProblem {
-                pointer: fault.path,
-                detail,
-            };
-            let problem = problem
-                .get_or_insert_with(|| Self::new(StatusCode::UNPROCESSABLE_ENTITY, fault.code, field.detail.clone()));
-            problem.errors.push(field);
-        }
-        problem.unwrap_or_else(Self::internal)
-    }
 }
 
 /// serde's errors are texts; their beginnings are fixed by `serde::de::Error`. A test holds each of them.

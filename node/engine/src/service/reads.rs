@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use policy::lint::{Agents, Finding, lint_channels};
-use policy::resources::{ChannelAccount, Secret};
+use policy::resources::{ChannelAccount, Resource, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
 use routing::event::{Entry, EntryKind};

@@ -1,6 +1,5 @@
 //! Short-lived values that the cluster signs for itself, such as download links.
 
-use base64::Engine as _;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation, decode, encode};
 use protocol::token::{KeyAlgorithm, TenantKey};
 use routing::ids::TenantId;

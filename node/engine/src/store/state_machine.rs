@@ -25,7 +25,7 @@ use routing::state::State;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::codec;
+use super::log_codec;
 use super::tables::{
     ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
     RESOURCES, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
@@ -61,7 +61,7 @@ impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut decoded = Vec::with_capacity(batch.commands.len());
         for bytes in batch.commands {
-            decoded.push(codec::decode(bytes)?);
+            decoded.push(log_codec::decode(bytes)?);
         }
         let mut events = Vec::with_capacity(batch.commands.len());
         let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
@@ -94,7 +94,7 @@ impl StateMachine for ShardStateMachine {
     }
 
     fn validator(&self) -> Validator {
-        Arc::new(|bytes| codec::decode(bytes).map(|envelope| envelope.command.since()))
+        Arc::new(|bytes| log_codec::decode(bytes).map(|envelope| envelope.command.since()))
     }
 
     fn digest(&self) -> u64 {

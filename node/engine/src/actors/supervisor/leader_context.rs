@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::actors::applied_events::EventFeed;
 use crate::actors::fan_out::FanOut;
 use crate::metadata::SharedMetadata;
-use crate::store::codec;
+use crate::store::log_codec;
 use crate::store::state_machine::SharedState;
 
 /// What a shard's actors need while this node leads it.
@@ -55,7 +55,7 @@ impl LeaderContext {
     ) -> Result<Result<Receipt, Rejection>, ProposeError> {
         let version = self.shards.version(self.shard);
         // Actors decide and keep time: nothing of theirs is large, or newer than what is on.
-        let bytes = codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?;
+        let bytes = log_codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?;
         let bytes = runtime::next_format::encode(bytes, || version);
         let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
         let proposed = match proposing.await {

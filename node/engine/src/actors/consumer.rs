@@ -203,7 +203,15 @@ impl Consumer {
                         stop: stop.clone(),
                     };
                     let supervised = self.clone().supervise(sink, subscription);
-                    tokio::spawn(self.leader.ended.clone().run_until_cancelled_owned(supervised));
+                    let term_ended = self.leader.ended.clone();
+                    tokio::spawn(async move {
+                        // One more poll after the term would record its canceled effects as never started.
+                        tokio::select! {
+                            biased;
+                            () = term_ended.cancelled() => {}
+                            () = supervised => {}
+                        }
+                    });
                     Running {
                         versions,
                         _stop: stop.drop_guard(),

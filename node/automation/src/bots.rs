@@ -88,8 +88,10 @@ impl BotHost {
         let mut changes = Changes::default();
         let mut presence_retry_at = Instant::now();
         loop {
+            // Read before the state, so that the last pass sees the deletion that stopped the subscription.
+            let is_stopping = subscription.is_stopping();
             self.find_agent(&name, &mut hosted);
-            if subscription.is_stopping() {
+            if is_stopping {
                 // Turns in flight finish in their actors, and the next run's turns queue behind them.
                 return;
             }

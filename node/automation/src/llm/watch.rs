@@ -34,6 +34,8 @@ const PAGE_SIZE: usize = 500;
 const CONCURRENT_CONVERSATIONS_MAX: usize = 4;
 /// A model that cannot keep up leaves out what is older.
 const AGE_MAX_MS: Millis = 10 * 60_000;
+/// How often the calls are submitted to an unavailable conversation actor. All later conversations wait meanwhile.
+const SUBMISSIONS_MAX: usize = 10;
 
 #[derive(Clone, Default)]
 struct PendingWork {
@@ -120,7 +122,7 @@ impl AssistantSink {
         due: PendingWork,
     ) -> bool {
         let (tenant, version) = (helper.tenant, helper.version);
-        loop {
+        for _ in 0..SUBMISSIONS_MAX {
             let owned = (self.core.clone(), helper.id.clone(), helper.set.clone(), due.clone());
             let call = move || {
                 let (core, id, set, due) = owned.clone();
@@ -139,12 +141,11 @@ impl AssistantSink {
                 Ok(asked) => return asked,
                 Err(EffectError::Unavailable) => {}
                 // Further retries would cost model calls and delay every later conversation.
-                Err(EffectError::Panicked) => {
-                    tracing::error!(%tenant, %conversation, "skipped the model calls for a conversation");
-                    return true;
-                }
+                Err(EffectError::Panicked) => break,
             }
         }
+        tracing::error!(%tenant, %conversation, "skipped the model calls for a conversation");
+        true
     }
 }
 

@@ -35,6 +35,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
 const PAGE_SIZE: usize = 100;
+/// How often an invitation is submitted again to an unavailable conversation actor. All later invitations wait meanwhile.
+const RESUBMISSIONS_MAX: u32 = 10;
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
 pub struct DelayedSurveys {
@@ -108,6 +110,7 @@ async fn invite_when_due(
     let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
     let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
     let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
+    let mut resubmissions = 0;
     while subscription.sleep(delay).await {
         let shared = sender.clone();
         let invite = move || {
@@ -129,10 +132,13 @@ async fn invite_when_due(
                 tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
                 RETRY_AFTER
             }
-            Err(EffectError::Unavailable) => RETRY_AFTER,
+            Err(EffectError::Unavailable) if resubmissions < RESUBMISSIONS_MAX => {
+                resubmissions += 1;
+                RETRY_AFTER
+            }
             // Further retries would hold up every later customer.
-            Err(EffectError::Panicked) => {
-                tracing::error!(%tenant, survey = sender.name, %conversation, "skipped a survey invitation");
+            Err(error) => {
+                tracing::error!(%tenant, survey = sender.name, %conversation, %error, "skipped a survey invitation");
                 return true;
             }
         };

@@ -139,11 +139,14 @@ impl FeedCache {
             let Some(until) = read.items.last().map(|item| item.number) else {
                 break;
             };
+            let mut items = read.items.iter();
+            if !has_erasure && items.any(|record| matches!(record.item, FeedItem::Erased { .. })) {
+                // The part that was read earlier may contain what was erased.
+                (has_erasure, after) = (true, begin);
+                events.clear();
+                continue;
+            }
             after = until;
-            has_erasure |= read
-                .items
-                .iter()
-                .any(|record| matches!(record.item, FeedItem::Erased { .. }));
             events.extend(read.items.into_iter().map(|record| {
                 let (number, at_ms) = (record.number, record.at_ms);
                 let event = self.feed.event(record);

@@ -81,7 +81,7 @@ impl Destination for AccountDestination {
                     sender.unknown(&event).await;
                     return DeliveryOutcome::Delivered;
                 }
-                sender.send(event).await.1
+                sender.send(event).await
             }
         };
         let result = self.effects.perform(conversation, attempt).await;

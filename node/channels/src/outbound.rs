@@ -265,7 +265,7 @@ impl ChannelSender {
     }
 
     /// Sends it to all who are to have it, and has the log note what became of it.
-    pub async fn send(&self, event: Arc<OutboundEvent>) -> (u64, DeliveryOutcome) {
+    pub async fn send(&self, event: Arc<OutboundEvent>) -> DeliveryOutcome {
         let number = event.number;
         let all = self.going(&event);
         let mut held = None;
@@ -292,15 +292,15 @@ impl ChannelSender {
                     held = Some(why);
                     SendAttempt::Since(since)
                 }
-                Err((why, retry_after_ms)) => return (number, DeliveryOutcome::Silent(why, retry_after_ms)),
+                Err((why, retry_after_ms)) => return DeliveryOutcome::Silent(why, retry_after_ms),
             };
             self.tried.lock().insert(this, now);
         }
         if let Some(why) = held {
-            return (number, DeliveryOutcome::Refused(why));
+            return DeliveryOutcome::Refused(why);
         }
         self.tried.lock().retain(|(done, _), _| *done != number);
-        (number, DeliveryOutcome::Delivered)
+        DeliveryOutcome::Delivered
     }
 
     /// Sends a message to one recipient and records the result. An error asks for a retry, with the reason and the minimum delay in

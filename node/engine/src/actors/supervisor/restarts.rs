@@ -100,13 +100,8 @@ impl ShardSupervisor {
             self.schedule_restart(&state.myself);
             return;
         }
-        match child {
-            Some(Child::QueueManager(tenant)) => self.start_queue_manager(tenant, state).await,
-            Some(Child::Followed(tenant, followed)) => {
-                actors.remove_actor_state(tenant, followed);
-                self.start_followed(tenant, followed, state).await;
-            }
-            None => {}
+        if let Some(Child::QueueManager(tenant)) = child {
+            self.start_queue_manager(tenant, state).await;
         }
     }
 

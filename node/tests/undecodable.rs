@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::state_machine::{Applied, Batch, ShardId, StateMachine};
-use engine::metadata::MetadataCommand;
 use engine::metadata::SharedMetadata;
-use engine::replicas::METADATA_SHARD;
+use engine::metadata::{METADATA_SHARD, MetadataCommand};
 use engine::replicas::Replicas;
 use engine::store::codec;
 use routing::command::{COMMAND_SCHEMA, Command, IdempotencyKey, VERSION};

@@ -3,13 +3,14 @@
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use engine::http::caller::{Caller, RequestKey};
+use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
-use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
 use engine::service::commands::Start;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Action, Identity, IdentityKind};

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
-use engine::customers::Profile;
-use engine::http::caller::{Caller, RequestKey, Staff, verify};
+use engine::executor::list_resources;
+use engine::http::caller::{Caller, Staff, verify};
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
-use engine::http::receipt::ReceiptBody;
+use engine::query::customers::Profile;
 use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
-use engine::service::commands::list_resources;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::Identity;

@@ -2,8 +2,9 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::http::caller::{Caller, RequestKey};
+use engine::http::caller::Caller;
 use engine::http::input::PathParams;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
 use protocol::access::{Action, Identity};
 use protocol::limits::PAGE_MAX;

@@ -1,7 +1,7 @@
 //! What is done with a conversation: closing, pausing, transfers, offers, wrap-up, and what supervisors change.
 
 use engine::http::action::ActionRequest;
-use engine::http::receipt::{Change, ReceiptBody};
+use engine::service::receipt::{Change, ReceiptBody};
 use engine::{AppState, Reply};
 use protocol::access::Action;
 use protocol::frames::{ClientFrame, Target};

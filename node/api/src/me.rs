@@ -1,10 +1,11 @@
 //! The caller: who they are, and an agent's presence.
 
 use axum::extract::State;
-use engine::http::caller::{Caller, RequestKey};
+use engine::http::caller::Caller;
 use engine::http::input::JsonBody;
-use engine::http::receipt::ReceiptBody;
 use engine::query::{self, ConversationFilter, is_full};
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use protocol::access::IdentityKind;
 use protocol::frames::{ClientFrame, WantedPresence};

@@ -1,10 +1,11 @@
 //! Where colleagues ask an agent to look.
 
 use axum::extract::State;
-use engine::http::caller::{Caller, RequestKey};
+use engine::http::caller::Caller;
 use engine::http::input::JsonBody;
-use engine::http::receipt::ReceiptBody;
 use engine::service::reads::visible_entries;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
 use futures::future::try_join_all;
 use protocol::access::Identity;

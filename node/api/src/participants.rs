@@ -3,7 +3,7 @@
 //! Agents act under the epoch of their assignment or under their own part in the conversation; the state checks both.
 
 use engine::http::action::ActionRequest;
-use engine::http::receipt::ReceiptBody;
+use engine::service::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, Text};
 use routing::command::Role;

@@ -1,10 +1,9 @@
 //! Search in everything that was said.
 
 use axum::extract::State;
-use engine::engine::has_words;
 use engine::http::caller::Staff;
 use engine::http::input::{QueryParams, page_limit};
-use engine::query::{self, Excerpt, SearchScope};
+use engine::query::{self, Excerpt, SearchScope, has_words};
 use engine::service::commands::{audit_view, search_scope};
 use engine::{AppState, Reply};
 use futures::future::try_join_all;

@@ -1,7 +1,7 @@
 //! Later: put off until a time or an agent's return, called back; and what the customer says of it at the end.
 
 use engine::http::action::ActionRequest;
-use engine::http::receipt::ReceiptBody;
+use engine::service::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use protocol::frames::{ClientFrame, ScheduledFor};
 use routing::ids::Epoch;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use axum::extract::State;
+use engine::executor::list_resources;
 use engine::http::action::ActionRequest;
-use engine::http::receipt::ReceiptBody;
-use engine::service::commands::list_resources;
+use engine::service::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use policy::resources::{Resource, Tag};
 use protocol::access::Action;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::service::commands::list_resources;
+use engine::executor::list_resources;
 use engine::{AppState, counters};
 use policy::articles::{FoundArticle, Index};
 use policy::resources::{Article, Resource, id_of};

@@ -12,7 +12,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::commands::{CommandExecutor, list_resources};
+use engine::executor::{CommandExecutor, list_resources};
 use engine::{counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;

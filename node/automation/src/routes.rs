@@ -3,7 +3,7 @@
 use axum::extract::State;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::http::receipt::Empty;
+use engine::service::receipt::Empty;
 use engine::{AppState, Reply};
 use policy::articles::FoundArticle;
 use policy::language::detect;

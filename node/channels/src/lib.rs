@@ -24,11 +24,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::AppState;
-use engine::http::caller::RequestKey;
+use engine::executor::list_resources;
 use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::{self, ContinueTarget, Start, list_resources};
+use engine::service::commands::{self, ContinueTarget, Start};
 use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
+use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Identity, IdentityKind};

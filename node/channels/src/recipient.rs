@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use axum::http::StatusCode;
-use engine::customers::Profile;
-use engine::http::caller::RequestKey;
+use engine::executor::list_resources;
+use engine::query::customers::Profile;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
-use engine::service::commands::{Start, list_resources};
+use engine::service::commands::Start;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;

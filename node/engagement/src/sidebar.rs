@@ -3,12 +3,12 @@
 use axum::extract::State;
 use channels::channel::AddressKind;
 use channels::registry;
+use engine::executor::list_resources;
 use engine::http::action::ActionRequest;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::http::receipt::{Empty, ReceiptBody};
 use engine::service::addresses::generated_customer_id;
-use engine::service::commands::list_resources;
+use engine::service::receipt::{Empty, ReceiptBody};
 use engine::{AppState, Reply, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Action;

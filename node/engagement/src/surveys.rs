@@ -6,11 +6,12 @@ pub mod token;
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use engine::http::caller::{Caller, RequestKey, check_rate_limit};
+use engine::executor::list_resources;
+use engine::http::caller::{Caller, check_rate_limit};
 use engine::http::input::{JsonBody, PathParams};
-use engine::http::receipt::ReceiptBody;
-use engine::service::commands::list_resources;
 use engine::service::reads::lifecycle_entries;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, feedback};
 use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity, IdentityKind};

@@ -13,7 +13,6 @@
 //! its subscriptions restart with a backoff of their own and never move the leadership.
 
 pub mod agent;
-pub mod applied_events;
 pub mod calendars;
 pub mod consumer;
 pub mod conversation;

@@ -14,8 +14,8 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::executor::CommandExecutor;
 use crate::query;
-use crate::service::commands::CommandExecutor;
 
 /// For conflicts with other nodes: 20 attempts within about half a second.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()

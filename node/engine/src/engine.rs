@@ -2,8 +2,9 @@
 //!
 //! A command, and what it seldom waits for, are boxed: a future is as large as the largest thing in it, and is copied for every message.
 
+pub mod agent_cache;
+mod leader;
 mod redaction;
-pub(crate) mod search;
 pub(crate) mod why;
 
 use std::sync::Arc;
@@ -34,22 +35,22 @@ use runtime::workers::Workers;
 use runtime::{metrics, traces};
 use tokio::sync::{Semaphore, oneshot};
 
+use self::agent_cache::{AgentCache, Agents};
+use self::leader::Leader;
 use self::redaction::RedactionCache;
+use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor::SupervisorMessage;
-use crate::agent_cache::{AgentCache, Agents};
-use crate::metadata::{ClusterMetadata, MetadataCommand, MetadataReply};
-use crate::query::{self, AnyOutput, AnyQuery, Leader, Query, QueryClass, Replica, is_full};
-use crate::replicas::{METADATA_SHARD, Replicas};
+use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
+use crate::query::{self, AnyOutput, AnyQuery, Query, QueryClass, Replica, is_full};
+use crate::replicas::Replicas;
 use crate::rpc::{
     LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
     REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame,
 };
-use crate::service::access_log::AccessLogDedup;
 use crate::store::codec;
+use crate::store::codec::invalid_command;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
 use crate::subscriptions::Subscriptions;
-
-pub(crate) use crate::engine::search::has_words;
 
 /// Between tries of a command that was certainly not proposed, or that carries a key.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -80,14 +81,6 @@ pub fn encoded(
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
     Ok(bytes)
-}
-
-/// The rejection that a caller gets for a command that failed the leader's validation.
-pub(crate) fn invalid_command(why: &InvalidCommand) -> Rejection {
-    Rejection::Invalid {
-        what: "command".to_owned(),
-        why: why.to_string(),
-    }
 }
 
 fn too_large(what: &str, is: usize, max: usize) -> EngineError {
@@ -362,7 +355,7 @@ impl Engine {
                 shard,
                 tenant,
             };
-            return Box::pin(query.execute_on_leader(&leader)).await;
+            return Box::pin(leader.execute(query)).await;
         }
         let rows = self.inner.shards.rows();
         let execute = move || -> Result<AnyOutput, EngineError> {

@@ -3,4 +3,3 @@
 pub mod action;
 pub mod caller;
 pub mod input;
-pub mod receipt;

@@ -2,11 +2,11 @@
 //!
 //! Features plug in through [`Feature`] and use the services in [`AppState`]. See `ARCHITECTURE.md` for the path of a message.
 
+pub mod access_log;
 pub mod actors;
-pub mod agent_cache;
 pub mod counters;
-pub mod customers;
 pub mod engine;
+pub mod executor;
 pub mod feature;
 pub mod feed;
 pub mod feedback;

@@ -398,6 +398,9 @@ fn xxh3(first: &[u8], then: &[u8]) -> u64 {
     hasher.digest()
 }
 
+/// The directory's shard.
+pub const METADATA_SHARD: ShardId = ShardId(0);
+
 #[cfg(test)]
 mod tests {
     use protocol::token::KeyAlgorithm;

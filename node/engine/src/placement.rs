@@ -8,8 +8,7 @@ use cluster::shards::{PlacementPolicy, Placer, Step};
 use cluster::transport::NodeId;
 
 use crate::engine::Engine;
-use crate::metadata::{ClusterMetadata, MetadataCommand, Placement};
-use crate::replicas::METADATA_SHARD;
+use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, Placement};
 
 /// Between two looks when nothing was to be done.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);

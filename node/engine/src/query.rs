@@ -15,6 +15,8 @@
 mod agents;
 mod contacts;
 mod conversations;
+pub mod customers;
+pub mod feedback;
 mod files;
 mod leader;
 mod logs;
@@ -36,8 +38,8 @@ use routing::view::{Mention, Presence};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use crate::customers::Profile;
-use crate::feedback::FeedbackPage;
+use self::customers::Profile;
+use self::feedback::FeedbackPage;
 use crate::reports::wallboard::WallboardSnapshot;
 use crate::reports::{LiveReport, ReportLine};
 
@@ -108,7 +110,7 @@ fn mismatched_output() -> EngineError {
 
 /// Generates the wire enums, the dispatch and the [`Query`] implementations.
 ///
-/// A `replica` query has `fn execute(self, &Replica)`. A `leader` query has `async fn execute(self, &Leader)`.
+/// A `replica` query has `fn execute(self, &Replica)`. A `leader` query is executed in `engine/leader.rs`.
 macro_rules! queries {
     (
         replica { $($name:ident: $class:ident -> $output:ty,)* }
@@ -136,13 +138,17 @@ macro_rules! queries {
                 output.map(AnyOutput)
             }
 
-            pub(crate) async fn execute_on_leader(self, leader: &Leader<'_>) -> Result<AnyOutput, EngineError> {
-                let output = match self.0 {
-                    $(WireQuery::$leader_name(query) => query.execute(leader).await.map(WireOutput::$leader_name),)*
-                    other => return leader.read(|replica| Self(other).execute(replica)),
-                };
-                output.map(AnyOutput)
+            pub(crate) fn to_leader_query(&self) -> Option<LeaderQuery> {
+                match &self.0 {
+                    $(WireQuery::$leader_name(query) => Some(LeaderQuery::$leader_name(query.clone())),)*
+                    _ => None,
+                }
             }
+        }
+
+        /// A query of the class [`QueryClass::Leader`].
+        pub(crate) enum LeaderQuery {
+            $($leader_name($leader_name),)*
         }
     };
     (@types $($name:ident -> $output:ty,)*) => {

@@ -11,17 +11,14 @@ use routing::state::State;
 use runtime::workers::Workers;
 use tokio::sync::{Mutex, mpsc, watch};
 
-use crate::actors::applied_events::EventFeed;
 use crate::actors::mailbox::Mailbox;
 use crate::actors::sink::Sinks;
 use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
 use crate::actors::telemetry::ActorMetrics;
-use crate::metadata::{MetadataStateMachine, SharedMetadata};
+use crate::metadata::{METADATA_SHARD, MetadataStateMachine, SharedMetadata};
+use crate::store::applied_events::EventFeed;
 use crate::store::state_machine::{ShardStateMachine, SharedState};
 use crate::subscriptions::Subscriptions;
-
-/// The directory's shard.
-pub const METADATA_SHARD: ShardId = ShardId(0);
 
 /// All local replicas. A cheap clone.
 #[derive(Clone)]

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use cluster::codec;
 use routing::command::Reader;
 use routing::event::{AgentItem, ConversationView, Entry};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
@@ -203,4 +204,27 @@ pub struct TypingFrame {
     pub who: Reader,
     /// Types, or stopped.
     pub typing: bool,
+}
+
+/// Takes a frame of [`crate::actors::fan_out::FanOut`] apart: who sent it, and its pushes; `None` for one of them that cannot be read, which is the last.
+pub fn open_pushes(frame: &[u8]) -> Option<(PushHead, impl Iterator<Item = Option<WirePush>>)> {
+    let (&length, rest) = frame.split_first()?;
+    let (head, mut rest) = rest.split_at_checked(length as usize)?;
+    let head = codec::decode(head, 64).ok()?;
+    let pushes = std::iter::from_fn(move || {
+        if rest.is_empty() {
+            return None;
+        }
+        let (push, after) = take(rest).unzip();
+        rest = after.unwrap_or_default();
+        Some(push)
+    });
+    Some((head, pushes))
+}
+
+fn take(pushes: &[u8]) -> Option<(WirePush, &[u8])> {
+    let (length, rest) = pushes.split_first_chunk::<4>()?;
+    let (push, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let push = codec::decode(push, cluster::limits::FRAME_MAX_BYTES).ok()?;
+    Some((push, rest))
 }

@@ -1,6 +1,5 @@
 //! The service layer: authentication, authorization and commands, shared by REST, WebSocket and background workers.
 
-pub mod access_log;
 pub mod addresses;
 pub mod auth;
 pub mod availability;
@@ -9,7 +8,9 @@ pub mod classify;
 pub mod commands;
 pub mod message_text;
 pub mod reads;
+pub mod receipt;
 pub mod redact_errors;
+pub mod request_key;
 pub mod signed;
 
 use std::sync::Arc;
@@ -32,9 +33,9 @@ use runtime::rate_limit::RateLimiter;
 use self::backend::{Authenticator, Backend};
 use self::classify::classify;
 use self::commands::{CommandRequest, Start};
+use self::receipt::ReceiptBody;
+use self::request_key::RequestKey;
 use self::signed::new_key;
-use crate::http::caller::RequestKey;
-use crate::http::receipt::ReceiptBody;
 use crate::metadata::MetadataCommand;
 use crate::query::{self, Query};
 

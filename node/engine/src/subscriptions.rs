@@ -26,9 +26,10 @@ use tokio::sync::Notify;
 
 use self::inbox::Inbox;
 use self::registration::ShardRegistration;
-use crate::actors::fan_out::open_pushes;
 use crate::metadata::SharedMetadata;
-use crate::rpc::{Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind};
+use crate::rpc::{
+    Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind, open_pushes,
+};
 
 /// What a socket is given.
 #[derive(Clone, Debug)]

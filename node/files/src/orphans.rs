@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::service::commands::CommandExecutor;
+use engine::executor::CommandExecutor;
 use engine::store::tables::FileRef;
 use engine::{Engine, query};
 

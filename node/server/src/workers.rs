@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::engine::agent_cache;
 use engine::metadata::MetadataCommand;
-use engine::{Engine, agent_cache, placement};
+use engine::{Engine, placement};
 use gateway::listener::TlsCertificateStore;
 use runtime::certificate::{BETWEEN_NODES, CertificateMonitor, FOR_CLIENTS};
 use runtime::config::NodeConfig;

@@ -29,15 +29,15 @@ use cluster::transport::{NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::AppState;
 use engine::Feature;
+use engine::access_log::AccessLogDedup;
 use engine::engine::encoded;
+use engine::executor::CommandExecutor;
 use engine::metadata::{ClusterMetadata, MetadataCommand, TenantRecord};
 use engine::query::{
     self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
 };
-use engine::service::access_log::AccessLogDedup;
 use engine::service::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use engine::service::backend::{Authenticator, Backend, BackupStream};
-use engine::service::commands::CommandExecutor;
 use engine::store::state_machine::{self, SharedState};
 use engine::store::tables::Encryptor;
 use parking_lot::Mutex;

@@ -1,13 +1,14 @@
 //! Webhooks and accounts of channels as they go: how far each is, what its other end says, and once more.
 
 use axum::extract::State;
+use engine::executor::list_resources;
 use engine::feed::{Feed, wants};
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
-use engine::http::receipt::ReceiptBody;
 use engine::query::{self, FeedPage};
-use engine::service::commands::list_resources;
 use engine::service::reads::{channel_findings, routing_config};
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::lint::{FindingBody, FindingSubject};
 use policy::resources::{ChannelAccount, Resource, Webhook, id_of};

@@ -1,11 +1,12 @@
 //! A tenant's agents.
 
 use axum::extract::State;
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
-use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
 use engine::service::reads::routing_config;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::lint::reduces_eligibility;
 use policy::settings::AgentBody;

@@ -1,10 +1,11 @@
 //! A tenant's calendars, and what holds for all its queues.
 
 use axum::extract::State;
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::settings::{CalendarBody, RoutingBody};
 use routing::command::Command;

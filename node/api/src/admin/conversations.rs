@@ -1,10 +1,11 @@
 //! Conversations of a tenant, from above: to look, and to set right.
 
 use axum::extract::State;
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::http::receipt::ReceiptBody;
 use engine::query::ConversationFilter;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use protocol::conversation::{Conversation, ConversationPage};
 use routing::command::{Author, Command};

@@ -1,9 +1,10 @@
 //! Customers, for the shop's own systems: many at a time.
 
 use axum::extract::State;
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::http::receipt::ReceiptBody;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use routing::ids::{CustomerId, TenantId};
 use serde::Deserialize;

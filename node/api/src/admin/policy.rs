@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
 use engine::query::{self, PolicyVersionRecord};
 use engine::service::reads::{channel_findings, routing_config};
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::calendars::prepare;
 use policy::diff::{Change, changes, with_names};

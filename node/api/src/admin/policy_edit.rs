@@ -6,9 +6,9 @@
 //! known by then, each with a code of its own. All of it is told.
 
 use axum::http::StatusCode;
-use engine::http::caller::RequestKey;
-use engine::http::receipt::ReceiptBody;
 use engine::service::reads::routing_config;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::calendars::{CalendarError, day_starts, made};
 use policy::lint::{Agents, Finding, FindingBody, FindingLocation, FindingSubject, Severity, lint};

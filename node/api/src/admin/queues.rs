@@ -1,10 +1,11 @@
 //! A tenant's queues.
 
 use axum::extract::State;
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::http::receipt::ReceiptBody;
 use engine::query::{self, QueueRecord};
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use routing::command::Command;
 use routing::ids::{QueueId, TenantId};

@@ -3,10 +3,11 @@
 
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, RawJsonBody, if_match, page_limit};
-use engine::http::receipt::ReceiptBody;
 use engine::query::{self, is_full};
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, KINDS, Kind, Resource};
 use policy::schema_reader::{NoNames, ValidationError, json_tree};

@@ -2,8 +2,9 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::http::caller::{Administrator, RequestKey};
+use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
+use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
 use policy::rules::{RuleError, check_all};
 use policy::settings::{RuleBody, RulesBody};

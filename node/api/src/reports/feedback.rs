@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use engine::feedback::{self, FeedbackRow};
+use engine::feedback;
 use engine::http::input::moment;
+use engine::query::feedback::FeedbackRow;
 use engine::reports::{Grouping, ReportQuery, within};
 use engine::{AppState, Reply, query};
 use routing::contacts::FeedbackKind;

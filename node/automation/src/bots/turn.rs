@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::service::commands::CommandExecutor;
+use engine::executor::CommandExecutor;
 use engine::service::message_text::{RICH, text_and_choices};
 use engine::{AppState, query};
 use policy::language::{detect, folded, is_code};

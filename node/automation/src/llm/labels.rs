@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use engine::executor::CommandExecutor;
 use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
-use engine::service::commands::{CommandExecutor, ContinueTarget, Start};
+use engine::service::commands::{ContinueTarget, Start};
 use policy::language::detect;
 use protocol::attribute::origin::for_rules;
 use routing::event::ConversationView;

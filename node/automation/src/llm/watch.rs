@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engine::actors::effect::{EffectError, Effects};
 use engine::actors::sink::{Sink, Subscription};
-use engine::service::commands::CommandExecutor;
+use engine::executor::CommandExecutor;
 use engine::{counters, query};
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};

@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use engine::AppState;
-use engine::service::commands::list_resources;
+use engine::executor::list_resources;
 use policy::resources::{ChannelAccount, EmailService, Resource};
 use routing::channels::{DeliveryStatus, SentMessage};
 use routing::ids::TenantId;

@@ -21,11 +21,11 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::applied_events::EventBatch;
 use super::effect::Effects;
 use super::mailbox::Mailbox;
 use super::sink::{Changes, Sink, Sinks, Subscription};
 use super::supervisor::{LeaderContext, ShardSupervisor, SupervisorMessage};
+use crate::store::applied_events::EventBatch;
 
 /// The number of batches that can wait for the consumer. Beyond it, the consumer starts again from the state.
 const BATCHES_MAX: usize = 1_024;

@@ -17,10 +17,10 @@ use runtime::limits::DECISIONS_IN_FLIGHT;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::applied_events::EventBatch;
 use super::mailbox::{Envelope, Mailbox};
 use super::supervisor::LeaderContext;
 use crate::query::WaitStatus;
+use crate::store::applied_events::EventBatch;
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "queue_manager";

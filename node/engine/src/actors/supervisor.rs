@@ -26,7 +26,6 @@ use tokio_util::sync::CancellationToken;
 use self::restarts::Restarts;
 use self::shard_actors::{Child, ListeningNode, ShardActors};
 use super::agent::Agent;
-use super::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
 use super::effect::Effect;
@@ -37,6 +36,7 @@ use super::sink::Sinks;
 use super::telemetry::{ActorMetrics, EventMetrics};
 use crate::metadata::SharedMetadata;
 use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
+use crate::store::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use crate::store::state_machine::SharedState;
 use crate::subscriptions::Subscriptions;
 

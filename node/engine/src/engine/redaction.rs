@@ -24,9 +24,9 @@ use routing::state::Tenant;
 use runtime::error::EngineError;
 
 use super::Engine;
-use crate::feedback::SURVEY_INVITATION;
+use crate::executor::list_resources;
+use crate::query::feedback::SURVEY_INVITATION;
 use crate::rpc::REDACTION_RULES;
-use crate::service::commands::list_resources;
 
 /// By a node without a replica of the tenant, which may not have been reached when they were changed.
 const CACHE_TTL: Duration = Duration::from_secs(1);

@@ -10,9 +10,10 @@ use runtime::problem::Problem;
 use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
-use super::caller::{Caller, RequestKey};
+use super::caller::Caller;
 use super::input::{JsonBody, PathParams};
-use super::receipt::ReceiptBody;
+use crate::service::receipt::ReceiptBody;
+use crate::service::request_key::RequestKey;
 use crate::service::{AppState, Reply};
 
 /// An act and the body of its request.

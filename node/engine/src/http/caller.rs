@@ -1,7 +1,6 @@
 //! Who calls, from the headers: tokens, API keys, idempotency keys.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::header::{AUTHORIZATION, HeaderName};
@@ -20,6 +19,7 @@ use crate::query;
 use crate::service::AppState;
 use crate::service::auth::{AuthError, VerifiedToken};
 use crate::service::backend::{Authenticator, Backend};
+use crate::service::request_key::RequestKey;
 
 /// A customer, agent or supervisor, by their token.
 pub struct Caller(pub Identity);
@@ -44,52 +44,10 @@ impl Administrator {
     }
 }
 
-/// The header `Idempotency-Key: <instance>-<number>`; without it, a key of this node's, so that the engine may still try
-/// the command again when a leader dies, and do it once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RequestKey {
-    /// Which instance of the client.
-    pub instance: u64,
-    /// Which of its commands.
-    pub number: u64,
-}
-
-/// Instances that stand for callers without a key. A few, because numbers of one instance may overtake each other only as
-/// far as the state remembers; not one per command, because each takes a place among its caller's own.
-const OWN_INSTANCES: u64 = 4;
-static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);
-static OWN_NUMBER: AtomicU64 = AtomicU64::new(OWN_INSTANCES);
-
 /// The header's name.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// The header of an API key, beside `Authorization: Bearer`.
 pub const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
-
-impl RequestKey {
-    /// Reads `<instance>-<number>`.
-    pub fn parse(text: &str) -> Option<Self> {
-        let (instance, number) = text.split_once('-')?;
-        let digits = |text: &str| {
-            text.bytes()
-                .all(|b| b.is_ascii_digit())
-                .then(|| text.parse().ok())
-                .flatten()
-        };
-        Some(Self {
-            instance: digits(instance)?,
-            number: digits(number)?,
-        })
-    }
-
-    /// One of this node's.
-    pub(crate) fn own() -> Self {
-        let next = OWN_NUMBER.fetch_add(1, Ordering::Relaxed);
-        Self {
-            instance: OWN_INSTANCE.wrapping_add(next % OWN_INSTANCES),
-            number: next / OWN_INSTANCES,
-        }
-    }
-}
 
 impl<S: Send + Sync> FromRequestParts<S> for RequestKey {
     type Rejection = Problem;

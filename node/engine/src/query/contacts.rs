@@ -6,9 +6,9 @@ use routing::ids::{Channel, ConversationId, CustomerId};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
+use super::customers::Profile;
 use super::page::page_of;
 use super::replica::{Replica, internal};
-use crate::customers::Profile;
 
 /// Returns the contact that a customer ID belongs to, with the data of all merged IDs.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -9,8 +9,8 @@ use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::de::DeserializeOwned;
 
+use super::customers::CustomerRows;
 use super::{AnyQuery, Query};
-use crate::customers::CustomerRows;
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{CLOSED, Decryptor, conversation_key};
 
@@ -18,7 +18,7 @@ use crate::store::tables::{CLOSED, Decryptor, conversation_key};
 ///
 /// Queries read rows after releasing the state's lock. That is safe because rows are only appended.
 pub struct Replica<'a> {
-    pub(super) state: &'a SharedState,
+    pub(crate) state: &'a SharedState,
     pub(super) rows: &'a dyn RowStore,
     pub(super) decryptor: Decryptor,
     pub(super) shard: ShardId,
@@ -56,7 +56,7 @@ impl<'a> Replica<'a> {
     }
 
     /// Calls `read` under the state's read lock.
-    pub(super) fn with_tenant<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Result<T, EngineError> {
+    pub(crate) fn with_tenant<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Result<T, EngineError> {
         let state = self.state.read();
         state.tenant(self.tenant).map(read).ok_or(EngineError::UnknownTenant)
     }
@@ -90,7 +90,7 @@ impl<'a> Replica<'a> {
     }
 
     /// Looks for a conversation in the state, then in the archive.
-    pub(super) fn conversation(&self, id: ConversationId) -> Result<Option<ConversationView>, EngineError> {
+    pub(crate) fn conversation(&self, id: ConversationId) -> Result<Option<ConversationView>, EngineError> {
         match self.with_tenant(|tenant| tenant.conversation(id))? {
             Some(view) => Ok(Some(view)),
             None => self.conversation_row(id, CLOSED, &conversation_key(self.tenant, id)),

@@ -1,5 +1,9 @@
 //! The full-text search query.
 
+mod scan;
+
+pub use self::scan::has_words;
+
 use std::collections::BTreeSet;
 
 use routing::event::ConversationView;
@@ -9,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::page::Paged;
 use super::replica::Replica;
-use crate::engine::search;
 
 /// Searches transcripts, newest first, for a limited time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -27,7 +30,7 @@ pub struct Search {
 
 impl Search {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<SearchResult, EngineError> {
-        let search = search::Search {
+        let search = scan::Search {
             state: replica.state,
             rows: replica.rows,
             decryptor: &replica.decryptor,

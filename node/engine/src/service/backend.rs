@@ -18,10 +18,10 @@ use routing::settings::AgentSettings;
 use runtime::error::EngineError;
 use tokio::sync::mpsc;
 
-use super::access_log::AccessLogDedup;
 use super::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
-use super::commands::CommandExecutor;
+use crate::access_log::AccessLogDedup;
 use crate::engine::Engine;
+use crate::executor::CommandExecutor;
 use crate::metadata::{ClusterMetadata, MetadataCommand};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};

@@ -13,7 +13,8 @@ use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::{CommandExecutor, Start};
+use super::commands::{Start, log_failed_rules};
+use crate::executor::CommandExecutor;
 use crate::metadata::ClusterMetadata;
 use crate::query;
 
@@ -97,11 +98,4 @@ fn report(classified: Classified, tenant: TenantId, directory: &ClusterMetadata)
         metrics::rule_failures(&name, classified.failed.len() as u64);
     }
     classified.classification
-}
-
-/// Logs a warning for each rule that could not be evaluated.
-pub(crate) fn log_failed_rules(classified: &Classified, tenant: TenantId) {
-    for (rule, why) in &classified.failed {
-        tracing::warn!(%tenant, %rule, %why, "a rule failed and was passed over");
-    }
 }

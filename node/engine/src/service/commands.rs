@@ -7,63 +7,26 @@ mod reroute;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use policy::rules::RuleContext;
+use policy::rules::{Classified, RuleContext};
 use protocol::access::{Action, Identity, IdentityKind, had_last, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
-use protocol::limits::PAGE_MAX;
 use routing::channels::OutboundStart;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, TenantId};
 use routing::rejection::Rejection;
-use routing::resources::ResourceVersion;
-use routing::settings::{AgentSettings, Classification};
+use routing::settings::Classification;
 use runtime::clock;
 use runtime::error::EngineError;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use self::on_conversation::{OnConversation, current_epoch};
-use super::access_log::AccessLogDedup;
 use super::redact_errors;
-use crate::http::caller::RequestKey;
-use crate::query::{self, AnyOutput, AnyQuery, Query, SearchScope, is_full};
-
-/// Carries out commands and answers queries: a node's engine, or what tests put in its place.
-#[async_trait]
-pub trait CommandExecutor: Send + Sync + 'static {
-    /// [`crate::engine::Engine::command`].
-    async fn command(
-        &self,
-        tenant: TenantId,
-        key: Option<IdempotencyKey>,
-        command: Command,
-    ) -> Result<Receipt, EngineError>;
-    /// [`crate::engine::Engine::query_any`]. Callers use the typed `query` method of the trait object.
-    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError>;
-    /// An agent, as far as this node knows.
-    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
-    /// How an agent is called, as far as this node knows.
-    fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
-        Some(self.agent_settings(tenant, agent)?.name.clone())
-    }
-    /// What staff has looked at lately; `None`: nobody keeps that, and each look is noted.
-    fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
-        None
-    }
-}
-
-impl dyn CommandExecutor {
-    /// Runs a query and returns its output.
-    ///
-    /// # Errors
-    /// See [`crate::engine::Engine::query`].
-    pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
-        Q::unwrap_output(self.query_any(tenant, query.into()).await?)
-    }
-}
+use super::request_key::RequestKey;
+use crate::executor::CommandExecutor;
+use crate::query::{self, SearchScope, is_full};
 
 /// A request, with what is known already.
 pub struct CommandRequest {
@@ -184,25 +147,6 @@ pub async fn view(
     let view = view.ok_or_else(Problem::no_such_conversation)?;
     permit_on(identity, action, &view)?;
     Ok(view)
-}
-
-/// All resources of a kind, by name.
-pub async fn list_resources(
-    core: &dyn CommandExecutor,
-    tenant: TenantId,
-    kind: &str,
-) -> Result<Vec<ResourceVersion>, EngineError> {
-    let mut all: Vec<ResourceVersion> = Vec::new();
-    loop {
-        let (kind, limit) = (kind.to_owned(), PAGE_MAX);
-        let after = all.last().map_or_else(String::new, |last| last.resource.name.clone());
-        let found = core.query(tenant, query::Resources { kind, after, limit }).await?;
-        let is_last = !is_full(&found, limit);
-        all.extend(found);
-        if is_last {
-            return Ok(all);
-        }
-    }
 }
 
 /// The view of a conversation for somebody who is about to read what was said in it. When it is not theirs, the audit log has that first.
@@ -488,4 +432,11 @@ fn by_own_name(frame: &ClientFrame) -> bool {
             | ClientFrame::Whisper { .. }
             | ClientFrame::Unsnooze { .. }
     )
+}
+
+/// Logs a warning for each rule that could not be evaluated.
+pub(crate) fn log_failed_rules(classified: &Classified, tenant: TenantId) {
+    for (rule, why) in &classified.failed {
+        tracing::warn!(%tenant, %rule, %why, "a rule failed and was passed over");
+    }
 }

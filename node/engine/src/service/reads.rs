@@ -13,7 +13,7 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use super::AppState;
-use super::commands::list_resources;
+use crate::executor::list_resources;
 use crate::query::{self, is_full};
 
 /// What these resources of the kind `secret` say, by their names.

@@ -7,10 +7,12 @@
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
+use cluster::error::InvalidCommand;
 use cluster::limits::COMMAND_MAX_BYTES;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
 use routing::ids::TenantId;
 use routing::json_encoding;
+use routing::rejection::Rejection;
 use runtime::limits::JSON_COMMAND_MAX_BYTES;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -102,6 +104,14 @@ fn decode_json(bytes: &[u8]) -> Result<Envelope, CodecError> {
         key,
         command,
     })
+}
+
+/// The rejection that a caller gets for a command that failed the leader's validation.
+pub(crate) fn invalid_command(why: &InvalidCommand) -> Rejection {
+    Rejection::Invalid {
+        what: "command".to_owned(),
+        why: why.to_string(),
+    }
 }
 
 #[cfg(test)]

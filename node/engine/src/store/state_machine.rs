@@ -25,13 +25,13 @@ use routing::state::State;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::applied_events::EventFeed;
 use super::codec;
 use super::tables::{
     ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
     RESOURCES, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
     presence_key, report_key, resource_key, visit_key,
 };
-use crate::actors::applied_events::EventFeed;
 
 /// A shard's state, shared with those who read it.
 pub type SharedState = Arc<RwLock<State>>;

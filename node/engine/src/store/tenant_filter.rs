@@ -8,7 +8,7 @@ use routing::ids::TenantId;
 use routing::state::State;
 
 use crate::metadata;
-use crate::replicas::METADATA_SHARD;
+use crate::metadata::METADATA_SHARD;
 
 /// The part of a backup that is this tenant's.
 pub struct TenantFilter(pub TenantId);

@@ -1,9 +1,10 @@
 //! What a connection needs of its node: the engine and the hub, behind a trait so that tests can put a small one there.
 
 use async_trait::async_trait;
+use engine::executor::CommandExecutor;
 use engine::query::{AnyOutput, AnyQuery, Query};
 use engine::service::auth::SignedBy;
-use engine::service::commands::{CommandExecutor, Start};
+use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use protocol::access::Identity;

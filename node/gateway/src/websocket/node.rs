@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use engine::access_log::AccessLogDedup;
+use engine::executor::CommandExecutor;
 use engine::http::caller::{identify, verify};
 use engine::query::{AnyOutput, AnyQuery};
-use engine::service::access_log::AccessLogDedup;
 use engine::service::backend::{self, Authenticator};
 use engine::service::classify::classify;
-use engine::service::commands::{CommandExecutor, Start};
+use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::{AppState, Engine};

@@ -1,6 +1,6 @@
 //! Reopening a conversation after its queue was deleted.
 
-use engine::service::commands::CommandExecutor;
+use engine::executor::CommandExecutor;
 use routing::command::{Author, Command, PresenceChange, Principal};
 use routing::ids::QueueId;
 use routing::settings::{AgentSettings, Classification, QueueSettings, Rule};

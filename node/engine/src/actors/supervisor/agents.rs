@@ -9,21 +9,12 @@ use std::time::Instant;
 use ractor::ActorId;
 use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
-use runtime::workers::RestartPolicy;
 
 use super::shard_actors::ShardActors;
 use super::{ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready};
 use crate::actors::agent::AgentMessage;
 use crate::actors::mailbox::PostError;
 use crate::rpc::Followed;
-
-/// What the supervisor keeps about an agent across restarts of the agent's actor.
-#[derive(Default)]
-pub(super) struct AgentHistory {
-    policy: RestartPolicy,
-    restarted_at: Option<Instant>,
-    latest: Option<Arc<AgentItem>>,
-}
 
 impl ShardActors {
     /// Passes a notification to the agent's actor, if the agent is connected. An agent who connects later reads it from the stream.

@@ -15,9 +15,9 @@ use runtime::workers::Workers;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::actors::applied_events::EventFeed;
 use crate::actors::fan_out::FanOut;
 use crate::metadata::SharedMetadata;
+use crate::store::applied_events::EventFeed;
 use crate::store::codec;
 use crate::store::state_machine::SharedState;
 
@@ -60,7 +60,7 @@ impl LeaderContext {
         let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
         let proposed = match proposing.await {
             // Callers retry errors, and a retry would fail in the same way.
-            Err(ProposeError::Invalid(why)) => return Ok(Err(crate::engine::invalid_command(&why))),
+            Err(ProposeError::Invalid(why)) => return Ok(Err(crate::store::codec::invalid_command(&why))),
             proposed => proposed?,
         };
         codec::decode(&proposed.reply, cluster::limits::FRAME_MAX_BYTES).map_err(|_| ProposeError::OutcomeUnknown)

@@ -9,11 +9,11 @@ use super::shard_actors::Child;
 use super::{
     ACTOR_TYPE, ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready, pump_events, pump_leadership,
 };
-use crate::actors::applied_events::EventFeedUpdate;
 use crate::actors::conversation::{self, ConversationMessage};
 use crate::actors::mailbox::{Envelope, Mailbox};
 use crate::actors::{agent, queue_manager};
 use crate::rpc::Followed;
+use crate::store::applied_events::EventFeedUpdate;
 
 /// Restarts of children within [`RESTART_WINDOW`] before the shard is handed over.
 const RESTARTS_MAX: usize = 10;

@@ -8,12 +8,11 @@ use std::time::Instant;
 use cluster::transport::NodeId;
 use foldhash::HashMap;
 use ractor::ActorId;
-use routing::event::{Event, TenantEvent};
+use routing::event::{AgentItem, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
 use super::LeaderContext;
-use super::agents::AgentHistory;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
@@ -191,4 +190,12 @@ impl ShardActors {
             gathering.push(nodes.iter().copied(), &WirePushRef { tenant, what });
         }
     }
+}
+
+/// What the supervisor keeps about an agent across restarts of the agent's actor.
+#[derive(Default)]
+pub(super) struct AgentHistory {
+    pub(super) policy: RestartPolicy,
+    pub(super) restarted_at: Option<Instant>,
+    pub(super) latest: Option<Arc<AgentItem>>,
 }

@@ -8,9 +8,9 @@ use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::error::EngineError;
 
-use super::CommandExecutor;
+use super::log_failed_rules;
+use crate::executor::CommandExecutor;
 use crate::query;
-use crate::service::classify::log_failed_rules;
 
 /// How often a conversation is rerouted for one command. Each further attempt means that the new queue was deleted too.
 const ATTEMPTS: usize = 3;

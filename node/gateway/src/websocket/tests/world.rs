@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use engine::executor::CommandExecutor;
 use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
 use engine::service::auth::SignedBy;
-use engine::service::commands::{CommandExecutor, Start};
+use engine::service::commands::Start;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;

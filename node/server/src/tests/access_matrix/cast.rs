@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use axum::extract::ws::Message;
+use engine::executor::CommandExecutor;
 use engine::query::{self, AnyOutput, AnyQuery};
 use engine::service::backend::Authenticator;
-use engine::service::commands::{CommandExecutor, Start};
+use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use futures::StreamExt;

@@ -36,7 +36,7 @@ fn fold_for_search(text: &str) -> String {
 }
 
 /// Whether there is anything to look for.
-pub(crate) fn has_words(text: &str) -> bool {
+pub fn has_words(text: &str) -> bool {
     !search_terms(text).is_empty()
 }
 

@@ -12,9 +12,11 @@ use channels::registry;
 use engine::AppState;
 use engine::actors::effect::EffectError;
 use engine::actors::sink::{Sink, Subscription};
-use engine::feedback::{self, SURVEY_INVITATION};
-use engine::http::caller::{Administrator, RequestKey};
+use engine::feedback;
+use engine::http::caller::Administrator;
+use engine::query::feedback::SURVEY_INVITATION;
 use engine::query::{self, is_full};
+use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
@@ -35,6 +37,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
 const PAGE_SIZE: usize = 100;
+/// How often an invitation is submitted again to an unavailable conversation actor. All later invitations wait meanwhile.
+const RESUBMISSIONS_MAX: u32 = 10;
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
 pub struct DelayedSurveys {
@@ -108,6 +112,7 @@ async fn invite_when_due(
     let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
     let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
     let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
+    let mut resubmissions = 0;
     while subscription.sleep(delay).await {
         let shared = sender.clone();
         let invite = move || {
@@ -129,10 +134,13 @@ async fn invite_when_due(
                 tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
                 RETRY_AFTER
             }
-            Err(EffectError::Unavailable) => RETRY_AFTER,
+            Err(EffectError::Unavailable) if resubmissions < RESUBMISSIONS_MAX => {
+                resubmissions += 1;
+                RETRY_AFTER
+            }
             // Further retries would hold up every later customer.
-            Err(EffectError::Panicked) => {
-                tracing::error!(%tenant, survey = sender.name, %conversation, "skipped a survey invitation");
+            Err(error) => {
+                tracing::error!(%tenant, survey = sender.name, %conversation, %error, "skipped a survey invitation");
                 return true;
             }
         };

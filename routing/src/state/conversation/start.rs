@@ -295,13 +295,13 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
         needs: Arc::new(needs),
         relaxed: 0,
         rings: 0,
-        offers: SparseBox::USUAL,
+        offers: SparseBox::DEFAULT,
         alarms: ThinVec::new(),
         last_seq: 0,
         last_seq_for_customer: 0,
         entries_digest: 0,
         attributes: d.base().index.attributes(Arc::new(who.attributes.clone())),
-        notes: SparseBox::USUAL,
+        notes: SparseBox::DEFAULT,
         rule: who
             .classification
             .rule
@@ -310,7 +310,7 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
         resolved: false,
         customer_spoke: false,
         entered: None,
-        service: SparseBox::USUAL,
+        service: SparseBox::DEFAULT,
         rare: None,
         returns: false,
         leg: None,

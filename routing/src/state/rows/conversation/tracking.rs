@@ -62,9 +62,9 @@ pub(crate) struct Delivery {
 impl_shared_default!(Queueing, Delivery);
 
 static EMPTY: Tracking = Tracking {
-    queueing: SparseBox::USUAL,
+    queueing: SparseBox::DEFAULT,
     waits: PackedWaits::None,
-    delivery: SparseBox::USUAL,
+    delivery: SparseBox::DEFAULT,
 };
 
 impl Conversation {
